@@ -60,8 +60,8 @@ int call_fail(struct call_run *run)
 void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
     void *response = session_call(run->session, method, request, 0);
-    /* Every response type has the header as its first field. etcd omits some headers. JSON output shows that; the text
-       formats get an empty header. */
+    /* etcd omits the header of some responses. For the text formats, substitute an empty header; the other formats show
+       the response as it is. The cast works because every response type has the header as its first field. */
     static Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__PutResponse *any = response;
     bool is_text = call_prints_text(run) || run->format == CALL_TABLE;
@@ -144,7 +144,7 @@ void *call_request_text(struct call_run *run, enum client_method method, const P
 
 /* ---- execution ---- */
 
-/* Builds the call's request from the arguments, in run->arena. */
+/* Builds the command's request from its arguments, in run->arena. */
 static ProtobufCMessage *call_build_request(struct call_run *run)
 {
     const struct call *call = run->call;
@@ -218,7 +218,8 @@ static size_t add_flags(struct option_row *rows, size_t count, struct call_flags
     return count + flags.count;
 }
 
-/* Checks the argument count for etcdctl, which uses a different exit code for it than for a bad flag. */
+/* Checks the number of arguments, when running as etcdctl. etcdctl has different exit codes for a wrong number of
+   arguments and for a bad flag. */
 static bool check_argument_count(struct call_run *run, const char *usage, size_t least, size_t most)
 {
     if (run->call->ignores_more && run->argument_count > most) run->argument_count = most;
@@ -249,7 +250,7 @@ bool call_read_arguments(struct call_run *run, const struct call *call, struct c
     };
     if (run->as_etcdctl) {
         table.environment = "Global flags: etcdctl --help\n";
-        /* check_argument_count enforces the limit */
+        /* Accept extra arguments for now; check_argument_count rejects them with etcdctl's exit code. */
         table.positional_max = call->child == NULL ? (size_t)count : most;
     } else {
         if (call->description != NULL) table.description = call->description;

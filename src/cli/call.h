@@ -46,7 +46,7 @@ struct call_flags {
 
 struct call;
 
-/* The state of one invocation of a call. */
+/* The state of one invocation of a CLI command. */
 struct call_run {
     const struct call *call;
     bool as_etcdctl;
@@ -60,7 +60,7 @@ struct call_run {
 
     struct session *session; /* NULL before the first request */
     struct arena arena;      /* for requests */
-    const void *request;     /* the request that was sent, for single-request calls */
+    const void *request;     /* the request that was sent, if the command sends only one */
     struct buffer problem;   /* the first usage error found while building the request */
     int problem_code;        /* etcdctl's exit code for the problem; 0 means CTL_BAD_ARGUMENTS */
     int exit_code;
@@ -71,21 +71,23 @@ struct call {
        derived from this text. */
     const char *usage;
     const char *ctl_usage; /* etcdctl's usage, if different; `coracle` accepts it as an alias */
-    /* If not 0, parse this many arguments, so that `run` can reject the extra ones with a better message. */
+    /* If not 0, the parser accepts up to this many positional arguments, so that `run` can reject the extra ones with a
+       better message. */
     size_t most;
     bool ignores_more;   /* etcdctl ignores extra arguments */
     const char *child;   /* usage of the child command: "[COMMAND [ARGUMENT]...]"; or NULL */
     const char *summary; /* one line for command lists; starts in lowercase */
     /* Help texts for `coracle` (see struct option_table). The description defaults to the summary. */
     const char *description, *examples;
-    struct call_flags flags;                /* common to `coracle` and etcdctl */
-    struct call_flags own_flags, ctl_flags; /* only for `coracle`; only for etcdctl */
-    bool own_json;                          /* --json prints the call's own format instead of etcd's JSON */
+    struct call_flags flags;                /* flags that `coracle` and etcdctl share */
+    struct call_flags own_flags, ctl_flags; /* flags that only `coracle` has, and flags that only etcdctl has */
+    bool own_json;                          /* --json prints the command's own JSON format instead of etcd's */
 
-    /* The default of --timeout for a call that uses the REST API; such a call has no -w. 0 for gRPC calls. */
+    /* For a command that uses the REST API: the default of --timeout. Such a command has no -w flag. 0 for commands
+       that use gRPC. */
     uint64_t rest_timeout_ms;
 
-    /* The following fields are for single-request calls. */
+    /* The following fields are for commands that send a single request. */
     enum client_method method;
     const ProtobufCMessageDescriptor *request;
     size_t fields[2]; /* offsets of the request's string fields that receive the first two arguments */
@@ -97,21 +99,21 @@ struct call {
 
     int ctl_failure; /* etcdctl's exit code if the request fails; 0 means CTL_FAILED */
 
-    /* Implements a call that isn't a single request. Returns the exit code. */
+    /* Implements a command that needs more than a single gRPC request. Returns the exit code. */
     int (*run)(struct call_run *run);
 };
 
-/* Calls that `coracle` and etcdctl share. Each array ends with a zeroed entry. */
+/* Commands that `coracle` and etcdctl share. Each array ends with a zeroed entry. */
 extern const struct call get_calls[], put_calls[], del_calls[], compact_calls[], txn_calls[], watch_calls[];
 extern const struct call lease_calls[], lock_calls[], user_calls[], role_calls[], auth_calls[], alarm_calls[];
-/* Calls that only `coracle` has. */
+/* Commands that only `coracle` has. */
 extern const struct call hashkv_calls[], move_leader_calls[], member_calls[], status_calls[], doctor_calls[];
 extern const struct call compare_calls[], backup_calls[], history_calls[], undo_calls[], usage_calls[];
 extern const struct call recover_calls[], mirror_calls[];
-/* Calls that only etcdctl has. */
+/* Commands that only etcdctl has. */
 extern const struct call ctl_node_calls[], ctl_member_calls[], ctl_mirror_calls[];
 
-/* Executes a call whose arguments have been parsed. Returns the exit code. */
+/* Executes a command whose arguments have been parsed. Returns the exit code. */
 int call_execute(struct call_run *run);
 /* Frees the run's session and memory. Returns run->exit_code. */
 int call_finish(struct call_run *run);
@@ -133,7 +135,7 @@ void *call_request(struct call_run *run, enum client_method method, const Protob
 int call_fail(struct call_run *run);
 /* Returns the text that etcdctl would print for the session's last error. */
 const char *call_ctl_error(const struct call_run *run);
-/* Returns true if the call formats responses itself: as text, or as its own JSON. */
+/* Returns true if the command formats responses itself: as text, or in its own JSON format. */
 bool call_prints_text(const struct call_run *run);
 /* If a machine-readable format was selected, prints `response` in it and returns true; a formatting failure sets
    run->exit_code. Returns false if the caller must print text. `response` may be a summary of several responses. */
@@ -143,12 +145,12 @@ struct key_style call_key_style(const struct call_run *run);
 /* Calls call_request and call_print_response. Returns the response only if the caller still has to print it. */
 void *call_request_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
 
-/* Returns the call's usage, which begins with its name. */
+/* Returns the command's usage text, which begins with its name. */
 const char *call_usage(const struct call *call, bool as_etcdctl);
 /* Returns the length of the command name at the start of `usage`. */
 size_t call_name_bytes(const char *usage);
 
-/* Parses the words after the call's name into `run`. `common` has the global flags. Returns false after printing the
+/* Parses the words after the command's name into `run`. `common` has the global flags. Returns false after printing the
    help or an error; the caller then exits with run->exit_code. */
 bool call_read_arguments(struct call_run *run, const struct call *call, struct call_flags common, int count,
                          char **words);

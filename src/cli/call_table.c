@@ -43,7 +43,7 @@ static bool usage_has_name(const char *usage, const char *name)
     return strlen(name) == size && memcmp(usage, name, size) == 0;
 }
 
-/* Finds a call by its `coracle` name or its etcdctl name. Returns NULL only for an unknown subcommand of a group. */
+/* Finds a command by its `coracle` name or its etcdctl name. Returns NULL only for an unknown subcommand of a group. */
 static const struct call *find_call(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(tables); i++) {
@@ -54,7 +54,8 @@ static const struct call *find_call(const char *name)
     return NULL;
 }
 
-/* Saves the static variables behind the flags in `kept`, or restores them if `back` is set. */
+/* Copies the flags' current values, which are static variables, to `kept`. If `back` is set, restores them from `kept`
+   instead. */
 static void copy_flag_values(struct call_flags flags, uint64_t *kept, bool back)
 {
     for (size_t i = 0; i < flags.count; i++) {

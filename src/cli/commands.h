@@ -26,10 +26,10 @@ int debug_command(int argument_count, char **arguments);
 int completion_command(int argument_count, char **arguments);
 int connection_command(int argument_count, char **arguments);
 
-/* Runs `coracle COMMAND …`, where the command is a call (call.h) such as "put", or a group of calls such as "lease".
-   Returns the exit code. */
+/* Runs `coracle COMMAND …`, where COMMAND is a client command (call.h) such as "put", or a group of them such as
+   "lease". Returns the exit code. */
 int call_command(const char *command, int argument_count, char **arguments);
-/* Returns the one-line summary of a call or group, which must exist. */
+/* Returns the one-line summary of a client command or command group, which must exist. */
 const char *call_summary(const char *command);
 
 /* Runs a node until a signal stops it or it fails. Shared by `serve` and `etcd`. Returns the exit code. */

@@ -4,7 +4,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 
-#include "cli/completion.h" /* made of the scripts */
+#include "cli/completion.h" /* generated from the scripts at build time */
 
 int completion_command(int argument_count, char **arguments)
 {

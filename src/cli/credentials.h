@@ -14,7 +14,8 @@
 
 enum credentials_source { CREDENTIALS_FLAGS, CREDENTIALS_CORACLE, CREDENTIALS_ETCDCTL, CREDENTIALS_SOURCE_COUNT };
 
-/* The values from each source, or NULL. If all are NULL, the command runs unauthenticated. */
+/* The credentials from each source (flags or environment variables); NULL where unset. If all are NULL, the command
+   runs unauthenticated. */
 struct credentials_options {
     struct {
         const char *user, *password, *password_file, *token;
@@ -34,12 +35,12 @@ struct credentials_options {
 /* Returns the options that the environment variables set. */
 struct credentials_options credentials_options_default(void);
 
-/* The credentials that result from all sources. */
+/* The credentials that are chosen after applying the precedence rules. */
 struct credentials_choice {
     struct bytes user;         /* data is NULL if there is none */
     const char *password;      /* NULL if it comes from password_file or a prompt */
     const char *password_file; /* NULL if there is none */
-    const char *token;         /* used instead of a user; NULL if there is none */
+    const char *token;         /* an auth token, used instead of a user name; NULL if there is none */
     const char *exposed;       /* the flag that exposes a secret in the process list, or NULL */
 };
 /* Applies the precedence rules. `out` borrows from `options`. If the options are invalid or conflict, appends a message

@@ -20,8 +20,8 @@
 static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);
 
-/* An entry with an empty name is a group heading. Only `coracle help --all` lists the last group. An entry with nothing
-   but a name is a client command, which cli/call_table.c resolves. */
+/* The top-level commands. An entry with an empty name is a group heading in the help; the last group is shown only by
+   `coracle help --all`. An entry that has only a name is a client command, which cli/call_table.c resolves. */
 static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},
@@ -82,7 +82,7 @@ static const struct cli_subcommand *find_top_level_command(const char *name)
     return NULL;
 }
 
-/* Commands that etcdctl has under another name, or that aren't needed here. */
+/* Hints for etcdctl commands that `coracle` has under another name, or doesn't need. */
 static const struct {
     const char *name, *instead;
 } elsewhere[] = {
@@ -164,8 +164,8 @@ static int help_command(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-/* Returns the command's name if it follows flags, as etcdctl allows; otherwise NULL. A word after a flag without "=" is
-   skipped, since it may be the flag's value. */
+/* Returns the command's name if the user put it after flags, as etcdctl allows; otherwise NULL. A word after a flag
+   without "=" is skipped, since it may be the flag's value. */
 static const char *find_late_command(int argument_count, char **arguments)
 {
     for (int i = 2; i < argument_count && strcmp(arguments[i], "--") != 0; i++) {

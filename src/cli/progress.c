@@ -31,7 +31,7 @@ bool progress_meter_update(struct progress_meter *meter, const struct observer_p
     if (now < meter->draw_at) return false;
     meter->draw_at = now + PROGRESS_REDRAW_INTERVAL;
 
-    /* A shorter sample would give an erratic rate. */
+    /* Update the rate only after a minimum interval, since shorter samples would make it erratic. */
     if (now - meter->sampled_at >= PROGRESS_REDRAW_INTERVAL / 2) {
         double elapsed_s = (double)(now - meter->sampled_at) / (double)TIME_NS_PER_S;
         double decay = RATE_WINDOW_S / (RATE_WINDOW_S + elapsed_s);

@@ -27,16 +27,16 @@ struct progress_meter {
     time_ns draw_at;
     time_ns sampled_at;
     uint64_t sampled_done;
-    double recent_amount, recent_s; /* exponentially weighted sums */
+    double recent_amount, recent_s; /* exponentially weighted sums of the work done and of the elapsed time */
 };
 
-/* Returns true if the bar should be redrawn at `now`, which must be positive. Then *rate is the recent amount per
-   second in this phase, or negative if it isn't known yet. */
+/* Returns true if the bar should be redrawn at `now`, which must be positive. If so, sets *rate to the recent progress
+   per second in this phase, or to a negative number if that isn't known yet. */
 bool progress_meter_update(struct progress_meter *meter, const struct observer_progress *progress, time_ns now,
                            double *rate);
 
-/* Appends at most `columns` ASCII characters, without a newline. To fit, it drops the bar, then the rate, then the
-   amount. Without a total, it shows only the amount and the rate. */
+/* Appends the progress line: at most `columns` ASCII characters, without a newline. If the line is too long, the bar is
+   dropped first, then the rate, then the amount. If the total is unknown, only the amount and the rate are shown. */
 void progress_render(const struct observer_progress *progress, double rate, size_t columns, struct buffer *out);
 
 #endif

@@ -137,7 +137,7 @@ int remote_fail_with(const struct session *session, enum error error, const char
 {
     const struct remote_options *options = session_options_of(session)->context;
     const char *endpoint = session_endpoint(session);
-    /* If no node could be reached, the message names each endpoint. */
+    /* Omit the endpoint for a network error, whose message already names each endpoint that was tried. */
     const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
     return cli_print_failure(remote_format(options) != REMOTE_TEXT, error, where,
                              text != NULL ? text : error_text(error));

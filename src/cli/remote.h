@@ -28,10 +28,10 @@ struct remote_options {
     bool json;
     /* For commands that use the etcd v3 API. */
     const char *write_out; /* NULL, or a value of etcdctl's -w */
-    bool own_json;         /* --json prints a format of its own, not that of -w json */
+    bool own_json;         /* --json prints the command's own JSON format, instead of etcd's as with -w json */
 };
 
-/* The flags for the endpoints, and for the user. */
+/* The connection flags: endpoints, credentials and TLS. */
 #define REMOTE_ENDPOINTS_ROW(options)                                                                                  \
     OPT_TEXT("endpoints", &(options)->endpoints, "HOST:PORT,…",                                                        \
              "Nodes to connect to. If one is down, the next one is tried. The default port is 7777.",                  \
@@ -85,8 +85,8 @@ bool remote_tls_new(const struct remote_options *options, const char *protocol, 
 void remote_keep_scheme(struct remote_options *options);
 
 /* Returns true if the command may connect to `address`, which a node reported. Credentials must not be sent over a
-   weaker transport than the user chose: the address must use TLS if the endpoints do, or if they are Unix sockets and
-   the command has credentials. */
+   weaker transport than the user chose. So `address` must use TLS in two cases: --endpoints uses TLS, or --endpoints
+   names Unix sockets and the command has credentials. */
 bool remote_may_query(const struct remote_options *options, const char *address);
 
 /* Parses the endpoints into `out`, which must hold CLIENT_ENDPOINTS_MAX, and returns their count. On failure, prints

@@ -36,8 +36,8 @@ static bool terminal_write_all(int fd, struct bytes bytes)
 
 #define ERASE_LINE "\r\033[K"
 #define COLUMNS_DEFAULT 80u
-/* A line that wraps can't be erased. Leave columns for an echoed "^C", and for terminals that wrap in the last
-   column. */
+/* The columns that the status line leaves unused, because a line that wraps can't be erased. They allow for an echoed
+   "^C", and for terminals that wrap in the last column. */
 #define COLUMNS_SPARE 3u
 
 static const int status_signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
@@ -56,7 +56,7 @@ static void status_interrupted(int signal_number)
     for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
         if (status_signals[i] == signal_number) sigaction(signal_number, &status.replaced[i], NULL);
     }
-    raise(signal_number); /* is delivered when this handler returns */
+    raise(signal_number); /* the signal is delivered when this handler returns */
     errno = saved_errno;
 }
 
@@ -69,7 +69,8 @@ static void status_catch_signals(void)
     }
 }
 
-/* The caller holds the lock. Signal handlers that were installed after ours are left in place. */
+/* Erases the status line, and restores the previous signal handlers, except where another handler was installed
+   meanwhile. The caller holds the lock. */
 static void status_erase(void)
 {
     if (!status.is_shown) return;
@@ -116,8 +117,9 @@ void terminal_clear_status(void)
 
 /* ---- text ---- */
 
-/* Returns true if the byte can be written unescaped. The C1 controls (U+0080 to U+009F) and overlong encodings are
-   escaped; they begin with 0xc2, 0xe0 or 0xf0, and have a low second byte. */
+/* Returns true if the byte can be written unescaped. The C1 controls (U+0080 to U+009F) and overlong UTF-8 encodings
+   must be escaped. They are recognized by a first byte of 0xc2, 0xe0 or 0xf0, followed by a second byte below
+   terminal->lowest. */
 static bool terminal_is_printable(struct terminal *terminal, uint8_t byte)
 {
     if (terminal->missing > 0 && byte >= terminal->lowest && byte < 0xc0) {
@@ -199,7 +201,8 @@ void terminal_append_shell_word(struct buffer *out, const char *text)
         return;
     }
 
-    /* fish interprets backslashes inside single quotes, so they are escaped outside the quotes. */
+    /* The fish shell interprets backslashes inside single quotes. So a backslash, like a single quote, is escaped
+       outside the quotes. */
     buffer_append_byte(out, '\'');
     for (; *text != '\0'; text++) {
         if (*text == '\'' || *text == '\\') {

@@ -346,8 +346,8 @@ static int archive_list_command(int argument_count, char **arguments)
         session, &arena, session_call_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
 }
 
-/* `target` is a name from `archive list`, optionally without its S3 server if that is unambiguous, or the TARGET
-   argument of an archiver on this host. */
+/* Asks the cluster to delete its record of an archive. `target` is either a name from `archive list`, or the TARGET
+   argument of an archiver on this host. A listed name may omit its S3 server if that is unambiguous. */
 static const json_t *request_forget_target(struct session *session, struct arena *arena, const char *target)
 {
     const json_t *root = session_call_json(session, "GET", BACKUPS_PATH, "", "archives", arena);
@@ -415,8 +415,8 @@ static int archive_forget_command(int argument_count, char **arguments)
 
 /* ==== the command ==== */
 
-/* Returns `rows` followed by the flags of `unlisted` that aren't in it yet, which are hidden from --help. The caller
-   frees the result. */
+/* Returns a copy of `rows`, extended with each flag of `unlisted` that `rows` lacks. The added flags are hidden from
+   --help. The caller frees the result. */
 static struct option_row *join_rows(const struct option_row *rows, size_t *count, const struct option_row *unlisted,
                                     size_t unlisted_count)
 {
@@ -432,8 +432,8 @@ static struct option_row *join_rows(const struct option_row *rows, size_t *count
     return joined;
 }
 
-/* Accepts and ignores the archiver's flags, so that the systemd units of the archiver and the drill can share one flag
-   list. */
+/* Parses and runs `archive check`. The archiver's flags are accepted and ignored, so that the systemd units of the
+   archiver and the restore drill can share one flag list. */
 static int parse_archive_check(int argument_count, char **arguments, const struct option_row *archiver_rows,
                                size_t archiver_row_count)
 {
@@ -498,10 +498,10 @@ int archive_command(int argument_count, char **arguments)
     const char *keep = "7d,4w", *copy_every = "1d", *interval = "1s";
     const struct option_row rows[] = {
         OPT_TEXT("keep", &keep, "TIME,…",
-                 "Retention. Every point in time is kept for the first period. Each further period keeps one base "
-                 "backup per "
-                 "unit: 4w keeps one for each of four weeks. The units are s, m, h, d and w. Only time during which an "
-                 "archiver runs counts, and the newest base backup is always kept."),
+                 "Retention, as a list of periods. Every point in time is kept for the first period in the list. "
+                 "Each further period keeps one base backup per unit: 4w keeps one for each of four weeks. The units "
+                 "are s, m, h, d and w. Only time during which an archiver runs counts, and the newest base backup is "
+                 "always kept."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Take a base backup this often. A restore replays all changes since the last one."),
         OPT_TEXT("interval", &interval, "TIME",

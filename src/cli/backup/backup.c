@@ -44,7 +44,8 @@ static int download_into(void *user, struct new_file *file)
     return session_signal(save->session) != 0 ? remote_fail(save->session, NULL) : CLI_FAILED;
 }
 
-/* Best effort: if the cluster doesn't record the backup, `coracle doctor` merely warns about its age too early. */
+/* Reports the new backup to the cluster. Failures are ignored: at worst, `coracle doctor` warns too early that the last
+   backup is old. */
 static void report_backup(struct session *session)
 {
     struct buffer fields = {0};
@@ -67,7 +68,8 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
     return exit_code;
 }
 
-/* A running node may replace its snapshot between our reading the metadata and opening the file. */
+/* How often to try reading the newest snapshot. A running node may replace the snapshot file after its name was read
+   from the metadata, but before it is opened. */
 #define ATTEMPTS 5
 
 /* The node settings that locate its files. */
@@ -81,7 +83,7 @@ struct backup {
     const char *paths[NODE_PATH_COUNT]; /* NULL if not given */
     bool only_check, is_corrupt;
     struct config config;   /* of the node whose files are read */
-    bool has_only_snapshot; /* later writes are missing */
+    bool has_only_snapshot; /* only the newest snapshot is saved, without the later writes in the WAL */
     struct node_data_report report;
     struct new_file *file;
     struct snapshot_writer writer;
@@ -263,7 +265,8 @@ static bool load_node_paths(struct backup *backup)
 static int save_files(struct backup *backup, bool as_etcd)
 {
     bool json = backup->run->remote.json;
-    /* The shared lock keeps the node from starting meanwhile. The file doesn't exist if no node has run here. */
+    /* A shared lock on the node's lock file keeps the node from starting during the backup. The lock file doesn't exist
+       if no node has used this directory. */
     int lock = open(backup->config.lock_file, O_RDONLY | O_CLOEXEC);
     bool runs = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0;
     bool knows_log =

@@ -29,16 +29,16 @@ static bool values_only;
 struct compared_cluster {
     const char *name;
     struct session *session;
-    store_revision revision; /* the latest revision or, for a mirror, the one compared */
+    store_revision revision; /* the cluster's latest revision; when checking a mirror, the revision to compare */
 };
 
 struct comparison {
     struct call_run *run;
     struct compared_cluster sides[2];
     store_revision revision; /* the last revision that both histories share */
-    bool is_mirror;          /* the second is a mirror of the first */
+    bool is_mirror;          /* the second cluster is a mirror of the first */
     uint64_t keys, changes, leases, differences;
-    uint64_t expired_keys, expired_leases; /* in only one of the clusters */
+    uint64_t expired_keys, expired_leases; /* keys and leases that remain in only one of the clusters */
 };
 
 static void report_difference(struct comparison *comparison, const char *kind, struct bytes name, const char *what)
@@ -105,8 +105,8 @@ static bool compare_keys(struct comparison *comparison)
 
 /* ---- a mirror ---- */
 
-/* Detects whether the second cluster is a mirror of the first. If so, waits until it has all changes from before the
-   comparison began. Fails if the mirror makes no progress within the timeout. */
+/* Detects whether the second cluster is a mirror of the first. If so, waits until the mirror has all changes from
+   before the comparison began. Fails if the mirror makes no progress within the timeout. */
 static bool wait_for_mirror(struct comparison *comparison)
 {
     struct compared_cluster *sides = comparison->sides;
@@ -255,7 +255,7 @@ static bool check_later_changes(struct comparison *comparison, struct compared_c
 static bool compare_history(struct comparison *comparison)
 {
     struct compared_cluster *sides = comparison->sides;
-    store_revision floor = 1; /* no change has this revision */
+    store_revision floor = 1; /* an empty store is at revision 1, so changes start at 2 */
     for (unsigned i = 0; i < 2; i++) {
         Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
         Etcdserverpb__HashKVRequest hash = ETCDSERVERPB__HASH_KVREQUEST__INIT;

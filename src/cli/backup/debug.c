@@ -272,8 +272,8 @@ static enum wal_block_state read_block(const struct debug_print *print, struct b
                             file.data + (size_t)number * WAL_BLOCK_BYTES, header);
 }
 
-/* Prints the batch that contains the valid block `first`. Returns the block after the batch, or after its readable
-   part. */
+/* Prints the batch that contains the valid block `first`. Returns the number of the first block after the batch, or
+   after the batch's readable part. */
 static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uint32_t first,
                                const struct wal_block_header *header)
 {
@@ -302,8 +302,8 @@ static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uin
     return at;
 }
 
-/* Prints one line for the run of blocks from `first` that share `state`, which isn't WAL_BLOCK_GOOD. Returns the block
-   after the run. */
+/* Prints one line for the consecutive blocks from `first` that have this `state`, which isn't WAL_BLOCK_GOOD. Returns
+   the number of the block that follows them. */
 static uint32_t print_block_run(struct debug_print *print, struct bytes file, uint32_t first,
                                 enum wal_block_state state)
 {
@@ -345,8 +345,8 @@ static void print_log(struct debug_print *print, struct bytes file)
         debug_line_end(print);
         print->bad = true;
     }
-    /* Require the block marker on at least half of the written blocks, since another kind of file may have it by
-       chance. */
+    /* Accept the file as a WAL segment only if at least half of its written blocks have the end marker. In another kind
+       of file, a few blocks may have the marker by chance. */
     if (count == 0 || marked * 2 < written) print_failure(print, 0, "not a WAL segment");
 }
 

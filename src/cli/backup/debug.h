@@ -25,8 +25,8 @@ struct debug_print_options {
     bool json;
     bool entries; /* for a log: also print a line for each entry, with its command, the beginning of its key, and its
                      sizes */
-    /* For a WAL segment: if not 0, these override its header, which may be corrupt or left over from before the file
-       was recycled. */
+    /* For a WAL segment: if not 0, `log_id` and `file` override the values in the segment's header. That header may be
+       corrupt, or left over from before the file was recycled. */
     uint64_t log_id;
     struct wal_file file;
 };

@@ -13,7 +13,7 @@
 static bool copy_again;
 static const char *accept_token;
 
-/* Returns the exit code. */
+/* Prints why the mirror stopped, and returns the exit code. */
 static int print_end(const struct mirror_options *options, enum mirror_end end, const struct mirror_outcome *outcome)
 {
     int size = (int)outcome->text.size;

@@ -52,8 +52,8 @@ static void new_file_interrupted(int signal_number)
     raise(signal_number); /* terminates the process when this handler returns */
 }
 
-/* Replaces the handler only where it is `old`. This skips signals that are ignored, or that a session handles for a
-   graceful exit. */
+/* Installs the handler `new` for each termination signal whose current handler is `old`. This leaves alone the signals
+   that are ignored, or that a client session handles for a graceful exit. */
 static void replace_handler(void (*old)(int signal_number), void (*new)(int signal_number))
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP};

@@ -88,8 +88,8 @@ static bool inspect_hosts(struct recover_run *recovery)
     return survey_query(&recovery->survey, &recovery->remote, &recovery->listed);
 }
 
-/* Reads only the files, since a different cluster may be listening on the same ports. A node without data counts as
-   gone. */
+/* Surveys a local cluster by reading its files. The nodes aren't queried, since a different cluster may be listening on
+   the same ports. A node without data counts as gone. */
 static bool inspect_local_cluster(struct recover_run *recovery)
 {
     struct local_cluster *local = &recovery->local;
@@ -114,8 +114,9 @@ static bool is_named_gone(const char *name)
     return false;
 }
 
-/* Wiped nodes may have bootstrapped a cluster of their own. Ignoring nodes that are empty or named in --gone, returns
-   the ID of the only remaining cluster, or 0 if there are none or several. */
+/* Chooses the cluster to recover if the survey found several, as happens when wiped nodes have bootstrapped their own.
+   Ignores nodes that are empty or named in --gone. Returns the ID of the only remaining cluster, or 0 if there are none
+   or several. */
 static uint64_t choose_cluster(const struct survey *survey)
 {
     uint64_t chosen = 0;
@@ -141,14 +142,14 @@ static bool survey_cluster(struct recover_run *recovery)
         memset(survey, 0, sizeof *survey);
         survey->cluster_id = chosen;
         if (!inspect(recovery)) return false;
-        survey->is_mixed = choose_cluster(survey) != chosen; /* querying its members may have found more nodes */
+        survey->is_mixed = choose_cluster(survey) != chosen; /* the second survey may have found more nodes */
     }
     if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
     survey_mark_wiped(survey);
     return true;
 }
 
-/* Marks the members in --gone. If a name is unknown, prints an error and returns false. */
+/* Marks the members named in --gone as permanently lost. If a name is unknown, prints an error and returns false. */
 static bool apply_gone_flag(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
@@ -298,7 +299,7 @@ static enum verdict assess_recovery(struct recover_run *recovery)
         }
         EXPLAIN(recovery, "To restore it from a backup or an archive, add --from.\n");
     }
-    /* Recovering members can keep electing a leader, but they don't count toward its commit quorum. */
+    /* Recovering members can keep a leader in office, but they don't count toward the quorum that commits entries. */
     if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
         EXPLAIN(recovery, "The cluster has a leader and a quorum, so there is nothing to recover.\n"
                           "`coracle doctor` shows any other problems.\n");
@@ -346,8 +347,8 @@ static enum verdict assess_recovery(struct recover_run *recovery)
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
-    /* A running node reports its log only up to the first corruption, and a node with a corrupt log can't be restarted
-       as a single-member cluster. */
+    /* A recovering node may have a corrupt log, so its files must be inspected first. While it runs, it reports its log
+       only up to the first corruption. A node with a corrupt log also can't be restarted as a single-member cluster. */
     const struct sighting *newest = survey_member(survey, source);
     if (newest->responded && newest->recovering) {
         EXPLAIN(recovery,
@@ -534,7 +535,7 @@ static bool check_inputs(struct recover_run *recovery)
     const struct local_cluster *local = &recovery->local;
     if (given.from != NULL) {
         if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
-        EXPLAIN(recovery, "It was verified up to revision %" PRId64 ".\n", source->revision);
+        EXPLAIN(recovery, "The data to restore was verified up to revision %" PRId64 ".\n", source->revision);
         bool is_foreign =
             source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
         if (is_foreign && !is_cluster_empty(survey)) {

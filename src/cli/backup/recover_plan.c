@@ -28,7 +28,8 @@
 
 /* ---- the source ---- */
 
-/* A restore keeps only the newest versions of keys. */
+/* Adds a snapshot chunk to the size estimates. Deleted keys and old versions don't count toward the restored size,
+   since a restore drops them. */
 static bool measure_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     (void)header;
@@ -45,8 +46,8 @@ static bool measure_chunk(void *user, const struct snapshot_header *header, cons
     return true;
 }
 
-/* The plan's commands may be run from another directory. Symbolic links aren't resolved, since other hosts may have the
-   same link with a different target. */
+/* Makes `path` absolute, since the plan's commands may be run from another directory. Symbolic links aren't resolved,
+   since other hosts may have the same link with a different target. */
 static char *absolute_path(const char *path)
 {
     char *here = path[0] == '/' || strstr(path, "://") != NULL ? NULL : getcwd(NULL, 0);
@@ -105,7 +106,8 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
 static bool load_settings(const char *config_file, struct config *config, struct buffer *problems)
 {
     char *arguments[] = {mem_format("--config-file=%s", config_file)};
-    bool good = config_load(config, 1, arguments, environ, problems); /* the commands inherit the environment */
+    /* The plan's commands will inherit this environment. */
+    bool good = config_load(config, 1, arguments, environ, problems);
     mem_free(arguments[0]);
     return good;
 }
@@ -153,7 +155,8 @@ static bool have_same_names(const struct configuration *a, const struct configur
     return a->count == b->count;
 }
 
-/* The plan replaces DATA/member, so all of the node's data must be stored there. */
+/* Checks a node's settings. The plan replaces only the directory `member` in the node's data directory, so all of the
+   node's files must be stored there. */
 static void check_settings(const struct local_cluster *cluster, uint32_t position, struct buffer *problems)
 {
     static const enum setting_id paths[] = {SETTING_LOG_ENTRY_PATH, SETTING_LOG_METADATA_PATH, SETTING_RAFT_STATE_PATH,
@@ -223,7 +226,7 @@ static void check_free_space(const struct destination *destinations, uint32_t co
             if (destinations[j].device == destinations[i].device) needed_bytes += destinations[j].bytes;
         }
         struct statvfs disk;
-        /* The file system reports no size. */
+        /* Skip a file system that doesn't report its size. */
         if (statvfs(destinations[i].directory, &disk) != 0 || disk.f_blocks == 0) continue;
         uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
         if (free_bytes >= needed_bytes) continue;
@@ -315,8 +318,8 @@ static void save_source(struct recovery_plan *steps, const char *directory, cons
     append_shell(steps, "\n");
 }
 
-/* Appends a restore into the staging directory, without the flag that names the node. The source is steps->backup, or
-   else `saved`. */
+/* Appends a `coracle restore` command that writes to the staging directory. The caller adds the flag that names the
+   node. The data comes from steps->backup or, if that is NULL, from the file `saved`. */
 static void append_restore_command(struct recovery_plan *steps, const char *saved, const char *directory)
 {
     const struct recovery_source *backup = steps->backup;
@@ -370,8 +373,8 @@ static bool is_stamp_taken(const struct recovery_plan *steps, const struct local
     return is_taken;
 }
 
-/* Builds the rollback commands, which are idempotent. If a node's staged `member` directory is gone, its current one is
-   the restored one. */
+/* Builds the rollback commands, which are idempotent. If a node's staging directory has no `member` directory, the
+   restored data was already moved into place, and is moved back first. */
 static void write_rollback(struct recovery_plan *steps, const struct local_cluster *cluster)
 {
     const char *stamp = steps->stamp;
@@ -457,15 +460,16 @@ static void append_connection_flags(struct recovery_plan *steps, const struct co
     append_shell(steps, "\n");
 }
 
-/* Sets the variable for a single start. `systemctl start` returns once the node is serving. */
+/* Appends commands that start the service with an environment variable set for this start only. `systemctl start`
+   returns once the node is serving. */
 static void start_with_variable(struct recovery_plan *steps, const char *variable, const char *value)
 {
     append_shell(steps, "systemctl set-environment %s=%s\n", variable, value);
     append_shell(steps, "systemctl start coracle\nsystemctl unset-environment %s\n", variable);
 }
 
-/* Returns the seed member, which restarts as a single-member cluster. It is a data member, preferably one whose host
-   survives, then the source, then a voter. */
+/* Returns the index of the seed member, which restarts as a single-member cluster. Witnesses are excluded. In order of
+   importance, it prefers a member whose host survives, the member whose data is restored, and a voter. */
 static uint32_t choose_seed_member(struct recovery_plan *steps)
 {
     struct survey *survey = steps->survey;
@@ -521,12 +525,14 @@ static void join_seed_member(struct recovery_plan *steps, uint32_t first, uint32
     bool is_gone = survey_member(steps->survey, position)->is_gone;
     add_step(steps, NULL, "Add %s again%s. This prints a join token.", member->node_id,
              is_gone ? ", once a host with its address and settings is ready" : "");
-    /* Without --force, the previous member would have to be connected for some seconds first. */
+    /* Without --force, the cluster would reject this request until the previously added member has been connected for
+       some seconds. */
     append_shell(steps, "coracle member add %s --force", address);
     if (member->witness) append_shell(steps, " --witness");
     if (member->role == MEMBER_LEARNER) append_shell(steps, " --learner");
     append_connection_flags(steps, &steps->survey->members.items[first]);
-    /* A seed member that joined after bootstrap isn't among the initial members, so a joining node wouldn't find it. */
+    /* Tell the operator the seed member's address. If the seed member was added after bootstrap, the joining node's
+       cluster.json may not list it. */
     url = &steps->survey->members.items[first].peer_urls.items[0];
     address_format(address, sizeof address, url->host, url->port);
     add_step(steps, member->node_id,
@@ -568,7 +574,7 @@ void recovery_plan_for_hosts(struct recovery_plan *steps)
         for (uint32_t i = 0; i < count; i++) {
             int own_round = survey->members.items[i].witness ? 2 : survey_member(survey, i)->is_gone ? 1 : 0;
             if (i == first || own_round != round || survey->members.items[i].node_id[0] == '\0') continue;
-            /* If two members have the same name, one is about to replace the other. */
+            /* Add each name only once. Two members have the same name while one is replacing the other. */
             if (configuration_find_name(&survey->members, survey->members.items[i].node_id) !=
                     &survey->members.items[i] ||
                 strcmp(survey->members.items[i].node_id, survey->members.items[first].node_id) == 0)

@@ -42,14 +42,15 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
 bool preflight_read_member(const char *config_file, struct recovery_source *out);
 void recovery_source_free(struct recovery_source *source);
 
-/* Checks that each node can be restored and started: its settings, name, members, permissions and free space. */
+/* Checks that each node can be restored and started. This covers its settings, its name, its member list, file
+   permissions and free disk space. */
 bool preflight_check_local_cluster(const struct local_cluster *cluster, const struct recovery_source *source);
 
 /* Three steps per member (stop, add, start), and four more: save, restore, verify, and resume the archiver. */
 #define STEPS_MAX (3 * MEMBERS_MAX + 4)
 
 struct recovery_step {
-    const char *machine; /* borrowed; the member on whose host to run it, or NULL for this host */
+    const char *machine; /* borrowed; the name of the member on whose host the step runs, or NULL for this host */
     struct buffer what;
     struct buffer commands; /* newline-terminated shell commands; may be empty */
 };
@@ -58,8 +59,8 @@ struct recovery_step {
 struct recovery_plan {
     struct survey *survey;
     uint32_t source;                      /* index of the member whose data is used, if `backup` is NULL */
-    const struct recovery_source *backup; /* a file or an archive, or NULL */
-    const char *data_dir;                 /* assumed for nodes whose directories weren't surveyed */
+    const struct recovery_source *backup; /* the backup file or archive to restore, or NULL */
+    const char *data_dir;                 /* the data directory to assume for nodes whose files weren't read */
     const struct remote_options *remote;  /* the operator's connection flags */
 
     struct recovery_step items[STEPS_MAX];
@@ -67,7 +68,7 @@ struct recovery_plan {
     /* For a local cluster: the first step that moves data, and the commands that roll back from any point after it. */
     uint32_t first_move;
     struct recovery_step rollback;
-    char stamp[32]; /* makes the names of new files and old directories unique */
+    char stamp[32]; /* a timestamp that makes the names of new files and renamed directories unique */
 };
 
 void recovery_plan_for_hosts(struct recovery_plan *steps);

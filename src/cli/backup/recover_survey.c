@@ -16,8 +16,8 @@
 #define METRICS_PATH "/metrics"
 #define TOO_OLD "its version doesn't report its log position; use --data-dir"
 
-/* Finds or adds the member's sighting. Returns NULL if adding would exceed `count_max`. Callers other than
-   survey_member pass MEMBERS_MAX, which reserves half of the array for the final member list. */
+/* Finds or adds the member's record. Returns NULL if adding would exceed `count_max` records. All callers but
+   survey_member pass MEMBERS_MAX, half the array's size, so that survey_member always finds a free slot. */
 static struct sighting *sighting_of(struct survey *survey, member_id member, uint32_t count_max)
 {
     for (uint32_t i = 0; i < survey->sighting_count; i++) {
@@ -33,8 +33,8 @@ struct sighting *survey_member(struct survey *survey, uint32_t position)
     return sighting_of(survey, survey->members.items[position].id, ARRAY_COUNT(survey->sightings));
 }
 
-/* Names end up in commands that the operator pastes into a root shell. Release 0.4 accepted invalid names; these are
-   replaced with the member's ID. */
+/* Replaces each invalid member name with the member's ID, because names end up in commands that the operator pastes
+   into a root shell. Release 0.4 accepted invalid names. */
 static void survey_sanitize_members(struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -93,7 +93,7 @@ void survey_read_files(struct survey *survey, const struct config *config)
     buffer_free(&report.missing);
     if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
         buffer_append_format(&survey->problems, "%s contains no member data\n", directory);
-        /* Files that can't be read may still have data. */
+        /* Record the node as empty only if its files are missing. Unreadable files may still contain data. */
         if (error == ERR_NO_FILE && identity->node_id[0] != '\0')
             survey_record_node(survey, identity->node_id, 0, true);
         return;
@@ -140,8 +140,8 @@ static member_set survey_parse_members(const json_t *root, struct configuration 
     return reached;
 }
 
-/* A running node's response overrides its files, which may change while they are read. The exception is `lacks_state`:
-   only the files show exactly where a witness's log begins. */
+/* Records a running node's response. It overrides what was read from the node's files, which may have changed while
+   they were read. The exception is `lacks_state`: only the files show exactly where a witness's log begins. */
 static void survey_record_response(struct survey *survey, uint64_t cluster_id, struct sighting found,
                                    const struct configuration *members, bool has_quorum)
 {
@@ -175,7 +175,8 @@ static const char *survey_parse_status(struct survey *survey, const json_t *root
     found.lacks_state =
         (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
     bool has_quorum = survey_parse_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
-    /* Without a leader, a node may not have applied its log. A witness applies nothing. */
+    /* Revision 1 shows that the store is empty only if the node has applied its log. A node without a leader may not
+       have done so, and a witness never does. */
     found.is_empty = found.revision == 1 && has_quorum && !configuration_is_witness(&members, found.member);
     const struct configured_member *self = configuration_find(&members, found.member);
     survey_record_node(survey, self != NULL ? self->node_id : "", survey_parse_id(root, "cluster_id"), found.is_empty);
@@ -260,8 +261,8 @@ static bool survey_query_endpoints(struct survey *survey, const struct remote_op
     return count > 0;
 }
 
-/* Fills in missing client addresses from `listed`, or guesses them. A node's files don't have them, and a node may not
-   know those of members that it has never connected to. */
+/* Fills in the members' missing client addresses from `listed`, or guesses them. A node's files contain no client
+   addresses, and a running node may not know the addresses of members that it has never connected to. */
 static void add_client_urls(struct configuration *members, const struct configuration *listed)
 {
     for (uint32_t i = 0; i < members->count; i++) {

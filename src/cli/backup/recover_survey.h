@@ -25,19 +25,19 @@
 /* What the survey found out about one member. */
 struct sighting {
     member_id member;
-    bool responded;  /* its node is running, and reported its log position */
-    char *directory; /* its --data-dir, if its files were read; owned */
-    bool recovering; /* it has lost data, and doesn't vote */
-    bool corrupt;    /* some of its files can't be read */
+    bool responded;  /* the member's node is running, and reported its log position */
+    char *directory; /* the node's --data-dir, if its files were read; owned */
+    bool recovering; /* the member has lost data, and doesn't vote */
+    bool corrupt;    /* some of the node's files can't be read */
     bool diverged;
-    bool is_wiped;    /* its node restarted without data; only if the member wasn't found */
+    bool is_wiped;    /* the member's data wasn't found, and its node has restarted without data */
     bool is_empty;    /* no key was ever written */
     bool lacks_state; /* a witness that has dropped entries not covered by its snapshot */
     raft_term last_term;
     raft_index last_index, commit_index;
     uint64_t revision;            /* 0 if it isn't known */
     bool is_gone;                 /* permanently lost; set by the caller */
-    char note[SURVEY_NOTE_BYTES]; /* why it didn't respond; may be empty */
+    char note[SURVEY_NOTE_BYTES]; /* why the node didn't respond; may be empty */
 };
 
 /* A node that was found, in any cluster. */
@@ -49,12 +49,12 @@ struct found_node {
 
 /* Initialize to zero. Setting cluster_id beforehand restricts the survey to that cluster. */
 struct survey {
-    uint64_t cluster_id;          /* of the first node with data; 0 if there is none */
+    uint64_t cluster_id;          /* the cluster of the first node found with data; 0 if there is none */
     bool is_mixed;                /* a node or directory of another cluster was found */
     struct configuration members; /* empty if nothing was found */
     struct sighting lister;       /* the position of the log that `members` comes from */
     struct sighting newest;       /* the position of the newest log */
-    bool has_quorum;              /* a node knows a leader, and reaches a majority */
+    bool has_quorum;              /* some node reports a leader, and can reach a majority */
     struct sighting sightings[2 * MEMBERS_MAX];
     uint32_t sighting_count;
     struct found_node *nodes;

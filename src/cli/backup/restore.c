@@ -77,7 +77,7 @@ int restore_node(const char *file, unsigned what, const struct config *config, c
     return restore_from(file, NULL, what, config, cluster);
 }
 
-/* The flags for an archive; NULL if they aren't given. */
+/* The values of the flags that apply only to archives. Each is NULL if its flag isn't given. */
 struct archive_flags {
     const char *at, *revision, *timeline, *key_file;
 };
@@ -202,11 +202,11 @@ int restore_command(int argument_count, char **arguments)
     } else if (!config.help) {
         join_resolve(&config, &cluster, listen_host, &problems);
         if (cluster.joins) {
-            config_problem(&config, &problems, SETTING_CLUSTER_CONFIG_PATH,
-                           "must name this node and all other members of the new cluster",
-                           "set it instead of join; or restore only the other members, and start this node without "
-                           "data so that it "
-                           "joins them");
+            config_problem(
+                &config, &problems, SETTING_CLUSTER_CONFIG_PATH,
+                "must name this node and all other members of the new cluster",
+                "list them in that file, and remove the join setting; or restore only the other members, and "
+                "start this node without data so that it joins them");
         }
         check_data_directory(&config, &problems);
         config_check_paths(&config, &problems);

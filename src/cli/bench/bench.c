@@ -33,7 +33,7 @@ struct process_usage {
     double cpu_s, resident_bytes;
 };
 
-/* The nodes, the target first. */
+/* The cluster's nodes. The first one is the target of the load. */
 struct bench_nodes {
     const struct remote_options *remote; /* for requests to the nodes */
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
@@ -243,8 +243,8 @@ static void bench_print_json(const struct bench_options *options, enum bench_ope
 
 /* ---- running ---- */
 
-/* Called when all connections and watchers are ready. Attributes the memory growth so far to them, and resets the
-   baseline for the measurement. */
+/* Called when all connections and watchers are ready. Records each node's memory growth so far as the cost of the
+   watchers, and resets the baseline for the measurement. */
 static void bench_on_prepared(void *user)
 {
     struct bench_nodes *nodes = user;

@@ -21,7 +21,7 @@ void bench_content_free(struct bench_content *content)
     content->generations = NULL;
 }
 
-/* Reads the run and the generation with which a value begins. */
+/* Parses the run ID and the generation number at the start of a value. */
 static bool read_stamp(struct bytes value, uint32_t *run, uint32_t *generation)
 {
     uint64_t stamp;
@@ -34,7 +34,8 @@ static bool read_stamp(struct bytes value, uint32_t *run, uint32_t *generation)
 
 void bench_key(uint64_t number, char *out)
 {
-    /* random_mix is a bijection, so all keys differ. Their order is random. */
+    /* random_mix is a bijection, so different numbers give different keys. Consecutive numbers give keys in random
+       order. */
     hex_encode_number(random_mix(number + 1), out);
 }
 
@@ -87,7 +88,8 @@ bool bench_content_is_written(const struct bench_content *content, uint64_t numb
     return content->generations[number] != 0;
 }
 
-/* Returns true if any run wrote this value for this key. Then *run and *generation say which. */
+/* Returns true if some benchmark run wrote this value for this key. If so, stores that run's ID in *run, and the
+   value's generation in *generation. */
 static bool is_value_of(uint64_t number, struct bytes value, uint32_t *run, uint32_t *generation)
 {
     if (value.size > UINT32_MAX || !read_stamp(value, run, generation)) return false;

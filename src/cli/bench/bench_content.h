@@ -23,10 +23,10 @@ struct bench_content {
     uint64_t key_count;
     uint32_t run;
     uint32_t value_bytes;
-    /* The newest generation of each key. 0 if this run didn't write the key. The top bit is set if a write's outcome is
-       unknown. */
+    /* For each key, the generation (sequence number) of its latest write, or 0 if this run didn't write the key. The
+       top bit is set if a write's outcome is unknown. */
     uint32_t *generations;
-    uint64_t first_revision; /* gRPC: the revision of this run's first fill write, or 0 */
+    uint64_t first_revision; /* gRPC: the revision of this run's first put in the fill phase, or 0 */
     struct buffer leases;    /* gRPC: ids of the leases that this run was granted, a uint64_t each */
 };
 
@@ -36,12 +36,13 @@ void bench_content_free(struct bench_content *content);
 
 void bench_key(uint64_t number, char *out);
 
-/* Writes the key's next generation, value_bytes long, to `out`, and records that generation as written. */
+/* Generates the key's next value, value_bytes long, in `out`. Increments the key's generation, which counts its
+   writes. */
 void bench_content_next_value(struct bench_content *content, uint64_t number, char *out);
 /* Like bench_content_next_value, for a key with several unordered writes in flight. The caller chooses the generation,
    from 1 to BENCH_GENERATION_MAX. */
 void bench_content_shared_value(struct bench_content *content, uint64_t number, uint32_t generation, char *out);
-/* Returns the generation that the value names, or 0 if this run didn't write the value. */
+/* Returns the generation number at the start of the value, or 0 if this benchmark run didn't write the value. */
 uint32_t bench_content_generation(const struct bench_content *content, struct bytes value);
 /* Records that the outcome of the key's last write is unknown: it may have been applied, may be applied later, or
    never. */
@@ -51,7 +52,7 @@ enum bench_verdict {
     BENCH_GOOD,
     BENCH_FOREIGN, /* not a value of this key */
     BENCH_STALE,   /* a value of this key, but an acknowledged write is newer */
-    BENCH_LOST,    /* missing, though a write was acknowledged */
+    BENCH_LOST,    /* the key is missing, though a write was acknowledged */
 };
 
 /* Returns true if this run has put the key, or tried to. */

@@ -7,7 +7,8 @@ static void bench_grpc_on_request(struct bench_load *load, struct lane *lane)
     const struct bench_load_options *options = load_options(load);
     struct bench_connection *connection = lane->connection;
     struct load_calls *calls = connection->calls;
-    if (load_calls_is_draining(calls)) return; /* the lane resumes after the reconnect */
+    /* The connection is closing; this request slot resumes after the reconnect. */
+    if (load_calls_is_draining(calls)) return;
     if (options->operation == BENCH_LEASE) {
         load_call_lease(calls, &lane->caller, LEASE_TTL_S);
         return;

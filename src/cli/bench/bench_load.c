@@ -38,7 +38,7 @@ struct bench_load {
     struct lane *lanes;
     uint32_t lane_count;
     uint32_t backoff_count, done_count;
-    uint32_t ready_count, closed_count; /* connections */
+    uint32_t ready_count, closed_count; /* the numbers of ready and of closed connections */
     struct lane *free_lanes;
     int epoll;
     uint8_t *received;
@@ -49,7 +49,7 @@ struct bench_load {
     time_ns last_good;
     bool ending;                     /* start no new requests */
     uint64_t watchers_due, past_due; /* watchers still to be created, and historical events still to arrive */
-    bool preparing;                  /* true until both counts are 0 and all connections are ready */
+    bool preparing;                  /* true until watchers_due and past_due are 0 and all connections are ready */
     bool watcher_lost;
 };
 
@@ -90,7 +90,8 @@ static uint64_t random_key(struct bench_load *load, const struct lane *lane)
     return lane->number + random_below(&load->random, own) * stride;
 }
 
-/* Chooses any key. Other lanes may have puts of the same key in flight. */
+/* Prepares the lane's next put for BENCH_WATCH, with a random key. Other lanes may have puts of the same key in
+   flight. */
 static void choose_watched(struct bench_load *load, struct lane *lane)
 {
     uint64_t watchers = load->options->watchers, keys = load->options->content->key_count;
@@ -149,7 +150,8 @@ static time_ns next_request_due(const struct bench_load *load)
     return load->start + (time_ns)((double)load->begun * (double)TIME_NS_PER_S / (double)load->options->rate);
 }
 
-/* Adds the lane to the free list. Free lanes start the requests that are due at the end of a loop iteration. */
+/* Adds the lane to the list of idle lanes. At the end of each loop iteration, idle lanes start the requests that are
+   due. */
 static void lane_set_free(struct bench_load *load, struct lane *lane)
 {
     lane->state = LANE_FREE;
@@ -202,7 +204,8 @@ static void put_seen(struct bench_load *load, struct lane *lane)
     load->last_good = load->now;
     if (--lane->unseen > 0) return;
     load->result->puts++;
-    lane_set_free(load, lane); /* deferred, since another connection may be in the middle of its processing */
+    /* The next put is deferred, since this event may have arrived on a connection other than the lane's. */
+    lane_set_free(load, lane);
 }
 
 void bench_event(struct bench_load *load, struct bytes value)
@@ -431,7 +434,8 @@ static void start_due_requests(struct bench_load *load)
         lane->next_free = begun;
         begun = lane;
     }
-    /* The first call for a connection sends everything at once. Later calls for it have nothing to send. */
+    /* Lanes can share a connection. The first send_requests for a connection sends all its queued requests, and later
+       ones find nothing to send. */
     for (struct lane *next; begun != NULL; begun = next) {
         next = begun->next_free;
         send_requests(load, begun->connection);
@@ -513,7 +517,8 @@ static void start_clock(struct bench_load *load)
     load->now = load->start = load->last_good = clock_now();
 }
 
-/* Waits at most until the next request is due. For that, epoll_wait's milliseconds would be too coarse. */
+/* Waits for events, at most until the next request is due. That wait uses ppoll, since epoll_wait's timeout in
+   milliseconds is too coarse. */
 static int wait_for_events(const struct bench_load *load, struct epoll_event *events)
 {
     int timeout_ms = load->backoff_count > 0 || load->closed_count > 0 ? 2 : 100;

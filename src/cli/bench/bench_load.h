@@ -15,8 +15,8 @@
 #include "os/socket.h"
 
 enum bench_operation {
-    BENCH_PUT,    /* random keys */
-    BENCH_GET,    /* random keys */
+    BENCH_PUT,    /* puts random keys */
+    BENCH_GET,    /* gets random keys */
     BENCH_MIXED,  /* gets and puts */
     BENCH_FILL,   /* puts each key once, in order */
     BENCH_VERIFY, /* gets each key once, and checks its value */
@@ -36,15 +36,17 @@ struct bench_load_options {
     const char *token;                     /* the auth token, or NULL */
     struct connection_security *security;  /* NULL without TLS */
     uint32_t connection_count;
-    uint32_t lanes;        /* requests in flight per connection; 1 for REST. Only watch may have more lanes than keys */
+    /* Requests in flight per connection; 1 for REST. The total must not exceed the key count, except for
+       BENCH_WATCH. */
+    uint32_t lanes;
     uint64_t count;        /* number of requests; 0 means no limit. Ignored by fill and verify */
     time_ns duration;      /* 0 means no limit */
     uint64_t rate;         /* requests per second, evenly spaced; 0 means as many as possible */
     uint32_t read_percent; /* the share of gets, for BENCH_MIXED */
     /*
-     * For watch: the number of watchers. Each watches one key, assigned round-robin, and a connection's watchers share
-     * one stream. If this run filled the keys, the watchers start with those events, and puts begin after all of them
-     * have arrived.
+     * For BENCH_WATCH: the number of watchers. Each watches one key, assigned round-robin, and a connection's watchers
+     * share one stream. If this run had a fill phase, the watchers first receive the events of that phase, and the
+     * measured puts begin after all those events have arrived.
      */
     uint64_t watchers;
     /* Called when all connections are open and all watchers exist. The measurement begins now. */
@@ -58,19 +60,20 @@ struct bench_load_options {
 #define BENCH_BAD_SHOWN 5u
 
 struct bench_load_result {
-    struct histogram latency; /* of successful requests, from their start or, with a rate, from when they were due */
-    uint64_t good;            /* 2xx, and 404 for a get; for watch, the events */
-    uint64_t missing;         /* gets that found no key */
-    uint64_t failed;          /* all other responses */
-    uint64_t broken;          /* requests in flight when their connection broke */
+    /* Latencies of successful requests; with a rate limit, measured from when a request was due. */
+    struct histogram latency;
+    uint64_t good;    /* successful responses (2xx, or 404 for a get); for BENCH_WATCH, events received */
+    uint64_t missing; /* gets that found no key */
+    uint64_t failed;  /* error responses */
+    uint64_t broken;  /* requests in flight when their connection broke */
     int first_failed_status;
     time_ns elapsed;
     time_ns cpu; /* CPU time of this process */
-    /* For watch. */
+    /* For BENCH_WATCH: the puts whose response and events have all arrived. */
     uint64_t puts;
     /* Time from the start until all watchers were created, and until they had caught up. */
     time_ns watchers_made, past_seen;
-    /* For verify. */
+    /* For BENCH_VERIFY: the number of keys that failed verification, and the first few of them. */
     uint64_t bad;
     struct {
         uint64_t number;
@@ -107,10 +110,11 @@ struct lane {
     uint64_t next_key; /* the next key, for fill and verify */
     /* gRPC */
     struct load_caller caller;
-    uint64_t revision; /* for txn: the revision of last_key, as the lane last saw it */
+    uint64_t revision; /* for BENCH_TXN: the revision of last_key in the latest response */
     uint64_t last_key;
-    /* For watch. `put` is the generation of the put in flight, which its value contains; modulo the lane count, it
-       equals the lane's number. `unseen` counts the response and the events that are still expected. */
+    /* For BENCH_WATCH. `put` identifies the put in flight, and is embedded in its value as the generation number.
+       Modulo the lane count, it equals the lane's number. `unseen` is the number of messages still expected for that
+       put: its response and its watch events. */
     uint32_t put;
     uint64_t unseen;
 };
@@ -123,7 +127,7 @@ struct bench_connection {
     uint32_t endpoint;
     time_ns retry_at; /* when to connect again, if there is no socket */
     struct lane *lanes;
-    struct buffer out; /* requests; the first `sent` bytes are sent */
+    struct buffer out; /* encoded requests, of which the first `sent` bytes have been sent */
     size_t sent;
     bool waits_to_send;
     struct buffer put; /* HTTP/1.1: a request template, patched with each key and value; gRPC: a value */
@@ -160,7 +164,8 @@ const struct bench_load_options *load_options(const struct bench_load *load);
 void bench_on_response(struct bench_load *load, struct lane *lane, struct bytes value);
 void bench_on_rejection(struct bench_load *load, struct lane *lane, int status);
 
-/* For watch: a watcher was created; a watcher received an event; a watcher was lost, which aborts the run. */
+/* Callbacks for BENCH_WATCH. They report that a watcher was created, received an event, or was lost. A lost watcher
+   aborts the run. */
 void bench_watcher_created(struct bench_load *load);
 void bench_event(struct bench_load *load, struct bytes value);
 void bench_watcher_lost(struct bench_load *load);

@@ -30,7 +30,7 @@ void histogram_add(struct histogram *histogram, uint64_t duration_ns)
 
 uint64_t histogram_percentile(const struct histogram *histogram, uint32_t per_million)
 {
-    /* Rounded up: the smallest rank that covers the share. */
+    /* The nearest-rank method: the rank is the sample count times the quantile, rounded up. */
     uint64_t rank = (uint64_t)(((unsigned __int128)histogram->count * per_million + 999999) / 1000000);
     uint64_t seen = 0;
     if (histogram->count == 0) return 0;

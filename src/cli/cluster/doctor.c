@@ -79,7 +79,7 @@ static void append_member_endpoints(const struct remote_options *options, struct
     }
 }
 
-/* Omits the per-prefix usage metrics, since their labels contain parts of keys. */
+/* Appends the response without the per-prefix usage metrics, whose labels contain parts of stored keys. */
 static void append_without_prefix_metrics(const char *response, struct buffer *out)
 {
     while (response[0] != '\0') {
@@ -139,8 +139,8 @@ static bool bundle_append_versions(struct new_file *tar)
     return good;
 }
 
-/* Adds the non-default settings; config.given contains no secrets. Validation errors are omitted, since they quote the
-   file. */
+/* Adds the node's non-default settings, from config.given, which contains no secrets. Validation errors are omitted,
+   since they quote the config file, which may contain secrets. */
 static bool bundle_append_settings(struct new_file *tar, const char *path)
 {
     struct config config;
@@ -157,7 +157,8 @@ static bool bundle_append_settings(struct new_file *tar, const char *path)
 
 void bug_report_append_log_line(const char *line, struct buffer *out)
 {
-    /* In every log format, the key and the fields after it come last on the line. */
+    /* Truncate a "permission denied" line where it names the store key. In every log format, the message precedes that
+       field. */
     const char *denied = strstr(line, "permission denied");
     const char *key = denied != NULL ? strstr(denied, "key") : NULL;
     if (key == NULL) {
@@ -175,7 +176,7 @@ static bool bundle_append_log(struct new_file *tar, FILE *log)
     size_t capacity = 0;
     while (getline(&line, &capacity, log) >= 0) bug_report_append_log_line(line, &text);
     free(line);
-    /* Many hosts have no systemd journal. */
+    /* Omit the file if the log is empty, as on hosts without a systemd journal. */
     bool good = text.size == 0 || tar_append_file(tar, "", "server.log", buffer_bytes(&text));
     buffer_free(&text);
     return good;
@@ -205,7 +206,7 @@ static bool bundle_append_journal(struct new_file *tar)
 
 /* ---- writing the bundle ---- */
 
-/* The flags; NULL if they aren't given. Without a log file, the bundle has the systemd journal. */
+/* The values of --bundle, --config-file and --log, or NULL. Without --log, the bundle includes the systemd journal. */
 static const char *bundle, *config_file, *log_file;
 
 static int write_report(void *user, struct new_file *tar)

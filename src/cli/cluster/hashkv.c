@@ -17,8 +17,8 @@ struct node_hash {
     int64_t revision, compacted;
 };
 
-/* Queries and prints the hash of the session's node. With `follow`, the revision is another node's latest, so this
-   waits for the node to reach it. Returns an exit code. */
+/* Queries and prints the hash of the session's node. `follow` means that the requested revision is another node's
+   latest; this node may lag, so the query is retried until the node reaches that revision. Returns an exit code. */
 static int query_node_hash(struct call_run *run, struct node_hash *node, bool follow, bool has_others)
 {
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;

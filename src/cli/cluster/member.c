@@ -17,7 +17,8 @@
 #include "replog/cluster/join_token.h"
 
 #define MEMBERS_PATH "/v1/cluster/members"
-/* Longer than the node's --api-timeout, so that the node doesn't keep retrying after the command has timed out. */
+/* The default of --timeout. It is longer than the node's --api-timeout, so that the node doesn't keep retrying after
+   the command has timed out. */
 #define TIMEOUT_MS 10000u
 
 static bool learner, witness, force, detach;
@@ -171,8 +172,8 @@ static int run_member_promote(struct call_run *run)
 /* The lifetime of a join token. */
 #define TOKEN_SECONDS 3600
 
-/* Generates a join token that pins the current members' keys, and adds its public key to the request body. The token
-   itself is never sent. Returns false if no member has a key ID. */
+/* Generates a join token that pins the current members' public keys, and adds the token's own public key to the request
+   body. The token itself is never sent. Returns false if no member has a key ID. */
 static bool generate_join_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
 {
     struct join_token credential = {.key = os_key_generate()};
@@ -249,7 +250,8 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
         printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
                json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
     }
-    fflush(stdout); /* `member replace` now waits for the node, which needs this token */
+    /* `member replace` waits for the new node next, and the operator needs the join token to start that node */
+    fflush(stdout);
     return run->exit_code;
 }
 
@@ -268,8 +270,8 @@ static int run_member_add(struct call_run *run)
 
 /* ---- replace ---- */
 
-/* Returns the member with this name or ID or, with `successor`, the member that is replacing it. Returns NULL if there
-   is none. The result is borrowed from `root`. */
+/* Returns the member with this name or ID. If `successor` is set, returns the member that is replacing it instead.
+   Returns NULL if there is none. The result is borrowed from `root`. */
 static const json_t *find_member_json(const json_t *root, const char *member, bool successor)
 {
     const json_t *row;

@@ -203,7 +203,8 @@ const char *node_view_health(const struct node_view *view)
 
 bool node_view_may_query(const struct remote_options *options, const struct member_view *member)
 {
-    /* Callers join addresses with commas, and expect one response for each. */
+    /* Reject an address that contains a comma: callers join addresses with commas, and expect one response per
+       member. */
     if (member->api_address[0] == '\0' || strchr(member->api_address, ',') != NULL) return false;
     if (member->api_tls && !remote_is_secured(options)) return false;
     return remote_may_query(options, member->api_address);

@@ -40,7 +40,8 @@ static void query_member_views(const struct remote_options *options, const struc
     for (uint32_t i = 0; i < count; i++) {
         struct node_view *member = &out[members[i]];
         bool good = responses[i].error == ERR_OK && node_view_read(responses[i].text, member);
-        /* Behind a tunnel, that address may belong to another cluster. */
+        /* Check who responded. If the cluster is reached through a tunnel, a member's advertised address may lead to
+           another cluster. */
         good = good && strcmp(member->cluster_id, view->cluster_id) == 0 &&
                strcmp(member->node_id, view->members[members[i]].node_id) == 0;
         if (!good) *member = (struct node_view){0};
@@ -81,7 +82,8 @@ static void print_status_table(const struct node_view *view, const struct node_v
         char behind[32] = "-";
         if (member->behind_known) {
             snprintf(behind, sizeof behind, "%" PRIu64, member->entries_behind);
-        } else if (member->match_known) { /* an older node, or a leader that hasn't reported yet */
+            /* The node runs an older release, or the leader hasn't reported the lag yet. */
+        } else if (member->match_known) {
             uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
             snprintf(behind, sizeof behind, "%" PRIu64, entries);
         }

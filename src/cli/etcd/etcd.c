@@ -134,7 +134,7 @@ static void read_config_file(struct etcd_given *given)
     buffer_free(&text);
 }
 
-/* Gives every switch the value "true" or "false". */
+/* Normalizes the value of each boolean flag to "true" or "false". */
 static void read_switches(struct etcd_given *given)
 {
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
@@ -305,8 +305,8 @@ static void parse_initial_cluster(struct etcd_given *given, struct configuration
     }
 }
 
-/* Adds the members from the SRV records of _etcd-server._tcp or _etcd-server-ssl._tcp. In etcd, each member knows only
-   its own name at this point. Coracle needs all names, and uses the first label of each target. */
+/* Adds the members from the SRV records of _etcd-server._tcp or _etcd-server-ssl._tcp. The records contain no member
+   names. etcd doesn't need them, but Coracle does, so it uses the first DNS label of each target host as the name. */
 static void read_srv_records(struct etcd_given *given, bool https, struct configuration *out, struct buffer *why)
 {
     struct os_srv found[MEMBERS_MAX];
@@ -340,7 +340,7 @@ static void discover_members(struct etcd_given *given, struct configuration *out
     buffer_free(&why);
 }
 
-/* Returns true if the node has a state file, which supplies the members. */
+/* Returns true if the node has a state file, from which it reads the member list. */
 static bool etcd_cluster_is_known(const struct etcd_given *given)
 {
     char *directory = etcd_data_directory(given), *data = config_data_directory(directory),
@@ -378,8 +378,8 @@ static void check_advertised(struct etcd_given *given, const struct configured_m
     }
 }
 
-/* Returns true for --initial-cluster-state=existing. The node then asks the other members to add it, unless an operator
-   already has. */
+/* Returns true for --initial-cluster-state=existing. The node then requests to be added to the running cluster, unless
+   an operator has already added it. */
 static bool parse_initial_state(struct etcd_given *given)
 {
     const char *state = etcd_value_or(given, FLAG_INITIAL_STATE, "new");
@@ -426,7 +426,8 @@ static void etcd_cluster_read(struct etcd_given *given, struct configuration *me
         check_members(given, members);
         if (given->values[FLAG_SRV] != NULL)
             etcd_add_problem(given, FLAG_SRV, "can't be used with --initial-cluster", "use only one of them");
-        /* As in etcd, --initial-cluster has no effect on a node that has data. The node may have been renamed. */
+        /* As in etcd, --initial-cluster has no effect on a node that has data. So accept a list that lacks this node's
+           name, which may have changed since bootstrap. */
         if (known && name_is_valid && configuration_find_name(members, name) == NULL)
             assume_single_member(given, name, members);
     } else if (given->values[FLAG_SRV] != NULL && !known) {
@@ -434,7 +435,7 @@ static void etcd_cluster_read(struct etcd_given *given, struct configuration *me
     } else if (name_is_valid) {
         assume_single_member(given, name, members);
     }
-    members->assumed |= known; /* with existing data, bootstrap flags don't change the peer URLs either */
+    members->assumed |= known; /* for a node that has data, the bootstrap flags don't change its peer URLs */
     members->joins = parse_initial_state(given) && members->count > 1;
     const struct configured_member *found = configuration_find_name(members, name);
     if (found != NULL) {
@@ -449,8 +450,8 @@ static void etcd_cluster_read(struct etcd_given *given, struct configuration *me
     }
 }
 
-/* With state "existing", a node without data needs other members in --initial-cluster. Otherwise it would bootstrap a
-   new cluster. */
+/* Rejects --initial-cluster-state=existing if the node has no data and --initial-cluster names no other member. Such a
+   node would bootstrap a new cluster. */
 static void check_initial_state(struct etcd_given *given, const struct config *config,
                                 const struct configuration *members)
 {
@@ -458,7 +459,7 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
     bool has_data = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
     if (!existing || members->joins || has_data) return;
     etcd_add_problem(given, FLAG_INITIAL_STATE, "requires existing data",
-                     "or list the other members in --initial-cluster");
+                     "to join a cluster without data, list the other members in --initial-cluster");
 }
 
 /* Checks that each https listener has a certificate. A node's own settings determine whether it uses TLS to peers, so
@@ -532,7 +533,8 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
         etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
         return NULL;
     }
-    if (flag == FLAG_SLOW_CALL && number == 0) number = 1; /* 0 logs every request in etcd, but none in Coracle */
+    /* A threshold of 0 logs every request in etcd, but none in Coracle. */
+    if (flag == FLAG_SLOW_CALL && number == 0) number = 1;
     snprintf(scratch, 24, "%" PRIu64, number);
     return scratch;
 }
@@ -620,7 +622,7 @@ static const char *const features[] = {
     "TxnModeWriteWithSharedBuffer",
 };
 
-/* Returns true if the part is "NAME=true" or "NAME=false", with the name of a feature. */
+/* Returns true if this item of --feature-gates is "NAME=true" or "NAME=false", with a known feature name. */
 static bool is_feature(struct bytes part)
 {
     for (size_t i = 0; i < ARRAY_COUNT(features); i++) {
@@ -663,8 +665,9 @@ static unsigned find_forwarded_flag(struct bytes serve_flag)
     return flag;
 }
 
-/* Configuration errors end in "(VALUE, from --FLAG)", naming a flag of `coracle serve`. Appends `lines` with each such
-   flag replaced by the etcd flag or config file key that the operator used. */
+/* Appends the configuration errors in `lines`, rewritten to use etcd's names. Each error contains "(VALUE, from
+   --FLAG)", where FLAG is a flag of `coracle serve`. That flag is replaced by the etcd flag or config file key that the
+   operator used. */
 static void append_with_origins(const struct etcd_given *given, const char *lines, struct buffer *out)
 {
     static const char before[] = "from --";

@@ -14,10 +14,10 @@ struct yaml_reader {
     struct buffer *problems, *warnings;
 };
 
-/* A key in a section is the name of a flag without its prefix. */
+/* The sections of the YAML file. A key in a section maps to the flag whose name is `prefix` followed by that key. */
 static const struct yaml_section {
     const char *key, *prefix;
-    const char *prefix_of_allowed; /* for the keys allowed-cn and allowed-hostname */
+    const char *prefix_of_allowed; /* replaces `prefix` for the YAML keys allowed-cn and allowed-hostname */
 } sections[] = {
     {"client-transport-security", "", "client-cert-"},
     {"peer-transport-security", "peer-", "peer-cert-"},

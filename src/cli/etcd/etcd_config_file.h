@@ -1,8 +1,9 @@
 /*
- * etcd_config_file.h - reads the file of etcd's --config-file: YAML, or JSON, which is YAML as well.
+ * etcd_config_file.h - reads the file of etcd's --config-file, in YAML or in JSON (a subset of YAML).
  *
- * A key is a flag's name. The keys for certificates are in client-transport-security and peer-transport-security, where
- * they have shorter names. Durations are numbers of nanoseconds, as in etcd, or texts such as 5s.
+ * Each YAML key is the name of a flag. The TLS settings are in the sections client-transport-security and
+ * peer-transport-security, under shorter names. Durations are numbers of nanoseconds, as in etcd, or strings such as
+ * 5s.
  */
 #ifndef CORACLE_CLI_ETCD_ETCD_CONFIG_FILE_H
 #define CORACLE_CLI_ETCD_ETCD_CONFIG_FILE_H
@@ -13,7 +14,7 @@
 /* The value that the file has for one flag. */
 struct etcd_file_value {
     char *text; /* lists are joined with commas; NULL if there is no value */
-    char *from; /* "etcd.yaml:12: peer-transport-security.cert-file" */
+    char *from; /* the value's location, such as "etcd.yaml:12: peer-transport-security.cert-file" */
 };
 
 /* Fills `out`, which must be zeroed. The caller frees it with etcd_config_file_free, even after a failure. Appends one

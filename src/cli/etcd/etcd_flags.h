@@ -10,7 +10,7 @@ enum etcd_flag_effect {
     FORWARDED, /* forwarded to the flag of `coracle serve` that `text` names */
     READ_HERE, /* read by `coracle etcd` itself */
     IGNORED,   /* accepted without effect; `text` says why */
-    REJECTED,  /* an error for a new node; `text` says why */
+    REJECTED,  /* an error, unless the node already has data; `text` says why */
 };
 
 /* Indexes of the flags that the code refers to. The other flags follow them in the table. */
@@ -49,7 +49,7 @@ struct etcd_flag {
     const char *older; /* the flag's name in earlier releases of etcd, which also works; NULL if there is none */
     const char *text;
     bool is_switch;
-    bool is_secret; /* not logged */
+    bool is_secret; /* the flag's value isn't logged */
     enum etcd_flag_condition condition;
     const char *notice; /* etcd's log message for this flag, or NULL */
 };

@@ -1,6 +1,6 @@
 /*
  * etcdctl.c - `coracle etcdctl`, or the binary invoked as `etcdctl`: a drop-in replacement for etcdctl 3.7. This file
- * dispatches to the calls shared with `coracle` (cli/call.h) and to those that only etcdctl has.
+ * dispatches to the commands shared with `coracle` (cli/call.h) and to those that only etcdctl has.
  *
  * Flags, ETCDCTL_ variables, exit codes and stdout match etcdctl's byte for byte; test/compat/etcd/test_etcdctl.py
  * compares the two. Messages on stderr are Coracle's own, except for those from servers.
@@ -10,7 +10,7 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/completion.h" /* made of the scripts in completion/ */
+#include "cli/completion.h" /* generated from the scripts in completion/ */
 #include "cli/etcd/etcdctl_common.h"
 
 static const struct call own_commands[];
@@ -44,8 +44,9 @@ static bool ctl_has_prefix(const char *text, const char *prefix)
 
 /* ---- finding the command ---- */
 
-/* Finds the command whose name continues with `word` after `path`. Unless `whole` is set, `word` may be an
-   abbreviation. Returns NULL if there is no match, or if it is ambiguous. */
+/* Finds a command whose name begins with `path` (the words matched so far, such as "lease "), followed by `word`.
+   Unless `whole` is set, `word` may be an abbreviation. Returns NULL if there is no match, or if the abbreviation is
+   ambiguous. */
 static const struct call *ctl_find_command(const char *path, const char *word, bool whole)
 {
     const struct call *found = NULL;
@@ -186,7 +187,7 @@ static bool flag_consumes_next(const char *flag)
 {
     if (strchr(flag, '=') != NULL || strcmp(flag, "--help") == 0 || strcmp(flag, "-h") == 0) return false;
     if (strcmp(flag, "--cluster") == 0) return false;
-    if (flag[1] != '-') return flag[2] == '\0'; /* -w json, and -wjson */
+    if (flag[1] != '-') return flag[2] == '\0'; /* "-w json" consumes the next argument, but "-wjson" doesn't */
     struct call_flags flags = ctl_common_flags();
     for (size_t i = 0; i < flags.count; i++) {
         const struct option_row *row = &flags.rows[i];
@@ -213,7 +214,8 @@ static const char *ctl_extract_word(int *count, char **words)
     return NULL;
 }
 
-/* Flags may appear before a command's name, and between its words. */
+/* Finds and runs the command that the arguments name. Flags may appear before the command's name, and between the words
+   of that name. */
 static int find_and_run(struct call_run *run, int count, char **words)
 {
     char path[32] = "", help_flag[] = "--help", *only_help[] = {help_flag, NULL};

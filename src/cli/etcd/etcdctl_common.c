@@ -40,7 +40,7 @@ static const struct option_row rows[] = {
              .is_common = true),
     OPT_SWITCH("insecure-discovery", &given.plain_services,
                "--insecure-discovery=false uses only discovered endpoints with TLS.", .is_common = true),
-    /* Settings of etcd's Go client, which have no equivalent here. */
+    /* Accepted and ignored: settings of etcd's Go client that Coracle's client doesn't have. */
     IGNORED("dial-timeout"),
     IGNORED("keepalive-time"),
     IGNORED("keepalive-timeout"),
@@ -150,7 +150,8 @@ int ctl_apply_flags(struct call_run *run)
     run->hex = given.hex;
     remote->secured = !given.plain;
     set_endpoints(remote, given.endpoints);
-    /* Stored as if they came from variables, which avoids the warning about secrets in the process list. */
+    /* Store the credentials as if they came from environment variables. That suppresses the warning about secrets in
+       the process list. */
     if (given.token != NULL && given.token[0] != '\0') {
         remote->credentials.from[CREDENTIALS_ETCDCTL].token = given.token;
     } else if (given.user != NULL && given.user[0] != '\0') {

@@ -27,7 +27,7 @@ struct ctl_cells {
     const char *const *heads;
     size_t column_count;
     struct arena arena;
-    struct buffer cells; /* of char * */
+    struct buffer cells; /* an array of char *, row by row */
 };
 void ctl_add_cell(struct ctl_cells *cells, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Adds a size in decimal units, such as "2.1 GB". */

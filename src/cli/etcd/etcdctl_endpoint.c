@@ -18,8 +18,8 @@ static uint64_t revision;
 
 /* ---- iterating over endpoints ---- */
 
-/* Appends the given endpoints or, with --cluster, all member URLs that may be queried, each NUL-terminated. On failure,
-   prints the error and returns false. */
+/* Appends the endpoints to visit, each NUL-terminated. These are the given endpoints or, with --cluster, the members'
+   client URLs that remote_may_query allows. On failure, prints the error and returns false. */
 static bool find_endpoints(struct call_run *run, struct buffer *out)
 {
     const struct remote_options *remote = &run->remote;
@@ -41,8 +41,8 @@ static bool find_endpoints(struct call_run *run, struct buffer *out)
                 buffer_append(out, url, strlen(url) + 1);
             } else {
                 run->exit_code = cli_fail(CTL_FAILED,
-                                          "skipping %s of member %s: it has no TLS, but your endpoint is "
-                                          "protected; add it to --endpoints to query it anyway",
+                                          "skipping %s of member %s: it has no TLS, but --endpoints uses TLS or a "
+                                          "Unix socket; add this URL to --endpoints to query it anyway",
                                           url, list->members[i]->name);
             }
         }
@@ -60,7 +60,8 @@ struct endpoint_iterator {
     struct buffer text; /* output for -w json or -w fields */
 };
 
-/* On failure, prints the error and returns false. */
+/* Initializes the iterator. `heads` has the table's column titles, or is NULL. On failure, prints the error and returns
+   false. */
 static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run *run, const char *const *heads,
                             size_t column_count)
 {
@@ -71,7 +72,7 @@ static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run 
     }
     struct buffer endpoints = {0};
     if (!find_endpoints(run, &endpoints)) return false;
-    run->remote.secured = remote_is_secured(&run->remote); /* also for addresses without a scheme */
+    run->remote.secured = remote_is_secured(&run->remote); /* keep using TLS for addresses that have no scheme */
     iterator->endpoints = arena_copy(&run->arena, endpoints.data, endpoints.size);
     iterator->end = iterator->endpoints + endpoints.size;
     buffer_free(&endpoints);
@@ -310,7 +311,7 @@ static int ctl_defrag(struct call_run *run)
             run->exit_code = CTL_FAILED;
         }
     }
-    run->format = CALL_SIMPLE; /* there is no other format */
+    run->format = CALL_SIMPLE; /* defrag ignores --write-out */
     return endpoints_finish(&iterator);
 }
 

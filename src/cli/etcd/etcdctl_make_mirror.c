@@ -30,10 +30,10 @@ static struct {
 struct ctl_mirror {
     struct call_run *run;
     struct session *destination;
-    struct buffer key, end; /* of the range */
+    struct buffer key, end; /* the bounds of the key range to mirror */
     struct buffer their_key;
     struct mirror_batch batch;
-    int64_t revision; /* the revision of the batch */
+    int64_t revision; /* the source revision of the changes in the batch */
     uint64_t total;
     time_ns next_report;
 };
@@ -61,8 +61,8 @@ static void write_operations(struct ctl_mirror *mirror, size_t first, size_t cou
         return;
     }
 
-    /* Coracle accepts its maximum value size only in a conditional write (docs/ETCD.md). This condition is always
-       true. */
+    /* Retry an oversized put with a condition that is always true. Coracle accepts values up to its maximum size only
+       in a conditional write (docs/ETCD.md). */
     Etcdserverpb__Compare always = ETCDSERVERPB__COMPARE__INIT, *conditions[] = {&always};
     if (error == ERR_TOO_LARGE) {
         always.key = proto_binary(mirror_batch_key(&mirror->batch, first));

@@ -86,7 +86,8 @@ static void fill_add(struct call_run *run, void *message)
     request->islearner = learner;
 }
 
-/* Scripts pass the output of `member add` to a shell, and the names and URLs in it come from the server. */
+/* Escapes the text for use inside a shell's double quotes. Scripts pass the output of `member add` to a shell, and the
+   names and URLs in that output come from the server. */
 static void append_in_double_quotes(const char *text, struct buffer *out)
 {
     for (; *text != '\0'; text++) {
@@ -124,14 +125,15 @@ static void fill_update(struct call_run *run, void *message)
     request->n_peerurls = split_urls(run, &request->peerurls);
 }
 
-/* Also fills a MemberPromoteRequest, which has the same layout. */
+/* Sets the member ID of a MemberRemoveRequest, or of a MemberPromoteRequest, which has the same layout. */
 static void fill_id(struct call_run *run, void *message)
 {
     Etcdserverpb__MemberRemoveRequest *request = message;
     request->id = parse_member_id_argument(run);
 }
 
-/* The responses to remove, update and promote all begin with the header. */
+/* Prints the result of `member remove`, `update` or `promote`. One cast serves for all three, since each response has
+   the header as its first field. */
 static void print_change(struct call_run *run, const void *message, struct buffer *out)
 {
     const Etcdserverpb__MemberRemoveResponse *response = message;
@@ -143,7 +145,8 @@ static void print_change(struct call_run *run, const void *message, struct buffe
 
 static void fill_downgrade(struct call_run *run, void *message)
 {
-    static const char *const actions[] = {"validate", "enable", "cancel"}; /* in the order of etcd's numbers */
+    /* Indexed by the values of etcd's protobuf enum. */
+    static const char *const actions[] = {"validate", "enable", "cancel"};
     Etcdserverpb__DowngradeRequest *request = message;
     request->action = cli_find_word(run->call->ctl_done, actions, ARRAY_COUNT(actions));
     if (run->argument_count > 0) request->version = (char *)run->arguments[0];

@@ -9,8 +9,8 @@
 #include "store/store_request.h"
 
 #define PAGE_KEYS 2000
-/* The page size for --separator after a common prefix was found. It is small because all keys that share the next
-   common prefix, except the first, are discarded. */
+/* With --separator: the page size of the request that follows a common prefix (a "directory"). It is small because the
+   next key is likely to start another common prefix, and the rest of the page is then discarded. */
 #define PAGE_KEYS_AFTER_PREFIX 32
 
 static struct get_options get_options;
@@ -35,8 +35,8 @@ static int print_get(const struct call_run *run, const struct key_style *style,
 }
 
 /*
- * Reads the range in pages, all at one revision, to bound the memory on both sides. Other sort orders and
- * machine-readable formats use a single request.
+ * Reads the range in pages, all at one revision, to bound the memory use of both client and server. A single request is
+ * used instead if the order isn't ascending by key, or if the raw response is to be printed (--write-out).
  */
 static void get_pages(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
 {
@@ -115,7 +115,7 @@ static void get_tree_level(struct call_run *run, const struct key_style *style, 
         buffer_clear(&next);
         if (common > 0) {
             range_append_prefix_end(bytes_of(last.data, common), &next);
-            more = !range_is_endless(buffer_bytes(&next)); /* otherwise no key can follow */
+            more = !range_is_endless(buffer_bytes(&next)); /* if the prefix has no upper bound, no key can follow it */
         } else {
             buffer_append(&next, last.data, last.size);
             buffer_append_byte(&next, 0);

@@ -20,14 +20,14 @@
 
 /* ==== queries that get and undo share ==== */
 
-/* The path is sent as an HTTP/2 header, and a node accepts 64 KiB of headers. The rest is left for parameters and other
-   headers. */
+/* The longest URL path that is sent. The path is an HTTP/2 header, and a node accepts 64 KiB of headers; the remaining
+   4 KiB are for query parameters and other headers. */
 #define PATH_BYTES_MAX (60u * 1024)
 /* A key of this size fits into a path even if every byte is percent-encoded. */
 #define KEY_BYTES_THAT_FIT (16u * 1024)
 
-/* Appends the URL path of the first page of changes of a key or a prefix, before the time `at` unless that is NULL.
-   Records a usage error in `run` if the time is invalid or the key is too long. */
+/* Appends the URL path that requests the first page of changes to a key or a prefix. If `at` isn't NULL, only changes
+   before that time are requested. Records a usage error in `run` if the time is invalid or the key is too long. */
 static void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at,
                                 struct buffer *path)
 {
@@ -67,7 +67,7 @@ static const json_t *history_query(struct call_run *run, struct bytes path, stru
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at)
 {
     struct buffer path = {0};
-    /* The key is only used for the permission check. */
+    /* Truncate a long key to fit into the URL. The key is only used for the permission check. */
     if (key.size > KEY_BYTES_THAT_FIT) key.size = KEY_BYTES_THAT_FIT;
     history_append_path(run, key, false, at, &path);
     buffer_append_string(&path, "&limit=1");
@@ -130,7 +130,7 @@ struct archived_changes {
 
     struct archive *archive; /* the caller closes it */
     uint64_t before_ms;
-    uint64_t number; /* of the next file; 0 at the end */
+    uint64_t number; /* the number of the next change file to read; 0 if there is none */
     uint32_t corrupt_count;
     bool has_reached_time; /* a file from before `at` was read */
 };
@@ -182,7 +182,8 @@ static bool archived_changes_open(struct call_run *run, struct archived_changes 
     if (query->archive == NULL) run->exit_code = CLI_FAILED;
     if (query->archive == NULL) return false;
 
-    /* A timeline's change files end where the first chain of the next timeline begins. */
+    /* Start at the last change file of the selected timeline. That file precedes the first chain (run of consecutive
+       change files) of the next timeline. */
     const struct catalog *catalog = &query->archive->catalog;
     uint64_t timeline = query->from->timeline;
     if (timeline > query->archive->newest.timeline) {
@@ -220,7 +221,7 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
         }
         if (error != ERR_OK) continue;
 
-        /* Revisions of different timelines would be mixed up, so only one is listed. */
+        /* List only one timeline, since different timelines can use the same revision numbers. */
         const struct change_header *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
         found = append_changes_of_file(query, &out);
@@ -250,15 +251,15 @@ struct writer {
     store_revision revision;
     int64_t second; /* Unix time of the change; 0 if unknown */
     char *text;     /* for display: "alice@10.0.0.7"; NULL if unknown */
-    char *json;     /* a JSON object with the audit fields that identify the writer */
+    char *json;     /* a JSON object with the audit fields that identify the change's author */
 };
 
-/* An unresponsive member delays the command by this long, once. */
+/* The timeout for querying the members' audit records. A member that times out isn't queried again. */
 #define MEMBERS_TIMEOUT_MS 2000u
 /* Longer than any line of an audit log. */
 #define LINE_BYTES_MAX 65536
-/* An audit record whose time differs from its revision's by more than this is from another cluster, or predates a
-   restore. */
+/* An audit record is ignored if its timestamp differs from that of the change by more than this. Such a record is from
+   another cluster, or predates a restore. */
 #define TIME_DIFFERENCE_MAX_S 600
 
 #define REVISION_FIELD ",\"revision\":"
@@ -268,12 +269,12 @@ struct writers {
     bool queries_members;
     FILE **files;
     uint32_t file_count, file_capacity;
-    struct writer *items; /* of the page, newest first */
+    struct writer *items; /* one per revision in the current page of changes, newest first */
     uint32_t count, capacity;
 
     bool has_view;
     struct node_view view;
-    bool skipped[MEMBERS_MAX];              /* indexed like view.members */
+    bool skipped[MEMBERS_MAX];              /* members that aren't queried again; indexed like view.members */
     bool is_denied, has_log;                /* the user lacks permission; some member has an audit log */
     struct buffer without_log, unreachable; /* comma-separated member names */
     bool lacks_some;
@@ -338,7 +339,7 @@ static struct writer *writers_search_page(const struct writers *writers, store_r
     return bsearch(&revision, writers->items, writers->count, sizeof writers->items[0], compare_with_revision);
 }
 
-/* Returns the oldest revision at or after `from` whose writer is unknown, or 0. */
+/* Returns the oldest revision at or after `from` whose author is still unknown, or 0. */
 static store_revision oldest_unknown(const struct writers *writers, store_revision from)
 {
     for (uint32_t i = writers->count; i-- > 0;) {
@@ -384,7 +385,8 @@ static char *describe_writer(const json_t *line)
     return (char *)text.data;
 }
 
-/* Sets the writer, unless it is NULL or already known, from an audit log record or an item of GET /v1/audit. */
+/* Fills in `writer`, the author of a change, from an audit log record or an item of GET /v1/audit. Does nothing if
+   `writer` is NULL or already filled in. */
 static void writer_set_from_record(struct writer *writer, const json_t *line)
 {
     static const char *const names[] = {"user", "user_base64", "certificate", "address", "method", "action"};
@@ -410,14 +412,15 @@ static void writers_skip_member(struct writers *writers, uint32_t member, struct
     buffer_append_format(names, "%s%s", names->size > 0 ? ", " : "", writers->view.members[member].node_id);
 }
 
-/* Processes a member's response; `text` is NULL if there was none. If the member has more records, lowers *next to the
-   first such revision. */
+/* Processes a member's response to GET /v1/audit; `text` is NULL if it didn't respond. If the member has more records,
+   lowers *next to the revision of the first of them. */
 static void writers_handle_response(struct writers *writers, uint32_t member, const char *text, store_revision *next)
 {
     struct arena arena = {0};
     const json_t *response = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
     const json_t *changes = json_object_get(response, "changes");
-    /* Behind a tunnel, the member's address may belong to another cluster. */
+    /* Check the cluster ID. If the cluster is reached through a tunnel, a member's advertised address may lead to
+       another cluster. */
     if (changes == NULL || strcmp(json_get_text(response, "cluster_id"), writers->view.cluster_id) != 0) {
         writers_skip_member(writers, member, &writers->unreachable);
     } else if (!json_get_flag(response, "enabled")) {
@@ -512,11 +515,11 @@ static void writers_search_file(struct writers *writers, FILE *file)
 
 /* ---- all sources ---- */
 
-/* Looks up the writers of a page of changes (newest first), and discards the previous page. The session must be open.
-   Returns false if there is no audit log to consult. */
+/* Looks up who made each change in a page (newest first), and discards the previous page's results. The session must be
+   open. Returns false if there is no audit log to consult. */
 static bool writers_look_up(struct writers *writers, const json_t *changes)
 {
-    /* Keep the previous page's last writer, since one revision can span several pages. */
+    /* Keep the author of the previous page's last revision, since one revision can span several pages. */
     struct writer last = writers->count > 0 ? writers->items[--writers->count] : (struct writer){0};
     writers_clear_page(writers);
     MEM_GROW(writers->items, writers->count, writers->capacity);
@@ -538,7 +541,7 @@ static bool writers_look_up(struct writers *writers, const json_t *changes)
     return writers->has_log || writers->file_count > 0;
 }
 
-/* Returns NULL if the revision's writer is unknown. The result is valid until the next look-up. */
+/* Returns the author of the revision, or NULL if unknown. The result is valid until the next writers_look_up. */
 static const struct writer *writers_find(struct writers *writers, store_revision revision)
 {
     const struct writer *writer = writers_search_page(writers, revision);
@@ -547,7 +550,7 @@ static const struct writer *writers_find(struct writers *writers, store_revision
     return NULL;
 }
 
-/* If writers_find has returned NULL, appends an explanation of why writers are unknown. */
+/* If writers_find has returned NULL, appends an explanation of why the authors of some changes are unknown. */
 static void writers_append_note(const struct writers *writers, struct buffer *out)
 {
     if (!writers->lacks_some) return;

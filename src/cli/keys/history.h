@@ -10,7 +10,8 @@
 #include "cli/call.h"
 #include "codec/json.h"
 
-/* Fetches a minimal page whose "revision" is the store's revision at the time `at`. Needs read permission for `key`. */
+/* Fetches a one-item page of GET /v1/history, whose field "revision" is the store's revision at the time `at`. Needs
+   read permission for `key`. */
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at);
 
 /* The flags for reading from an archive instead of the cluster. */

@@ -12,7 +12,7 @@ struct key_style {
     enum key_parts parts;
     bool json; /* {"k":…,"v":…}, as in the REST API; names get the suffix _base64 for data that isn't UTF-8 */
     bool raw;  /* no trailing newlines */
-    bool hex;  /* each byte as \x61 */
+    bool hex;  /* print each byte as a hexadecimal escape, such as \x61 */
     bool ctl;  /* as etcdctl prints it */
 };
 

@@ -27,7 +27,8 @@ struct range_options {
 struct get_options {
     struct range_options range;
     uint64_t limit, revision;
-    uint64_t created_from, created_to, changed_from, changed_to; /* revisions; 0 means any */
+    /* Filters on the create and mod revisions; 0 means no bound. */
+    uint64_t created_from, created_to, changed_from, changed_to;
     const char *order, *sort_by, *consistency;
     bool keys_only, count_only;
 };

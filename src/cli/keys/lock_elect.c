@@ -14,10 +14,11 @@
 /* ==== lease keep-alive ==== */
 
 /*
- * Renews a lease in the background of the command's session.
+ * Renews a lease in the background, while the session waits for other requests.
  *
- * A renewal is counted from the time its request was sent, since the server can't have renewed the lease earlier. So a
- * holder that stops at LEASE_LOSING never overlaps with the next holder, provided that all clocks run at the same rate.
+ * The TTL is counted from the time that the renewal request was sent, since the server can't have renewed the lease
+ * earlier. So a lock holder that stops at LEASE_LOSING never overlaps with the next holder, provided that all clocks
+ * run at the same rate.
  */
 
 enum keep_alive_state {
@@ -26,8 +27,11 @@ enum keep_alive_state {
     LEASE_LOST,   /* the lease has expired or was revoked */
 };
 
-/* Fractions of the TTL: when to renew; how long to wait for a response before trying the next node; when the holder
-   must begin to stop; and when it is killed, shortly before the lease can expire. */
+/* Durations, as fractions of the lease's TTL:
+   - RENEW_AFTER: from one renewal to the next.
+   - RESPONSE_TIMEOUT: the wait for a renewal's response, before the next node is tried.
+   - STOP_AFTER: from the last renewal until the child process gets SIGTERM.
+   - KILL_AFTER: from the last renewal until the child process gets SIGKILL, shortly before the lease can expire. */
 #define RENEW_AFTER(ttl) ((ttl) / 3)
 #define RESPONSE_TIMEOUT(ttl) ((ttl) / 6)
 #define STOP_AFTER(ttl) ((ttl) / 4 * 3)
@@ -46,7 +50,7 @@ struct lease_keep_alive {
     enum keep_alive_state state;
 };
 
-/* The state only advances. A change wakes the session, and abandons the request that it is waiting for. */
+/* Advances the lease's state, which never moves back. A change aborts the request that the session is waiting for. */
 static void keep_alive_set_state(struct lease_keep_alive *keep_alive, enum keep_alive_state state)
 {
     if (state <= keep_alive->state) return;
@@ -111,8 +115,8 @@ static time_ns keep_alive_tick(void *user)
     return MIN(next, stop);
 }
 
-/* Retries while the outcome is unknown, for example after a leader change. That is safe for both uses: a duplicate
-   lease expires unused, and a duplicate revoke fails with "not found". */
+/* Sends a lease grant or revoke, and retries while the outcome is unknown, for example after a leader change. Retrying
+   is safe: a duplicate lease expires unused, and a duplicate revoke fails with "not found". */
 static void *retry_while_outcome_unknown(struct session *session, enum client_method method,
                                          const ProtobufCMessage *request, time_ns until)
 {
@@ -188,9 +192,9 @@ struct campaign {
 /* ==== holding the lock ==== */
 
 /*
- * The lock is a key attached to a lease. If the lease is about to expire, or the key is deleted, the child and its
- * descendants get SIGTERM. They get SIGKILL before the lease can expire. This holds even if this process is killed or
- * stopped, because a separate supervisor process enforces the deadlines.
+ * The lock is a key attached to a lease. If the lease is about to expire, or the key is deleted, the child process and
+ * its descendants get SIGTERM. They get SIGKILL before the lease can expire. A separate supervisor process sends these
+ * signals, so they arrive even if `coracle` itself is killed or paused.
  */
 
 struct holder {
@@ -333,8 +337,9 @@ static int campaign_release(struct campaign *campaign, int exit_code)
 }
 
 /*
- * Waits until the campaign is won. If the lease is lost meanwhile, for example during an outage, gets a new lease and
- * rejoins the queue at its end. `lease` points to the lease ID field of `request`. Returns NULL on failure.
+ * Waits until the lock or leadership is acquired. If the lease is lost meanwhile, for example during an outage, gets a
+ * new lease and rejoins the queue of waiters at its end. `lease` points to the lease ID field of `request`. Returns
+ * NULL on failure.
  */
 static void *campaign_wait_for_win(struct campaign *campaign, enum client_method method,
                                    const ProtobufCMessage *request, int64_t *lease)
@@ -352,11 +357,11 @@ static void *campaign_wait_for_win(struct campaign *campaign, enum client_method
     }
 }
 
-/* Runs the command, or waits for a signal if there is none. */
+/* Runs the child command while holding the lock or leadership. Without a child command, waits for a signal. */
 static int campaign_hold(struct campaign *campaign)
 {
     const char *key = buffer_string(&campaign->key);
-    /* Includes etcdctl's names, for scripts that were written for it. */
+    /* The ETCD_ variables are for scripts that were written for etcdctl. */
     char *variables[] = {
         mem_format("CORACLE_LOCK_KEY=%s", key), mem_format("CORACLE_LOCK_REVISION=%" PRId64, campaign->revision),
         mem_format("ETCD_LOCK_KEY=%s", key), mem_format("ETCD_LOCK_REV=%" PRId64, campaign->revision), NULL};
@@ -375,7 +380,8 @@ static void print_holder(struct call_run *run, const Etcdserverpb__RangeResponse
     cli_print_and_free(&out);
 }
 
-/* Reads the create revision of `key`, which was just acquired, and holds the key until the command exits. */
+/* Reads the create revision of the lock or election key that was just acquired, and holds that key until the child
+   command exits. */
 static int campaign_hold_key(struct campaign *campaign, ProtobufCBinaryData key)
 {
     buffer_append(&campaign->key, key.data, key.len); /* copied, since the next request invalidates the response */
@@ -391,7 +397,7 @@ static int campaign_hold_key(struct campaign *campaign, ProtobufCBinaryData key)
     return campaign_hold(campaign);
 }
 
-/* Acquires the lock in a campaign that has started, and holds it. Prints any error, and returns the exit code.
+/* Acquires the lock and holds it; campaign_start must have succeeded. Prints any error, and returns the exit code.
    campaign_elect does the same for an election. */
 static int campaign_lock(struct campaign *campaign, const char *name)
 {

@@ -34,8 +34,8 @@ static const char *skip_spaces(const char *at)
     return at;
 }
 
-/* Parses the digits of a numeric escape, as Go does. Returns 0 if they are malformed or encode 0: words can't contain
-   NUL, although JSON input can. */
+/* Parses the digits of a numeric escape, as Go does. Returns 0 if they are malformed or encode NUL, which the text
+   format can't represent (the JSON format can). */
 static uint32_t txn_parse_escape_digits(const char **at, size_t digit_count, int base)
 {
     char digits[9];
@@ -256,7 +256,8 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
     } else {
         buffer_append_format(parser->problem, "unknown operation \"%s\"; use put, get or del", words[0]);
     }
-    operation->request_put = request; /* the request pointers share a union */
+    /* Also sets request_range and request_delete_range, which share a union with it. */
+    operation->request_put = request;
     return request != NULL ? operation : NULL;
 }
 
@@ -373,7 +374,8 @@ static bool read_txn_as_etcdctl(struct buffer *out)
         if (begins && interactive) puts(prompts[list]);
         if (begins && interactive) fflush(stdout);
         if (getline(&line, &capacity, stdin) < 0) break;
-        /* etcdctl's `del --range` is a boolean flag, but ours takes a value. Drop it: two keys already mean a range. */
+        /* Remove --range from a `del` line. In etcdctl it is a boolean flag, but in this parser it takes a value. It
+           isn't needed, since two keys already mean a range. */
         char *range = strncmp(line, "del ", 4) == 0 ? strstr(line, " --range") : NULL;
         if (range != NULL && strchr(" \r\n", range[8]) != NULL) memset(range, ' ', 8);
         begins = line[strspn(line, " \t\r\n")] == '\0';

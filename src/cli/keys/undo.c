@@ -34,32 +34,33 @@
  */
 
 enum undo_action {
-    UNDO_PUT_BACK,       /* the key was deleted since */
-    UNDO_OVERWRITE,      /* the key has another value or lease now */
-    UNDO_DELETE,         /* the key was created since */
+    UNDO_PUT_BACK,       /* the key was deleted after the target revision */
+    UNDO_OVERWRITE,      /* the key's value or lease differs from that at the target revision */
+    UNDO_DELETE,         /* the key was created after the target revision */
     UNDO_LEASE_EXPIRED,  /* skipped: the old version's lease has expired */
     UNDO_LEASE_HELD,     /* skipped: the current version has a lease */
     UNDO_LEASE_RELEASED, /* skipped: the old version may be a released lock */
     UNDO_CONFLICT,       /* skipped: the key was modified after planning */
-    UNDO_TOO_LARGE,      /* the cluster rejects the old value together with the step's condition */
+    UNDO_TOO_LARGE,      /* skipped: the old value is too large for a conditional transaction */
     UNDO_ACTION_COUNT
 };
 
 struct undo_step {
     enum undo_action action;
     struct bytes key, value;
-    int64_t lease;           /* of the old version; for UNDO_DELETE and UNDO_LEASE_HELD, of the present one */
-    store_revision revision; /* of the key's present version; 0 if there is none */
+    int64_t lease;           /* the old version's lease; for UNDO_DELETE and UNDO_LEASE_HELD, the current version's */
+    store_revision revision; /* the key's current mod revision; 0 if the key doesn't exist */
 };
 
 struct undo_plan {
     /* Set by the caller, who zeroes the other fields. */
     struct bytes prefix;
     store_revision then;
-    struct archive_state *archived; /* borrowed; the source of the keys at `then`, or NULL to use the cluster */
-    bool only_deleted;              /* keys that exist now stay as they are */
-    bool includes_leased;           /* keys with a lease are changed like others */
-    bool drops_leases;              /* re-create keys whose lease has expired, without a lease */
+    /* borrowed; the archived keys at the target revision `then`, or NULL to read them from the cluster */
+    struct archive_state *archived;
+    bool only_deleted;    /* keys that exist now stay as they are */
+    bool includes_leased; /* keys with a lease are changed like others */
+    bool drops_leases;    /* re-create keys whose lease has expired, without a lease */
 
     store_revision now;      /* the revision at planning time */
     struct undo_step *steps; /* in the order of their keys */
@@ -69,7 +70,8 @@ struct undo_plan {
     struct arena arena; /* keys and values */
 };
 
-/* Within the default limits of Coracle and etcd. A transaction that is rejected as too large is split in half. */
+/* The limits for one transaction, which are within the defaults of Coracle and etcd. A transaction that is still
+   rejected as too large is split in half. */
 #define TXN_STEPS_MAX 128u
 #define TXN_BYTES_MAX (512u * 1024)
 /* The maximum number of attempts for a transaction whose outcome is unknown. */
@@ -83,7 +85,8 @@ static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData 
     return bytes_of(arena_copy(&plan->arena, bytes.data, bytes.len), bytes.len);
 }
 
-/* One of the two versions may be NULL. */
+/* Adds a step to the plan if the key's old version (`then`) differs from its current one (`now`). Either version may be
+   NULL, but not both. */
 static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
     bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
@@ -138,8 +141,8 @@ static void undo_handle_expired_lease(const struct undo_plan *plan, struct undo_
     }
 }
 
-/* Queries each lease that a reverted key would be attached to, once, and adjusts the steps. Returns false if a request
-   fails. */
+/* Checks whether the leases of the old versions still exist, with one request per lease, and adjusts the steps. Returns
+   false if a request fails. */
 static bool check_leases(struct undo_plan *plan, struct session *session)
 {
     struct undo_step **leased = mem_alloc((plan->count + 1) * sizeof *leased);
@@ -268,7 +271,7 @@ static bool undo_apply_steps(struct undo_plan *plan, struct session *session, st
         return undo_apply_steps(plan, session, steps, count / 2) &&
                undo_apply_steps(plan, session, steps + count / 2, count - count / 2);
     }
-    if (error == ERR_TOO_LARGE) { /* without its condition it might fit, but could overwrite a newer value */
+    if (error == ERR_TOO_LARGE) { /* an unconditional put might fit, but could overwrite a newer value */
         steps[0]->action = UNDO_TOO_LARGE;
         return true;
     }
@@ -297,8 +300,8 @@ static bool undo_plan_step(struct undo_plan *plan, struct session *session)
 
 /* ==== the command ==== */
 
-/* At most this many re-created keys are listed. All other steps are always listed, since they discard data or skip a
-   key. */
+/* The printed plan lists at most this many re-created keys. All other steps are always listed, since they discard data
+   or skip a key. */
 #define PUT_BACK_LINES_MAX 20u
 
 static const char *to;
@@ -460,7 +463,7 @@ static int undo_confirm(const struct call_run *run)
     return cli_fail(CLI_FAILED, "nothing was changed");
 }
 
-/* Applies the plan, and lists the keys that had to be skipped after all. Returns the exit code. */
+/* Applies the plan, and lists the keys that were planned but then had to be skipped. Returns the exit code. */
 static int undo_execute(struct call_run *run, struct undo_plan *plan)
 {
     struct buffer planned = {0}, out = {0};

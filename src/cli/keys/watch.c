@@ -46,7 +46,7 @@ static char *format_quoted_variable(const char *name, struct bytes value)
     return variable;
 }
 
-/* Returns the command's exit code, or CLI_FAILED. */
+/* Runs the child command for one event. Returns its exit code, or CLI_FAILED if it can't be started. */
 static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *event)
 {
     struct session *session = watch->session;
@@ -106,8 +106,7 @@ static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb
     return watch->again ? CLI_OK : remote_fail(session, NULL);
 }
 
-/* Handles one response: records the revision to resume at, calls `print`, and runs the command for each event. For
-   callers that run their own loop instead of watch_follow. */
+/* Handles one response: records the revision to resume at, calls `print`, and runs the child command for each event. */
 static int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
 {
     watch->renewed = false;

@@ -15,10 +15,10 @@ struct resumable_watch {
     char **command; /* argv to run for each event, after `print`; or NULL */
 
     /* Internal state; the caller zeroes it. */
-    bool cancelled; /* by the server */
+    bool cancelled; /* the server has canceled the watch */
     bool compacted; /* the history that the watch needs is compacted */
     bool stopped;   /* a signal arrived while the child was running */
-    bool renewed;   /* the auth token was renewed; allowed once between successful responses */
+    bool renewed;   /* the auth token was renewed since the last successful response, so it isn't renewed again */
     bool again;     /* the stream must be reopened */
 };
 

@@ -22,7 +22,7 @@
 #define DAY_S 86400
 #define DATE_BYTES 64
 
-/* Returns the certificate's effective uses: without hosts, a server can't use it. */
+/* Returns the certificate's effective uses. A certificate that names no hosts can't be used by a server. */
 static unsigned real_uses(const struct certificate *certificate)
 {
     return certificate->host_count > 0 ? certificate->uses : certificate->uses & ~(unsigned)CERTIFICATE_SERVER;
@@ -258,7 +258,8 @@ static void show_file(struct cert_show *show, const char *path)
     for (size_t i = 0; i < file.certificate_count; i++) warn_about_certificate(show, file.certificates[i]);
     check_paired_file(show, &file);
     if (show->warnings.size > 0) show->exit_code = CLI_FAILED;
-    /* Mounted secret volumes often have this mode, so it is a warning and doesn't affect the exit code. */
+    /* A key file that others can read doesn't affect the exit code, since mounted secret volumes often have such
+       permissions. */
     if (file.key != NULL && file.is_public)
         cert_show_warn(show, "the key is readable by other users; run chmod 600 %s", path);
     if (show->json) {
@@ -352,7 +353,8 @@ static void cert_add_result(void *user, struct cert_result *result)
     cert_result_free(result);
 }
 
-/* Prints the JSON results. After a failure only the failure is printed, so that there is one JSON value. */
+/* Prints the buffered results for --json, unless the command failed. In that case the error was already printed, and
+   stdout must contain only one JSON value. */
 static int cert_finish_output(struct cert_options *options, int exit_code)
 {
     if (options->files.json && exit_code == CLI_OK) {
@@ -414,7 +416,7 @@ static char *describe_member(const struct configured_member *member)
     return (char *)text.data;
 }
 
-/* `node` is "NAME" or "NAME=HOST", or "" if no node was named. */
+/* Prints how to use the new certificates. `node` is "NAME" or "NAME=HOST", or "" if no node was named. */
 static void print_first_use(const char *directory, const char *node)
 {
     char name[CERTIFICATE_NAME_CHARACTERS_MAX + 1];

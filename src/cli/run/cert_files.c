@@ -71,7 +71,7 @@ static enum error check_existing_certificate(const struct cert_files *files, con
     return ERR_OK;
 }
 
-/* Reads the key, if any, that an interrupted command left without a certificate. */
+/* Reads the private key, if any, that an interrupted `coracle cert` left without a certificate. */
 static int read_orphaned_key(const struct cert_files *files, const char *path, struct certificate_file *out)
 {
     char text[ERROR_TEXT_BYTES];
@@ -133,7 +133,7 @@ static int ensure_certificate(struct cert_files *files, struct certificate_reque
     if (exit_code == CLI_OK && old != NULL && check_existing_certificate(files, request, old, text) != ERR_OK) {
         exit_code = cli_fail_with(files->json, ERR_EXISTS, "%s %s", out->path, text);
     } else if (exit_code == CLI_OK && old != NULL && !files->renew) {
-        out->certificate = old; /* and out->outcome is CERT_KEPT */
+        out->certificate = old; /* out->outcome stays CERT_KEPT */
         old = NULL;
     } else if (exit_code == CLI_OK) {
         const char **hosts = old != NULL ? keep_hosts(request, old) : NULL;
@@ -356,7 +356,8 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
     return exit_code;
 }
 
-/* Checks that issue_ca_certificate would reproduce this CA's subject, which may not hold for a CA from another tool. */
+/* Checks that the CA can be renewed: issue_ca_certificate must be able to reproduce its subject. A CA from another tool
+   may fail this check. */
 static int check_ca_renewable(const struct cert_files *files, const char *path)
 {
     char subject[ERROR_TEXT_BYTES];

@@ -15,7 +15,7 @@
 #include "os/certificate.h"
 
 #define CERT_FILES_CA "ca"
-#define CERT_FILES_ADMINISTRATOR "root" /* the superuser */
+#define CERT_FILES_ADMINISTRATOR "root" /* the root user's name */
 #define CERT_FILES_CA_DAYS 3650
 
 struct cert_files {
@@ -31,7 +31,7 @@ enum cert_outcome { CERT_KEPT, CERT_MADE, CERT_RENEWED };
 
 struct cert_result {
     enum cert_outcome outcome;
-    char *path; /* of the certificate */
+    char *path; /* the certificate file's path */
     struct certificate *certificate;
 };
 void cert_result_free(struct cert_result *result);

@@ -215,8 +215,8 @@ static bool read_view(const struct local_cluster *cluster, uint32_t i, const str
            view_matches_data(&cluster->nodes[i], view);
 }
 
-/* Returns true if every node that this process started or reconnected responds and knows the leader. Stores the
-   leader's name in `leader`, or "" if reading it needs authentication. */
+/* Returns true if every node that this process started or reconnected is responding and knows the leader. Stores the
+   leader's name in `leader`, or "" if the nodes require authentication to reveal it. */
 static bool all_nodes_know_leader(const struct local_cluster *cluster, const struct remote_options *options,
                                   char *leader, size_t capacity)
 {
@@ -467,8 +467,8 @@ static void find_leader(const struct local_cluster *cluster, struct remote_optio
     node_responses_free(responses, count);
 }
 
-/* A partitioned leader accepts writes until it notices the loss of its quorum, and their outcome is unknown. So wait
-   until node i reports no leader, or can't be queried. */
+/* Waits until node i, which was just partitioned, reports no leader or can't be queried. Until a partitioned leader
+   notices the loss of its quorum, it still accepts writes, whose outcome is then unknown. */
 static void wait_until_leaderless(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
 {
     time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
@@ -520,7 +520,7 @@ static int inject_node_fault(struct local_cluster *cluster, struct remote_option
     return CLI_OK;
 }
 
-/* `table` supplies the help texts. */
+/* Implements `cluster kill` and `cluster cut`. `table` supplies the help texts. */
 static int fault_command(struct option_table table, enum fault fault, int argument_count, char **arguments)
 {
     const char *directory = local_cluster_default_directory(), *name;
@@ -568,7 +568,7 @@ static int cluster_cut_command(int argument_count, char **arguments)
     return fault_command(table, FAULT_CUT, argument_count, arguments);
 }
 
-/* A NULL `name` selects all nodes that are stopped or partitioned. */
+/* Restarts or reconnects the named node. If `name` is NULL, does so for all nodes that are stopped or partitioned. */
 static int start_nodes(struct local_cluster *cluster, const char *name)
 {
     char leader[NODE_ID_BYTES_MAX + 1];

@@ -71,7 +71,7 @@ static char *resolve_existing_path(const char *path)
     return copy;
 }
 
-/* Frees `text`. */
+/* Writes `text` to the file, and frees `text`. On failure, prints the error and returns false. */
 static bool write_and_free(const char *path, struct buffer *text)
 {
     FILE *stream = fopen(path, "we");
@@ -82,7 +82,8 @@ static bool write_and_free(const char *path, struct buffer *text)
     return good;
 }
 
-/* Writes a new secret that only the owner can read. An interrupted `init` may have left one behind. */
+/* Writes a new cluster secret, readable only by the file's owner. Replaces a file that an interrupted `cluster init`
+   may have left behind. */
 static bool create_secret(const char *directory)
 {
     char *path = local_cluster_path(directory, SECRET, NULL);
@@ -147,7 +148,8 @@ static void add_security(struct buffer *node, const char *directory, const char 
         json_append_format(node, ",\n  %s: %s", files[i].field, path);
         mem_free(path);
     }
-    /* Client certificates come from the same CA, but only node certificates cover a host name. */
+    /* The host name check keeps clients from posing as peers: their certificates come from the same CA, but only node
+       certificates cover a host name. */
     buffer_append_string(node, ",\n  \"client_cert_auth\": true,\n  \"peer_cert_allowed_hostname\": \"localhost\"");
 }
 
@@ -253,7 +255,8 @@ static bool port_is_in_use(const char *host, uint16_t port)
 #define PORT_TRIES 20
 #define PORT_RETRY_US 50000
 
-/* A node that was just killed keeps its ports until its last thread has exited. */
+/* Returns true if the port is still in use after several tries. A node that was just killed keeps its ports until its
+   last thread has exited. */
 static bool port_stays_in_use(const struct member_url *url)
 {
     for (int tries = 1; port_is_in_use(url->host, url->port); tries++) {

@@ -8,7 +8,7 @@
  *      DIR/<node>/data/           its data; delete it to simulate a wiped disk
  *      DIR/<node>/server.log      its log messages
  *      DIR/<node>/pid             the PID of the running process
- *      DIR/<node>/cut             created by the node while it is partitioned (node/cut_switch.h)
+ *      DIR/<node>/cut             created by the node while it is partitioned (node/context.h)
  */
 #ifndef CORACLE_CLI_RUN_LOCAL_CLUSTER_H
 #define CORACLE_CLI_RUN_LOCAL_CLUSTER_H
@@ -18,7 +18,8 @@
 #include "node/join.h"
 
 struct local_node {
-    char *config_file; /* owned; absolute, since it also identifies the node's process */
+    /* owned; an absolute path, since the node's process is recognized by this path in its command line */
+    char *config_file;
     char *log_file;
     char *pid_file;
     char *cut_file;
@@ -26,11 +27,11 @@ struct local_node {
     pid_t pid;     /* 0 if the node isn't running */
     bool is_child; /* started by this process */
     bool is_cut;   /* running, but partitioned from the others */
-    bool rejoins;  /* this process has healed its partition */
+    bool rejoins;  /* this process has healed the node's partition */
 };
 
 struct local_cluster {
-    char *directory; /* absolute */
+    char *directory; /* an absolute path */
     struct configuration members;
     struct local_node nodes[MEMBERS_MAX]; /* in the order of `members` */
     /* The TLS files with which commands connect. NULL if the cluster doesn't use TLS. */

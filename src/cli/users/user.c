@@ -31,8 +31,9 @@ static bool new_password_from_argument(const char *where, const char *text, stru
     return true;
 }
 
-/* Behaves like etcdctl. If stdin isn't a terminal, the password is its first line, or that line's first word with
-   --interactive=false. It may be empty. Doesn't wait for EOF, since more input may follow. */
+/* Gets a new password as etcdctl does. If stdin isn't a terminal, the password is the first line of stdin, or that
+   line's first word with --interactive=false. The password may be empty. Doesn't wait for EOF, since more input may
+   follow. */
 static bool new_password_as_etcdctl(const char *user, const char *visible, struct buffer *out)
 {
     char *line = NULL;
@@ -49,7 +50,8 @@ static bool new_password_as_etcdctl(const char *user, const char *visible, struc
     return true;
 }
 
-/* `after_name` is the password in NAME:PASSWORD, or NULL. */
+/* Gets the new password from the arguments, a file or a prompt. `after_name` is the password in NAME:PASSWORD, or
+   NULL. */
 static bool read_new_password(struct call_run *run, const char *after_name, struct buffer *out)
 {
     const char *user = run->arguments[0];

@@ -303,7 +303,7 @@ static void revoked_certificates_are_rejected(void **state)
     write_revocations("client", server.crl_file);
     tls_fixture_begin(&server, &client);
     assert_false(can_exchange_data("localhost"));
-    await_line("the certificate of CN=client was revoked, says ");
+    await_line("the certificate of CN=client is revoked according to ");
     tls_fixture_end();
 }
 

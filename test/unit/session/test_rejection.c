@@ -24,7 +24,7 @@ static void ranges_are_named_as_people_mean_them(void **state)
         {{(const uint8_t *)"a\nb", 3}, {NULL, 0}, "\"a\\x0ab\""},
         {{(const uint8_t *)"config/", 7}, {(const uint8_t *)"config0", 7}, "keys with prefix \"config/\""},
         {{(const uint8_t *)"a", 1}, {(const uint8_t *)"c", 1}, "keys from \"a\" up to \"c\" (exclusive)"},
-        {{(const uint8_t *)"a", 1}, {(const uint8_t *)"", 1}, "keys from \"a\" on"},
+        {{(const uint8_t *)"a", 1}, {(const uint8_t *)"", 1}, "keys from \"a\" onward"},
         {{(const uint8_t *)"", 1}, {(const uint8_t *)"", 1}, "all keys"},
         {{NULL, 0}, {(const uint8_t *)"", 1}, "all keys"},
     };
@@ -81,14 +81,15 @@ static void users_and_roles_are_named(void **state)
     grant.user = (char *)"alice";
     grant.role = (char *)"reader";
     expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_USER_NOT_FOUND,
-           "unknown user \"alice\"; `coracle user list` shows them");
+           "there is no user \"alice\"; `coracle user list` shows them");
     expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_ROLE_NOT_FOUND,
-           "unknown role \"reader\"; `coracle role list` shows them");
+           "there is no role \"reader\"; `coracle role list` shows them");
     /* For a request about a single object, the message contains its name. */
     Etcdserverpb__AuthRoleAddRequest add = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     add.name = (char *)"reader";
     expect(&root, ETCD_ROLE_ADD, &add.base, ERR_ROLE_EXISTS, "role \"reader\" already exists");
-    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_BAD_PASSWORD, "the password of \"root\" is wrong, or user not found");
+    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_BAD_PASSWORD,
+           "the password of \"root\" is wrong, or there is no such user");
     expect(&root, ETCD_ROLE_ADD, &add.base, ERR_TOO_LARGE, NULL);
 }
 

@@ -38,7 +38,7 @@ _Static_assert(REPLOG_COMMAND_BYTES_MAX + ENTRY_IDENTITY_BYTES <= ENTRY_PAYLOAD_
 #define CHUNK_TYPE 3u
 #define CHUNK_BYTES SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET
 
-/* A command or a read. Its address serves as the request ID. */
+/* One call of replog_propose or replog_read. The address of this struct serves as the request ID. */
 struct embed_call {
     TAILQ_ENTRY(embed_call) next;
     void (*done)(void *request, enum replog_result result);
@@ -62,7 +62,7 @@ struct replog_node {
     struct logger logger;
     void (*log_callback)(void *user, enum replog_level level, const char *event, const char *details);
     struct member_config config;
-    char *paths[5]; /* strings of the config */
+    char *paths[5]; /* the file and directory paths that `config` points to; owned by the node */
 
     struct os_loop *loop;
     struct os_disk disk, writer_disk;
@@ -170,7 +170,8 @@ static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
 static void replog_node_on_response(void *machine, const struct replog_response *from)
 {
     struct replog_node *node = machine;
-    /* The error may come from a diverged leader, while this member's state is correct. */
+    /* ERR_DIVERGED may come from a diverged leader while this member's own state is correct. The outcome is then
+       reported as unknown. */
     bool is_others = from->error == ERR_DIVERGED && !replog_current(member_replog(node->member))->diverged;
     embed_complete_call(node, &node->submitted, (struct embed_call *)(uintptr_t)from->request,
                         is_others ? REPLOG_UNKNOWN : embed_result_of(from->error));
@@ -293,7 +294,8 @@ void replog_read(struct replog_node *node, void (*done)(void *request, enum repl
     embed_queue_call(node, NULL, done, request);
 }
 
-/* Submits the queued requests. Until the member has joined its cluster, they wait, at most until their deadline. */
+/* Submits the queued requests to the log. If the member hasn't joined its cluster yet, a request stays queued until its
+   deadline. */
 static void embed_submit_queued(struct replog_node *node)
 {
     time_ns now = loop_now(embed_loop(node));
@@ -453,7 +455,8 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
-    config->version = "replog-" REPLOG_VERSION; /* a single word (peer_hello) that doesn't parse as a release */
+    /* The version must be a single word (see peer_hello), and must not parse as a Coracle release. */
+    config->version = "replog-" REPLOG_VERSION;
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
         snprintf(text, REPLOG_TEXT_BYTES, "a cluster must have 1 to %d members, not %zu", VOTERS_MAX,
                  options->member_count);
@@ -598,7 +601,7 @@ void replog_look(const struct replog_node *node, struct replog_report *out)
     if (leader != NULL) out->leader = leader->node_id;
 }
 
-/* Fails all remaining requests. Requests that their callbacks submit are dropped without a callback. */
+/* Fails all remaining requests. If their `done` callbacks submit new requests, those are dropped without a callback. */
 static void embed_fail_all_calls(struct replog_node *node)
 {
     struct embed_call *call;
@@ -617,7 +620,7 @@ void replog_close(struct replog_node *node)
     if (node == NULL) return;
     node->phase = NODE_STOPPED;
     if (node->loop != NULL) {
-        /* Disk jobs in flight reference the member and may still complete calls, so stop the writer thread first. */
+        /* Stop the writer thread first: disk jobs in flight point to the member, and may still complete requests. */
         if (node->disk_queue != NULL) os_disk_queue_free(node->disk_queue);
         embed_fail_all_calls(node);
         member_free(node->member);

@@ -39,7 +39,8 @@ struct disk {
 };
 
 struct disk_operations {
-    /* ERR_NO_FILE, ERR_EXISTS, ERR_NO_PERMISSION, ERR_NO_SPACE, ERR_IO. The caller owns `out` until `close`. */
+    /* Opens a file. The caller owns *out until `close`. Errors: ERR_NO_FILE, ERR_EXISTS, ERR_NO_PERMISSION,
+       ERR_NO_SPACE, ERR_IO. */
     enum error (*open)(struct disk *disk, const char *path, unsigned flags, struct disk_file **out);
     void (*close)(struct disk *disk, struct disk_file *file);
     enum error (*size)(struct disk *disk, struct disk_file *file, uint64_t *out);
@@ -77,9 +78,9 @@ struct disk_operations {
     /* Returns a number that identifies the file while it exists, like an inode number: a rename preserves it, and a
        copy gets a different one. Returns 0 if the file doesn't exist or the file system has no such identifier. */
     uint64_t (*identity)(struct disk *disk, const char *path);
-    /* Returns true if another process may be copying the data directory file by file. While it is, the caller should
-       not delete, rename or recycle files, but may keep writing. Returns false if the path's file system is nearly
-       full. Called on the core thread. */
+    /* Returns true if another process may be copying the data directory file by file. During such a copy, the caller
+       should not delete, rename or recycle files, but may keep writing. Always returns false if the path's file system
+       is nearly full. Called on the core thread. */
     bool (*is_being_copied)(struct disk *disk, const char *path);
 };
 
@@ -190,7 +191,8 @@ struct disk_job {
     void (*run)(struct disk_job *job, struct disk *disk); /* called on the writer thread */
     void (*done)(struct disk_job *job);                   /* called on the core thread, in execution order */
     bool urgent; /* runs before all non-urgent jobs; for the WAL and the Raft state */
-    /* If not NULL, the job consists of this one write, and the queue may perform it without calling `run`. */
+    /* If not NULL, the job consists of this single file write, and the queue may perform the write itself instead of
+       calling `run`. */
     struct disk_write *write;
     STAILQ_ENTRY(disk_job) in_queue; /* private to the queue */
 };

@@ -24,10 +24,9 @@ struct loop_handler {
 struct loop_operations {
     /* Returns the monotonic time, which is constant within a loop iteration. */
     time_ns (*now)(struct loop *loop);
-    /* Returns monotonic time without caching it, to measure durations within a loop iteration. */
-    time_ns (*precise_now)(
-        struct loop *
-            loop); /* Returns the wall-clock time since the Unix epoch. It may jump, so never use it to measure durations. */
+    /* Returns the monotonic time, without caching it. Use it to measure durations within a loop iteration. */
+    time_ns (*precise_now)(struct loop *loop);
+    /* Returns the wall-clock time since the Unix epoch. It may jump, so never use it to measure durations. */
     time_ns (*wall_clock)(struct loop *loop);
     /* Sets the deadline of the handler's single timer, replacing the previous one. TIME_NS_NEVER clears the timer. */
     void (*set_timer)(struct loop *loop, time_ns deadline);

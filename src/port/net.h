@@ -15,12 +15,12 @@
 #include "base/error.h"
 #include "base/types.h"
 
-/* `drained` is guaranteed to be called only if more than this many bytes were queued. */
+/* The `drained` callback is guaranteed only if more than this many bytes were queued on the stream. */
 #define NET_DRAINED_BYTES_MIN (16u * 1024)
 
 #define NET_EXPORTER_BYTES 32u
 
-struct net_stream; /* both are defined by the implementation */
+struct net_stream; /* this and net_listener are defined by the implementation */
 struct net_listener;
 
 enum net_close_reason {
@@ -51,9 +51,9 @@ struct net_stream_handler {
     void (*received)(void *user, struct bytes bytes);
     /* All queued bytes were passed to the operating system. See NET_DRAINED_BYTES_MIN. */
     void (*drained)(void *user);
-    /* The peer half-closed the stream, and may still be reading. The stream stays open until the callee closes it. If
-       this callback is NULL, closed(NET_CLOSED_BY_PEER) is called instead. The simulator has no half-close, and always
-       does the latter. */
+    /* The peer half-closed the stream, and may still be reading. The stream stays open until its owner closes it. If
+       this callback is NULL, closed(NET_CLOSED_BY_PEER) is called instead. The simulator has no half-close, so it
+       always calls `closed`. */
     void (*ended)(void *user);
     void (*closed)(void *user, enum net_close_reason reason);
 };
@@ -62,9 +62,10 @@ struct net_listener_handler {
     /* The callee owns `stream`, and must attach or close it before returning. `peer` is the remote address as text, and
        is valid until the callback returns. */
     void (*accepted)(void *user, struct net_stream *stream, const char *peer);
-    /* The number of file descriptors that accepted streams must leave free for other uses, capped at half of the
-       process's limit. When only these are left, new connections are reset without calling `accepted`. A closed stream
-       holds its descriptor until the peer has closed too. The simulator has no such limit. */
+    /* The number of file descriptors that this listener must leave free for other uses, capped at half of the process's
+       descriptor limit. When only the reserved descriptors are left, new connections are reset without calling
+       `accepted`. A closed stream holds its descriptor until the peer has closed too. The simulator has no descriptor
+       limit. */
     uint32_t reserved_fds;
     /* If true, net_stop_listening first accepts the connections in the listen backlog. If false, they are reset. The
        simulator has no backlog. */
@@ -93,16 +94,16 @@ struct net_operations {
     void (*write)(struct net_stream *stream, const struct bytes *parts, size_t part_count);
     /* Returns the number of bytes that are still queued in this process. */
     size_t (*queued_bytes)(const struct net_stream *stream);
-    /* Pauses or resumes `received`. While the stream is paused, backpressure slows the sender down. */
+    /* Pauses or resumes the `received` callbacks. While the stream is paused, backpressure slows the sender down. */
     void (*pause)(struct net_stream *stream, bool paused);
     /* Sends the queued bytes, then shuts the stream down gracefully. */
     void (*close)(struct net_stream *stream);
     /* Drops the queued bytes and resets the stream. */
     void (*abort)(struct net_stream *stream);
-    /* See net_common_name. NULL if peers never have a common name, as in the simulator. */
+    /* Implements net_common_name. This pointer is NULL if peers never have a common name, as in the simulator. */
     const char *(*common_name)(const struct net_stream *stream);
-    /* See net_certificate_covers_host. NULL means that every host is accepted, as in the simulator and on the client
-       port. */
+    /* Implements net_certificate_covers_host. If this pointer is NULL, every host is accepted, as in the simulator and
+       on the client port. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
     /* See net_exporter. NULL if the implementation has no TLS exporter. */
     bool (*exporter)(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES]);

@@ -13,9 +13,10 @@ void apply_reset_budget(struct replog *replog)
 }
 
 /*
- * Charges the entry's cost to the apply budget. Returns false if the entry must wait for the next tick. An entry that
- * costs more than the full budget gets a tick to itself, but only after its commit index was sent to the followers. All
- * members are then busy with it at the same time, so none mistakes a busy peer for a failed one.
+ * Charges the entry's cost to the apply budget. Returns false if the entry must wait for the next tick.
+ *
+ * An entry that costs more than the full budget gets a tick to itself, but only after the followers were told that it
+ * is committed. All members then apply the entry at the same time, so none mistakes a busy peer for a failed one.
  */
 static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_t work)
 {
@@ -29,9 +30,9 @@ static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_
 }
 
 /*
- * Skips an invalid entry, as every member does. Leaders validate entries (proposals.c), so it stems from another
- * version or from faulty memory. Exiting instead would crash every member at every start. The error is part of the
- * apply hash, so a member that does decode the entry is detected as diverged.
+ * Skips an invalid entry, as every member does. Leaders validate entries (proposals.c), so an invalid one comes from
+ * another software version or from faulty memory. Exiting instead would crash every member at every start. Skipping
+ * changes the apply hash, so a member that does decode the entry is detected as diverged.
  */
 static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
@@ -83,7 +84,7 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     } else if (is_change) {
         apply_members(replog, entry);
     } else {
-        /* This version appends no commands from non-members. */
+        /* A slot can always be freed, because this software version appends no commands from non-members. */
         sessions_reserve_slot(&replog->sessions, &replog->members);
         bool first = sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
         if (!first) PROBE(DUPLICATE_DROPPED);
@@ -115,8 +116,8 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
     struct raft_status status = raft_status(replog->raft);
     replog->apply_waits = false;
     raft_index last = status.commit;
-    /* A snapshot can begin only when the applied index is locally durable. If the other disks are faster, that might
-       never happen, so stop applying at the durable index while a snapshot is due. */
+    /* A snapshot can begin only when the applied index is durable on the local disk. If the other members' disks are
+       faster, that might never happen. So while a snapshot is due, don't apply beyond the durable index. */
     bool waits = replog->snapshot_waits && !replog_disk_hangs(replog);
     if (waits && status.durable_index < last) last = status.durable_index;
     if (last <= replog->current.applied) return;

@@ -27,11 +27,13 @@ struct command_session {
     member_id member;
     uint64_t incarnation;
     uint64_t highest;
-    uint64_t window[SESSION_WINDOW / 64]; /* bit (sequence % SESSION_WINDOW), for the last SESSION_WINDOW sequences */
+    /* A bitmap of the last SESSION_WINDOW sequence numbers. Bit (sequence % SESSION_WINDOW) is set once the command is
+       admitted. */
+    uint64_t window[SESSION_WINDOW / 64];
 };
 
 struct sessions {
-    struct command_session *slots; /* SESSIONS_MAX */
+    struct command_session *slots; /* an array of SESSIONS_MAX elements */
     uint32_t count;
     uint64_t machine_number;
 };
@@ -56,7 +58,7 @@ uint64_t sessions_incarnation(const struct sessions *sessions, member_id member)
 uint64_t sessions_digest(const struct sessions *sessions);
 
 void sessions_encode(const struct sessions *sessions, struct buffer *out);
-/* Replaces the contents. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
+/* Replaces the sessions with the decoded payload. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
 enum error sessions_decode(struct sessions *sessions, struct bytes payload);
 
 #endif

@@ -17,7 +17,8 @@
 
 #include "replog/replog_internal.h"
 
-/* Long enough for running members to apply and report the same indexes many times. */
+/* How long the leader waits for a quorum of matching hashes. This is long enough for running members to apply and
+   report the same indexes many times. */
 #define VERDICT_TIMEOUT(replog) (2 * (replog)->config.raft.election_timeout)
 
 void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects)
@@ -108,7 +109,8 @@ static void divergence_notify_minority(struct replog *replog, struct replog_effe
     }
 }
 
-/* Returns the lowest index at which a member differs that hasn't been notified yet, or 0 if there is none. */
+/* Returns the lowest log index at which a peer's hash differs from the leader's, or 0 if there is none. Peers that were
+   already notified of their divergence are ignored. */
 static raft_index first_unnotified_difference(const struct replog *replog)
 {
     raft_index oldest = 0;
@@ -158,7 +160,8 @@ void divergence_compare(struct replog *replog, const struct peer_message *messag
     if (status.role != RAFT_LEADER || message->hash_index == 0 || peer_view == NULL) return;
     if (replog->config.raft.witness) return;
     const struct hash_point *own = &replog->hashes[message->hash_index % HASH_RING];
-    if (own->index != message->hash_index) return; /* too old, or not applied on this member yet */
+    /* The reported index is too old, or this member hasn't applied it yet. */
+    if (own->index != message->hash_index) return;
     struct peer_hash *peer = &peer_view->state;
     if (own->hash == message->apply_hash) {
         if (message->hash_index > peer->agreed) peer->agreed = message->hash_index;

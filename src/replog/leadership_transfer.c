@@ -21,15 +21,17 @@
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
-/* The minimum time between two transfers because of the disk. It matters when disks are repeatedly filled and freed. */
+/* The minimum time between two leadership transfers caused by a full or slow disk. It prevents flapping when disks are
+   repeatedly filled and freed. */
 #define TRANSFER_INTERVAL(replog) (5 * (replog)->config.raft.election_timeout)
 
 /* How long a member reports priority 0 after it gave up leadership, in multiples of priority_pause. */
 #define PRIORITY_SUSPENSION_PAUSES 10
-/* The cap on the exponential backoff. */
+/* The maximum number of times that a transfer backoff is doubled. */
 #define DOUBLINGS_MAX 6u
 
-/* Returns the end of a backoff of `pauses` * priority_pause * 2^*earlier_count, and increments *earlier_count. */
+/* Returns the time at which a backoff ends, and increments *earlier_count. The backoff lasts `pauses` times
+   priority_pause, doubled for each earlier backoff. */
 static time_ns leadership_back_off(const struct replog *replog, time_ns pauses, uint32_t *earlier_count)
 {
     time_ns wait = pauses * replog->config.priority_pause << *earlier_count;
@@ -42,8 +44,8 @@ static bool peer_is_healthy(const struct raft_peer_status *peer)
     return peer->recently_active && !peer->recovering && !peer->needs_snapshot;
 }
 
-/* Returns true if leadership may be transferred to the member. Proposals are blocked during a transfer, so one that
-   can't succeed must not begin. */
+/* Returns true if leadership may be transferred to the member. Proposals are blocked during a transfer, so the leader
+   must not begin a transfer that can't succeed. */
 static bool leadership_is_valid_target(const struct replog *replog, member_id member)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, member);
@@ -146,7 +148,7 @@ static member_id best_voter_with_space(struct replog *replog)
     uint32_t count = raft_peers(replog->raft, peers);
     member_set with_space = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct peer_view *peer_view = replog_peer_view(replog, peers[i].id); /* NULL if just added */
+        const struct peer_view *peer_view = replog_peer_view(replog, peers[i].id); /* NULL if the peer was just added */
         if (!peer_is_healthy(&peers[i]) || peer_view == NULL || !peer_view->has_space) continue;
         with_space |= configuration_set_of(members, peers[i].id);
         if (!configuration_may_lead(members, peers[i].id)) continue;
@@ -155,7 +157,8 @@ static member_id best_voter_with_space(struct replog *replog)
     return best != NULL && configuration_is_quorum(members, with_space) ? best->id : 0;
 }
 
-/* Returns true if the local disk lags behind the quorum: many entries are already applied, but not yet durable here. */
+/* Returns true if the local disk lags behind the quorum: many entries are already applied, but not yet durable on this
+   member. */
 static bool has_slow_disk(const struct replog *replog, const struct raft_status *status)
 {
     return status->undurable_bytes > status->unapplied_bytes + replog->config.raft.unapplied_bytes_max / 2;
@@ -185,8 +188,8 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
 
 /* ---- priorities ---- */
 
-/* Returns true if the peer has had a higher priority, and been healthy and caught up, for steady_time. Must be called
-   on each tick. */
+/* Returns true if, for the last steady_time, the peer has been healthy, caught up, and of higher priority than this
+   leader. Must be called on each tick. */
 static bool leadership_track_eligibility(struct replog *replog, struct peer_view *peer_view)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);

@@ -47,8 +47,8 @@ static void reader_enqueue(struct replog *replog, struct pending_reader reader)
 void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind)
 {
     uint32_t in_flight = replog->queued.count + replog->in_round.count + replog->waiting.count;
-    /* Snapshot requests can remain pending long after their clients have timed out. They count against the limit for
-       new snapshot requests, but not against the limit for reads. */
+    /* Requests for a snapshot can remain pending long after their clients have timed out. Count them toward
+       requests_max only when admitting another snapshot request, so that they can't block reads. */
     if (kind == READER_SNAPSHOT) in_flight += replog->snapshot_waiter_count;
     enum error rejected = ERR_OK;
     if (in_flight >= replog->config.requests_max) rejected = ERR_OVERLOADED;
@@ -161,7 +161,7 @@ static void reader_list_expire(struct replog *replog, struct reader_list *list, 
         if (reader->deadline > replog->current.now) {
             if (reader->deadline < replog->readers_deadline) replog->readers_deadline = reader->deadline;
             list->items[kept++] = *reader;
-        } else if (reader->kind != READER_LEADER) { /* the state machine expires its own requests */
+        } else if (reader->kind != READER_LEADER) { /* the state machine times out its own leadership checks */
             reader_respond(replog, reader, error);
         }
     }
@@ -174,14 +174,15 @@ void reads_expire(struct replog *replog)
     replog->readers_deadline = TIME_NS_NEVER;
     reader_list_expire(replog, &replog->queued, raft_status(replog->raft).leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
-    /* No read waits for this barrier any longer. If its reply was lost, it must not block the next barrier. */
+    /* If all reads of the current barrier have expired, abandon the barrier. Its reply may have been lost, which must
+       not block the next barrier. */
     if (replog->in_round.count == 0) replog->round_active = false;
     reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);
 }
 
 void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects)
 {
-    /* Both callers call replog_fail_machine_requests first. Otherwise the state machine would react to the failed
+    /* Callers must call replog_fail_machine_requests first. Otherwise the state machine would react to the failed
        leadership checks by starting new ones. */
     reader_list_fail(replog, &replog->queued, error, effects);
     reader_list_fail(replog, &replog->in_round, error, effects);

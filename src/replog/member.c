@@ -17,7 +17,7 @@
 /* The extra WAL that is retained while a peer receives and loads a snapshot, as a multiple of the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
-/* The number of the final save, which records a clean shutdown. */
+/* The sequence number of the last save of the Raft state, which records a clean shutdown. */
 #define SAVE_OF_STOP UINT64_MAX
 
 /* ---- disk ---- */
@@ -105,7 +105,8 @@ static void member_on_log_read(void *user, uint64_t peer, struct entry *const *e
 
 /* ---- log compaction on a witness (struct witness_files) ---- */
 
-/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. */
+/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. On a
+   witness, it is the snapshot's index or the saved log base, whichever is higher. */
 static raft_index witness_files_covered(const struct witness_files *files)
 {
     raft_index base = state_file_saved(files->state_file)->base.index;
@@ -121,8 +122,8 @@ static bool witness_files_are_complete(const struct witness_files *files, const 
     return snapshot > 0 && snapshot + 1 >= status.first_index;
 }
 
-/* Returns the snapshot that the witness needs. `oldest_end` is the last index of the oldest segment, or 0 if that
-   segment can't be removed yet. */
+/* Returns which snapshot the witness should request from the leader; index 0 means none. `oldest_end` is the last index
+   of the oldest WAL segment, or 0 if that segment can't be removed yet. */
 static struct snapshot_demand witness_snapshot_demand(const struct witness_files *files, const struct replog *replog,
                                                       raft_index oldest_end)
 {
@@ -135,7 +136,8 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
     if (wal_corrupt_segments(files->wal, &corrupt_until) > 0 && corrupt_until > covered) {
         return (struct snapshot_demand){corrupt_until, .urgent = true};
     }
-    /* No snapshot is needed if the data members have these entries, because the base will soon advance past them. */
+    /* No snapshot is needed if all data members have the oldest segment's entries. The witness can then drop the
+       segment by advancing its log base (witness_advance_base). */
     if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_demand){0};
     uint64_t bytes = wal_bytes(files->wal);
     bool is_full = replog_current(replog)->disk_full,
@@ -143,8 +145,9 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
     return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
 }
 
-/* Returns true if the base has advanced. Term and chain value are known only for the last applied entry, so that entry
-   is recorded as the next base, and takes effect once all data members have it. */
+/* Advances the witness's log base, the position up to which it may discard its log. Returns true if the base has
+   changed. The base needs a term and a chain value, which are known only for the last applied entry. So that entry is
+   recorded in files->next, and becomes the base once all data members have it. */
 static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
 {
     struct replog_status status = replog_status(replog);
@@ -177,8 +180,8 @@ static enum witness_action witness_files_next(struct witness_files *files, struc
 /* ---- snapshots ---- */
 
 /* Returns how many bytes of WAL before the snapshot at `index` are retained for lagging peers. A peer that is further
-   behind gets the snapshot. Everything written until it has loaded that snapshot must be retained, too, or it would
-   need one snapshot after another. */
+   behind gets the snapshot instead. The entries appended while that peer receives and loads the snapshot must be
+   retained too, or the peer would need one snapshot after another. */
 static uint64_t member_log_tail_bytes(const struct member *member, raft_index index)
 {
     if (member->is_witness) return 0;
@@ -220,7 +223,7 @@ static void member_on_snapshot_aborted(void *user, const char *text)
 {
     struct member *member = user;
     PROBE(SNAPSHOT_ABORTED);
-    wal_release_space(member->wal); /* a full disk may be the reason */
+    wal_release_space(member->wal); /* the snapshot may have failed because the disk is full */
     logger_warn(member->ports.logger, "aborted a snapshot", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));
     if (member->failed || member->replog == NULL) return;
@@ -260,7 +263,8 @@ static void member_on_log_reset(void *user)
     logger_info(member->ports.logger, "installed a snapshot from the leader", "index=%" PRIu64, status.snapshot_index);
 }
 
-/* Resets the WAL, unless a write is in flight. Raft issues no new writes while a snapshot is being installed. */
+/* Continues installing a snapshot by resetting the WAL, unless a WAL write is in flight. Raft issues no new WAL writes
+   during the installation. */
 static void member_continue_install(struct member *member)
 {
     if (member->write_number != 0) return;
@@ -378,9 +382,9 @@ void member_prepare(struct member *member)
     (member->is_witness ? member_compact_witness : member_repair)(member);
 }
 
-/* Records the addresses that the peers announced, because the configuration may be outdated or missing at the next
-   start. This member's own entry changes only through the log. The URL scheme is preserved, because after a start
-   clients use these URLs to find members. */
+/* Copies the addresses that the peers announced into the Raft state, because the configured addresses may be outdated
+   or missing at the next start. This member's own entry changes only through the log. The URL scheme is preserved,
+   because after a restart clients use these URLs to find members. */
 static void member_record_addresses(struct member *member)
 {
     for (uint32_t i = 0; i < member->state.members.count; i++) {
@@ -411,8 +415,8 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     state_file_save(member->startup.state_file, state, save->number);
 }
 
-/* Returns true if a request may be waiting for this message. Only an append with no entries and no read barrier isn't
-   urgent. */
+/* Returns true if a client request may be waiting for this message. All messages are urgent, except an append that
+   carries neither entries nor a read barrier. */
 static bool message_is_urgent(const struct peer_message *message)
 {
     return message->type != PEER_APPEND || message->entry_count > 0 || message->context != 0;
@@ -444,7 +448,8 @@ static void member_execute_effects(struct member *member)
                  read->peer);
     }
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
-        /* The snapshot is useless without the entries that follow it. The next leader will send one. */
+        /* A witness doesn't send its snapshot unless it also has the entries that follow the snapshot. The next leader
+           will send a snapshot instead. */
         if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
         snapshot_store_send(member->snapshots, effects->snapshot_peers[i], replog_consensus(member->replog).term);
@@ -479,7 +484,8 @@ void member_end_iteration(struct member *member)
 
 /* ---- time ---- */
 
-/* A crash extends upgrade_wait by at most this time, or by 1/32 of upgrade_wait if that is less. */
+/* How often the elapsed part of the upgrade wait is saved: at this interval, or every 1/32 of upgrade_wait if that is
+   shorter. A crash extends the wait by at most one interval. */
 #define UPGRADE_SAVE_INTERVAL_S 60
 
 static uint32_t upgrade_waited_s(const struct member *member)

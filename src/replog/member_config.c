@@ -70,13 +70,14 @@ void member_config_defaults(struct member_config *config)
         .rpc_timeout = 1000 * TIME_NS_PER_MS,
         .request_timeout = 7000 * TIME_NS_PER_MS,
         .connect_attempts_max = 5,
-        .segment_bytes = 16ull * 1024 * 1024, /* startup reads up to three segments more than it needs */
+        /* Kept small, because startup reads up to three segments more than it needs. */
+        .segment_bytes = 16ull * 1024 * 1024,
         .snapshot_log_bytes_min = 64ull * 1024 * 1024,
         .snapshot_state_percent = 50,
         .cache_bytes_max = 8ull * 1024 * 1024,
         .log_tail_bytes = 64ull * 1024 * 1024,
         .witness_log_bytes_max = 64ull * 1024 * 1024,
-        .log_fill_bytes = 128 * 1024, /* takes half a millisecond to write */
+        .log_fill_bytes = 128 * 1024, /* writing this much takes about half a millisecond */
         .append_bytes_max = 512ull * 1024,
         .inflight_bytes_max = 4ull * 1024 * 1024,
         .unapplied_bytes_max = 64ull * 1024 * 1024,

@@ -22,9 +22,9 @@ struct member_config {
     /* Nodes that are admitted by name and peer URL although they aren't members yet, such as the pods of a StatefulSet.
        Must outlive the member; may be NULL. */
     const struct configuration *expected_nodes;
-    bool learns;               /* with may_join: stay a learner until an operator promotes this node */
+    bool learns;               /* if this node joins, it stays a learner until an operator promotes it */
     struct member_urls listen; /* the listen addresses for peer connections */
-    const char *log_directory; /* these paths must outlive the member */
+    const char *log_directory; /* this path and the next four must outlive the member */
     const char *log_metadata_file;
     const char *raft_state_file;
     const char *snapshot_directory;
@@ -34,20 +34,20 @@ struct member_config {
     time_ns request_timeout; /* for a request without a deadline */
     time_ns forward_timeout; /* for a command forwarded to the leader; 0: until the request's deadline */
     uint32_t connect_attempts_max;
-    uint64_t segment_bytes; /* of a full-size segment; the first ones are smaller */
+    uint64_t segment_bytes; /* the size of a full WAL segment; the first segments are smaller */
     uint64_t snapshot_log_bytes_min;
     uint32_t snapshot_state_percent;
     uint64_t cache_bytes_max;
-    uint64_t log_tail_bytes;                       /* WAL kept before the snapshot, for lagging peers */
-    uint64_t witness_log_bytes_max;                /* a witness with a larger WAL requests a snapshot */
-    size_t log_fill_bytes;                         /* see wal.h */
+    uint64_t log_tail_bytes;        /* how much WAL from before the latest snapshot is kept for lagging peers */
+    uint64_t witness_log_bytes_max; /* a witness with a larger WAL requests a snapshot */
+    size_t log_fill_bytes;          /* see wal.h */
     uint64_t append_bytes_max, inflight_bytes_max; /* limits for log records sent to a peer, see raft.h */
     uint64_t unapplied_bytes_max;                  /* see raft.h */
-    uint64_t apply_work_max;                       /* see replog.h, also for the next field */
+    uint64_t apply_work_max;                       /* this and memory_budget: see replog_config in replog.h */
     uint64_t memory_budget;
-    uint32_t priority; /* see replog.h, also for the next field */
+    uint32_t priority; /* this and priority_pause: see replog_config in replog.h */
     time_ns priority_pause;
-    time_ns scrub_interval; /* between two passes over all files; 0 disables them (corruption.h) */
+    time_ns scrub_interval; /* the time between two scrub passes over all files; 0 disables the scrub */
     uint64_t scrub_bytes_per_second;
     /* Distinguishes clusters that are bootstrapped with the same members. NULL or "" if there is none. */
     const char *cluster_token;
@@ -58,7 +58,7 @@ struct member_config {
     bool force_start;        /* starts a wiped or new member without waiting for its peers */
     /* Permanently removes all other members, and continues as a single-member cluster with the local data. */
     bool force_new_cluster;
-    uint32_t learners_max; /* see replog.h, also for the next two fields and steady_time */
+    uint32_t learners_max; /* this, upgrade_wait, lenient and steady_time: see replog_config in replog.h */
     time_ns upgrade_wait;
     bool lenient;
     bool names_initial_members; /* `members` comes from a file that an operator wrote for all nodes */
@@ -70,10 +70,12 @@ struct member_config {
 /* Returns this node's entry in config->members. */
 const struct configured_member *member_config_self(const struct member_config *config);
 
-/* Return the newest and the oldest cluster release that this binary supports (configuration.h). */
+/* Returns the newest cluster release that this binary supports (configuration.h). */
 uint32_t member_config_release(const struct member_config *config);
-/* Returns false, with an explanation in `text`, if this binary is too old or too new for the configuration, if the
-   configuration and the settings disagree on whether `self` is a witness, or if a witness has force_new_cluster set. */
+/* Checks that this node can run with the configuration `members`. Returns false, with an explanation in `text`, if:
+   - this binary is too old or too new for the cluster's release;
+   - the configuration and the settings disagree on whether `self` is a witness;
+   - this node is a witness and has force_new_cluster set. */
 bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
                                  member_id self, char text[static ERROR_TEXT_BYTES]);
 
@@ -81,7 +83,7 @@ bool member_config_is_compatible(const struct member_config *config, const struc
 void member_config_defaults(struct member_config *config);
 
 struct member_ports {
-    struct disk *disk; /* for recovery, on the core thread */
+    struct disk *disk; /* synchronous I/O on the core thread, for recovery at startup */
     struct disk_queue *disk_queue;
     struct net *net;
     struct loop *loop;

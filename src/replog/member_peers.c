@@ -13,25 +13,24 @@
 
 /* ---- force_start and force_new_cluster (recovery/recovery.h) ---- */
 
-/* Saves the state synchronously. No other save may be in flight, so the log must not have been stepped yet. */
-/* member_forced_start_check_peer( Cancels the forced start if a peer shows that it was already used.
-   `known_incarnation` is the newest incarnation of this member that the authenticated peer knows, or 0. Must precede
-   the comparison of histories with that peer. Fails the member if the state can't be saved. */
+/* Saves the Raft state synchronously. No other save may be in flight, so call this only before the replicated log's
+   first step. */
 static void forced_start_save_now(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
     if (state_file_save_now(member->startup.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
 }
 
-/* Saves the state at the next flush. The WAL's metadata gets a copy, in case the Raft state file is lost. */
+/* Saves the Raft state at the next flush. The WAL's metadata gets a copy, in case the Raft state file is lost. */
 static void forced_start_save(struct member *member)
 {
     wal_save_identity(member->wal);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
-/* Makes this member the only one, overriding the log. It can lead only once its next term is durable, and that save
-   includes the new configuration and marks force_new_cluster as used. */
+/* Makes this member the cluster's only member, overriding the configuration in the log. The member can lead only once
+   its next term is durable. The same save of the Raft state also records the new configuration, and marks
+   force_new_cluster as used. */
 static void remove_other_members(struct member *member)
 {
     struct replog_status status = replog_status(member->replog);
@@ -60,8 +59,8 @@ static void remove_other_members(struct member *member)
     forced_start_save(member);
 }
 
-/* Returns true if other voters exist and would reach this member at its current address, so a leader may still
-   appear. */
+/* Returns true if force_new_cluster must first wait to see whether a leader appears. That is the case if there are
+   other voters, and they would reach this member at its current address. */
 static bool forced_start_needs_probe(const struct member *member)
 {
     const struct configuration *members = replog_members(member->replog);
@@ -98,6 +97,9 @@ static void member_forced_start_begin(struct member *member)
                 "wait_ms=%lld", (long long)(duration / TIME_NS_PER_MS));
 }
 
+/* Cancels the forced start if a peer shows that an earlier start already used the force setting. `known_incarnation` is
+   the newest incarnation of this member that the authenticated peer knows, or 0. Call this before
+   membership_compare_history for that peer. Fails the member if the Raft state can't be saved. */
 static void member_forced_start_check_peer(struct member *member, uint64_t known_incarnation)
 {
     unsigned settings = forced_start_settings(member->config);
@@ -243,10 +245,12 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
-    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member); /* may fail the member */
+    /* Exits with an error if this node has been rejected for too long. */
+    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member);
 }
 
-/* A peer that is still blocked this long after the verification deadline is logged. In multiples of rpc_timeout. */
+/* A warning is logged if startup verification still blocks a peer this long after its deadline. In multiples of
+   rpc_timeout. */
 #define DISPUTE_TIMEOUTS 3
 
 /* Returns true while startup verification forbids acting on this peer's messages. */
@@ -296,9 +300,9 @@ static void member_advance_verification(struct member *member)
     if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) member_mark_removed(member);
 }
 
-/* Returns true, with the change in `out`, if a member was admitted with a key that isn't pinned. A genuine member
-   proposes this change itself. An impostor wouldn't, so that the real node could still connect with the join token or
-   by address. */
+/* Returns true if a connected member was admitted with a public key that isn't pinned yet, and stores the change that
+   pins the key in `out`. A genuine member proposes this change itself. But an impostor might not, in order to go
+   unnoticed: the real node could then still connect with the join token or by address. */
 static bool find_unpinned_key(const struct member *member, struct member_change *out)
 {
     struct peer_survey survey;
@@ -321,7 +325,8 @@ void member_update_admission(struct member *member)
     time_ns now = member_now(member);
     if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
     struct raft_status status = replog_consensus(member->replog);
-    /* This leader may not have applied an entry that enables authentication. */
+    /* Wait until this leader has applied all entries from earlier terms, since one of them may enable
+       authentication. */
     if (current->applied_term != status.term) return;
 
     struct admission_rules rules = membership_rules(&member->membership, member->replog);
@@ -362,7 +367,8 @@ static void log_policy_change(const struct member *member, const struct configur
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
-/* Passes a new or newly committed configuration to the peer connections, and saves a committed one. */
+/* Passes a new or newly committed configuration to the peer connections. A newly committed configuration is also saved
+   in the Raft state. */
 void member_sync_membership(struct member *member)
 {
     struct membership *membership = &member->membership;
@@ -421,7 +427,8 @@ void member_correct_own_entry(struct member *member)
     member_propose_change(member, &change, 0);
 }
 
-/* Starts a new incarnation, because a peer knows one that this member's files don't record. */
+/* Starts a new incarnation, because a peer knows of an incarnation of this member, or of state, that this member's
+   files don't record. */
 static void member_begin_incarnation(struct member *member, const struct membership_comparison *comparison)
 {
     if (comparison->forgotten != NULL) {

@@ -9,14 +9,14 @@
 
 /* ---- fatal errors ---- */
 
-/* Records a fatal error. From now on nothing is acknowledged (contract rule 7). During startup it isn't logged here,
-   because member_start returns it. */
+/* Records a fatal error. From now on nothing is acknowledged (contract rule 7). During startup the error isn't logged,
+   because member_start returns it to the caller. */
 void member_fail(struct member *member, const char *text)
 {
     if (member->failed) return;
     member->failed = true;
     snprintf(member->failed_text, sizeof member->failed_text, "%s", text);
-    snapshot_store_stop(member->snapshots); /* its disk jobs would delay the exit */
+    snapshot_store_stop(member->snapshots); /* the snapshot store's disk jobs would delay the exit */
     if (!member->started) return;
     logger_error(member->ports.logger, "stopping after a fatal error", "cause=\"%s\"", text);
 }
@@ -28,8 +28,8 @@ const char *member_failure(const struct member *member)
 
 /* ---- stepping ---- */
 
-/* Warns if something took long enough to endanger leadership. The warnings are limited to one per
-   SLOW_WARNING_INTERVAL. */
+/* Warns if the operation `what` took a quarter of the election timeout or more, which endangers leadership. At most one
+   warning is logged per SLOW_WARNING_INTERVAL. */
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration)
 {
     time_ns now = member_now(member);

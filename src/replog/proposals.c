@@ -27,7 +27,8 @@ static struct pending_proposal *proposal_find(struct replog *replog, uint64_t se
     return sequence != 0 && write->sequence == sequence ? write : NULL;
 }
 
-/* Returns the admission weight: 1, plus size and apply cost in units of an average request. */
+/* Returns how much the proposal counts against requests_max: 1, plus its size and its apply cost, each in units of an
+   average request. */
 static uint64_t proposal_weight(const struct replog_config *config, const struct replog_request *request)
 {
     uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_ITERATIONS + 1;
@@ -124,7 +125,7 @@ static void proposals_lower_deadline(struct replog *replog, time_ns deadline)
 
 /* ---- waiting for a leader ---- */
 
-/* `proposal` is moved. */
+/* Queues the proposal until there is a leader, or until `retry_at`. Takes ownership of the proposal's entry. */
 static void proposal_wait_for_leader(struct replog *replog, const struct proposal *proposal, time_ns retry_at)
 {
     struct waiting_proposals *waiting = &replog->waiting_proposals;
@@ -135,7 +136,8 @@ static void proposal_wait_for_leader(struct replog *replog, const struct proposa
     proposals_lower_deadline(replog, proposal->deadline);
 }
 
-/* Queues the command for a retry. It must not be in any log, because the retry has a new identity. */
+/* Queues the command for a retry. The caller must know that the command isn't in any log: the retry gets a new
+   identity, so a duplicate wouldn't be detected. */
 static void proposal_requeue(struct replog *replog, struct pending_proposal *write, time_ns retry_at)
 {
     entry_ref(write->proposal.entry);
@@ -210,7 +212,8 @@ static void proposal_set_identity(const struct replog *replog, struct entry *ent
     entry_set_identity(entry, &identity);
 }
 
-/* Gives the command a new identity and appends or forwards it. Without a leader, it waits. `proposal` is moved. */
+/* Gives the command a new identity, and appends it or forwards it to the leader. If there is no leader, queues the
+   command. Takes ownership of the proposal's entry. */
 static void proposal_dispatch(struct replog *replog, const struct proposal *proposal, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(replog->raft);
@@ -297,9 +300,9 @@ enum error replog_propose_own(struct replog *replog, struct entry *entry, struct
 
 /* ---- forwarded ---- */
 
-/* Replies that a forwarded command wasn't appended. The sender may then retry it, so the reply must hold for every
-   duplicate of the message: a command that was appended is never rejected later, and one that was rejected is never
-   appended later. */
+/* Replies that a forwarded command wasn't appended. The sender may then retry the command, so every duplicate of the
+   message must get the same outcome: a command that was appended is never rejected later, and one that was rejected is
+   never appended later. */
 static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
                                     struct replog_effects *effects)
 {
@@ -323,7 +326,8 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
 {
     struct entry_identity identity = {.origin = 0};
     if (message->entry_count == 1) identity = entry_identity(message->entries[0]);
-    /* The sessions of removed members are discarded (apply_committed.c), so their commands can't be deduplicated. */
+    /* Reject commands from non-members. Their sessions are discarded (apply_committed.c), so their commands couldn't be
+       deduplicated. */
     if (configuration_find(raft_members(replog->raft), message->from) == NULL) {
         proposal_reject_forward(replog, message, ERR_NO_LEADER, effects);
         return;
@@ -339,7 +343,7 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
         proposal_reject_forward(replog, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
         return;
     }
-    /* A duplicate of a command that is already applied, or older than the deduplication window. */
+    /* Ignore a command that is already applied, or that is older than the deduplication window. */
     if (sessions_contains(&replog->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
     enum error error = ERR_NO_LEADER;
     bool rejected =

@@ -60,9 +60,10 @@ struct replog_entry {
        Borrowed for the call. NULL if the entry doesn't change the state machine: it is a leader's no-op, a membership
        change, a duplicate, or undecodable. */
     const void *command;
-    bool unreadable;                     /* the entry is invalid, so every member skips it */
-    bool awaited;                        /* a local request is waiting for the result */
-    uint64_t request;                    /* the ID of that request, or of a local membership change; otherwise 0 */
+    bool unreadable; /* the entry is invalid, so every member skips it */
+    bool awaited;    /* a local request is waiting for the result */
+    /* The ID of the awaiting request, or of the local request for this membership change; otherwise 0. */
+    uint64_t request;
     struct entry_identity identity;      /* who proposed the entry */
     const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
     /* Output. If `apply` sets a nonzero value, the response is deferred until commands.is_complete returns true for that
@@ -81,16 +82,16 @@ struct replog_response {
     raft_term term;
 };
 
-/* The requester of an unauthenticated client. */
+/* The value of replog_request.requester for an unauthenticated client. */
 #define REPLOG_ANONYMOUS 1u
 
 /* A client's request. It gets exactly one response, no later than its deadline. */
 struct replog_request {
     uint64_t id;      /* chosen by the host, and returned with the response; 0 if no response is wanted */
     time_ns deadline; /* 0: request_timeout from now */
-    uint64_t owner;   /* whose share of requests_max the request uses (base/shares.h); 0: none */
-    /* Identifies the user in a way that only the state machine interprets, and is forwarded to the leader with the
-       request. 0 if the leader has nothing to authorize. */
+    uint64_t owner;   /* the client whose share of requests_max this request uses (base/shares.h); 0 if none */
+    /* Identifies the user for authorization. Only the state machine interprets this value. It is forwarded to the
+       leader with the request, and is 0 if the leader has nothing to authorize. */
     uint64_t requester;
     union {
         struct {
@@ -110,7 +111,7 @@ struct replog_snapshot_callbacks {
     void (*begin)(void *machine, struct snapshot_header *header);
     /* Appends the next chunks to `out`. Sets *done with the last one. */
     void (*next)(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done);
-    /* Releases the pin, whether or not the snapshot is complete. */
+    /* Releases the state that `begin` pinned, whether or not the snapshot is complete. */
     void (*end)(void *machine);
 };
 
@@ -149,8 +150,9 @@ struct replog_request_callbacks {
     void (*submit)(void *machine, const struct replog_request *request, struct replog_effects *effects);
     /* Receives a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
     void (*receive)(void *machine, const struct peer_message *message, struct replog_effects *effects);
-    /* Completes replog_check_leadership, and is required if that is used. `leads` is true if this member was the leader at some
-       time after the call, and has applied everything that was committed by then. */
+    /* Reports the result of replog_check_leadership, and is required if that function is used. `leads` is true if this
+       member was the leader at some time after the check was requested, and has applied everything that was committed
+       by then. */
     void (*leadership_checked)(void *machine, uint64_t request, bool leads, struct replog_effects *effects);
     /* Fails all pending requests, because this member is stopping or has diverged. */
     void (*fail_all)(void *machine, enum error error, struct replog_effects *effects);
@@ -204,7 +206,8 @@ struct replog_config {
     uint64_t cluster_id;
     uint64_t incarnation;            /* identifies this member's commands; see replog_incarnation */
     uint64_t snapshot_log_bytes_min; /* a snapshot is due once the log since the last one exceeds this size */
-    uint32_t snapshot_state_percent; /* and also exceeds this percentage of the state's size */
+    /* For a snapshot to be due, that log must also exceed this percentage of the state's size. */
+    uint32_t snapshot_state_percent;
     /* The approximate budget for applying entries between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
     uint64_t memory_budget; /* see replog_min_memory_budget */
@@ -212,10 +215,9 @@ struct replog_config {
        most once per priority_pause. */
     uint32_t priority;
     time_ns priority_pause;
-    /* The limit on commands in flight, and separately on reads; at most REPLOG_REQUESTS_LIMIT. Each is divided among
-       the owners of the requests (base/shares.h), and a request that exceeds its owner's share gets ERR_OVERLOADED. A
-       large or expensive command counts as several, in proportion to its part of unapplied_bytes_max and of
-       apply_work_max * REPLOG_QUEUE_ITERATIONS. */
+    /* The limit on commands in flight, and separately on reads; at most REPLOG_REQUESTS_LIMIT. Each limit is divided
+       among the clients (replog_request.owner; see base/shares.h), and a request that exceeds its client's share gets
+       ERR_OVERLOADED. A large or expensive command counts as several requests (proposal_weight in proposals.c). */
     uint32_t requests_max;
     time_ns request_timeout; /* for a request without a deadline */
     time_ns forward_timeout; /* for a command that was forwarded to the leader; 0: until the command's deadline */
@@ -226,14 +228,14 @@ struct replog_config {
     /* How long all members must run this release before the leader finishes the upgrade. 0 leaves that to an
        operator. */
     time_ns upgrade_wait;
-    time_ns upgrade_waited; /* the part of it that has passed; see replog_upgrade_waited */
-    bool lenient;           /* treat all changes as forced */
-    /* A change is accepted only if the members that have been connected for at least this long form a quorum of the new
-       configuration. */
+    time_ns upgrade_waited; /* how much of upgrade_wait has elapsed; see replog_upgrade_waited */
+    bool lenient;           /* treat all membership changes as forced, which skips the check for a healthy quorum */
+    /* A membership change is accepted only if the members that have been connected for at least this long form a quorum
+       of the new configuration. */
     time_ns steady_time;
 };
 
-/* Each comment begins with the member of struct replog_event's union that the event uses, if any. */
+/* If an event uses a field of the union in struct replog_event, the event's comment begins with that field's name. */
 enum replog_event_type {
     REPLOG_TICK,
     REPLOG_FLUSH,
@@ -277,7 +279,7 @@ struct replog_event {
         };
         raft_index snapshot_index;
         struct {
-            uint64_t incarnation; /* the one to continue with */
+            uint64_t incarnation; /* the new incarnation to continue with */
             bool stale_disk;      /* the files lack state that peers have seen, so the member is treated as wiped */
         } restart;
         bool full;
@@ -326,8 +328,9 @@ enum error replog_install_finish(struct replog *replog, time_ns now, struct repl
 /* Starts Raft, after any snapshot is loaded. The snapshot fields of `boot` are ignored and derived from the loaded
    state. */
 void replog_boot(struct replog *replog, const struct raft_boot *boot);
-/* Replay the log at startup. Entries are moved. Committed entries are applied immediately, which bounds memory use.
-   `file_bytes` is the size on disk of the entries replayed since the previous call. */
+/* These replay the log at startup. replog_recover_entry takes ownership of the entry. replog_recover_commit applies the
+   committed entries immediately, which bounds memory use. `file_bytes` is the size on disk of the entries replayed
+   since the previous replog_recover_commit. */
 void replog_recover_entry(struct replog *replog, struct entry *entry);
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes);
 void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
@@ -343,16 +346,16 @@ time_ns replog_deadline(const struct replog *replog);
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
 /* Reports that the current snapshot is missing or corrupt, so that the next one may have the same index. */
 void replog_snapshot_lost(struct replog *replog);
-/* Appends chunks. Sets *done with the last one before END. */
+/* Appends the snapshot's next chunks to `out`. Sets *done once only the END chunk is left to write. */
 void replog_snapshot_next(struct replog *replog, struct snapshot_writer *writer, struct buffer *out, bool *done);
-/* Releases the pin. Also aborts an incomplete snapshot. */
+/* Releases the state that replog_snapshot_begin pinned. If the snapshot is incomplete, this aborts it. */
 void replog_snapshot_end(struct replog *replog);
 
 /* ---- for the host of a witness (witness.c) ---- */
 
 /* Starts the log after this committed entry, unless the snapshot is newer. Call it before replog_boot. */
 void replog_skip_to(struct replog *replog, struct log_position base);
-/* Return the leader's latest report: the index up to which the committed log is durable on all data members, and
+/* These return the leader's latest report: the index up to which the committed log is durable on all data members, and
    whether nodes may join without being added by an operator. */
 raft_index replog_held_by_data_members(const struct replog *replog);
 bool replog_join_is_open(const struct replog *replog);
@@ -361,7 +364,8 @@ struct snapshot_demand {
     raft_index index; /* the minimum index of the snapshot; 0 if none is needed */
     bool urgent;      /* the leader must create a snapshot if it has no suitable one */
 };
-/* Sets the snapshot that this witness requests from the leader, until the next call. */
+/* Sets the snapshot that this witness requests from the leader. The request is repeated in every acknowledgment until
+   this function replaces it. */
 void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand);
 
 /* ---- for the state machine ---- */
@@ -394,9 +398,10 @@ uint64_t replog_sessions_digest(const struct replog *replog);
 void replog_identity(const struct replog *replog, uint64_t *cluster_id, member_id *self, raft_term *term);
 /*
  * Returns the incarnation that this member's commands carry, or will carry once it is saved. The host includes it in
- * every save, and reports it with RAFT_STATE_SAVED. It increases if an applied entry or a peer shows that this member
- * once had a higher one. That means that its disk was wiped or rolled back, and its commands would otherwise be dropped
- * as duplicates.
+ * every save of the Raft state, and reports it with RAFT_STATE_SAVED.
+ *
+ * The incarnation increases if an applied entry or a peer shows that this member once had a higher one, which means
+ * that its disk was wiped or rolled back. Without the increase, the member's commands would be dropped as duplicates.
  */
 uint64_t replog_incarnation(const struct replog *replog);
 /* Returns how much of upgrade_wait has elapsed. The host persists it periodically, and restores it at the next
@@ -418,7 +423,7 @@ struct replog_status {
     uint64_t cluster_id;
     member_id self;
     const struct configuration *members; /* the latest committed configuration; valid until the next event */
-    uint64_t apply_hash;                 /* after raft.applied */
+    uint64_t apply_hash;                 /* the apply hash after the entry at raft.applied */
     raft_index snapshot_index;
     bool diverged; /* this member's state differs from the majority's, so it serves no requests */
     bool disk_full;

@@ -104,18 +104,18 @@ struct peer_hash {
 struct peer_view {
     member_id id;
     struct peer_hash state;
-    /* The sequence of the member's newest forwarded command that was applied since the last flush. 0 if there is
-       none. */
+    /* The sequence number of the newest command that this peer forwarded and that was applied since the last flush. 0
+       if there is none. */
     uint64_t replied;
     /* The next three fields are the peer's latest report, and are reset when the leader changes. */
-    bool has_space;                /* on the member's disk */
+    bool has_space;                /* the peer's disk isn't full */
     uint64_t memory_budget;        /* the memory budget; 0 if not reported yet */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
     /* For leadership priorities. The first two fields are reset when the leader changes. */
     uint32_t priority;
     time_ns eligible_since;  /* when the peer became an eligible transfer target; 0 if it isn't one */
-    uint32_t transfer_count; /* transfers to the peer since it last held leadership for priority_pause */
+    uint32_t transfer_count; /* leadership transfers to the peer since it last stayed leader for priority_pause */
     time_ns transfer_after;  /* backoff: no transfer to the peer before this time */
 };
 
@@ -141,13 +141,13 @@ struct replog {
     struct peer_view peer_views[MEMBERS_MAX]; /* the other members of the effective configuration */
     uint32_t peer_view_count;
     uint64_t members_version;     /* raft's members_version when `peer_views` was filled in */
-    struct configuration members; /* as of the last entry that was applied */
+    struct configuration members; /* the configuration as of the last applied entry */
     time_ns undecided_since;      /* when a divergence without a known majority was found; 0 if there is none */
     bool stopped;
     time_ns log_write_began; /* start of the WAL write in flight; 0 if there is none */
 
     /* Proposals. */
-    struct pending_proposal *writes; /* REQUEST_SLOTS */
+    struct pending_proposal *writes; /* a ring of REQUEST_SLOTS slots, indexed by sequence number */
     uint32_t write_count;
     uint64_t write_bytes;       /* total size of the entries in `writes` */
     struct shares write_shares; /* pending commands, by owner */
@@ -175,13 +175,13 @@ struct replog {
     uint64_t move_request; /* 0 if there is none */
     member_id move_target;
     time_ns move_deadline;
-    time_ns transfer_after; /* no transfer because of the disk before this time */
+    time_ns transfer_after; /* no leadership transfer for a full or slow disk before this time */
 
     /* Priorities. */
     time_ns leader_since;             /* when current.leader last changed */
-    time_ns priority_move_after;      /* no transfer by priority before this time */
+    time_ns priority_move_after;      /* no leadership transfer by priority before this time */
     time_ns priority_suspended_until; /* this member reports priority 0 until this time */
-    uint32_t disk_transfer_count;     /* transfers because of this member's disk, for the backoff */
+    uint32_t disk_transfer_count;     /* leadership transfers caused by this member's disk; determines the backoff */
 
     /* Snapshots. */
     uint64_t log_bytes_since_snapshot;
@@ -200,7 +200,7 @@ struct replog {
     raft_index held_by_data_members;
     bool join_is_open;
     struct snapshot_demand own_demand;
-    /* Used on the leader of a witness. */
+    /* Used on a leader whose cluster has a witness. */
     time_ns witness_snapshot_after;
     bool witness_waits; /* a witness urgently needs a snapshot that doesn't exist yet */
 
@@ -295,7 +295,7 @@ void snapshot_waiters_notify(struct replog *replog);
 void snapshot_waiters_fail(struct replog *replog, enum error error);
 
 /* ---- linearizable_reads.c ---- */
-/* `kind` is READER_READ or READER_SNAPSHOT. */
+/* Queues a linearizable read (READER_READ) or a request for a snapshot (READER_SNAPSHOT). */
 void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind);
 void reads_flush(struct replog *replog, struct replog_effects *effects);
 /* Consumes the read indexes in effects->raft.reads. */

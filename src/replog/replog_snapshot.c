@@ -13,7 +13,8 @@ void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
         replog->functions->snapshot.state_bytes(replog->machine) / 100 * replog->config.snapshot_state_percent;
     if (due < replog->config.snapshot_log_bytes_min) due = replog->config.snapshot_log_bytes_min;
     bool wanted = replog->log_bytes_since_snapshot >= due || replog->snapshot_waiter_count > 0 || replog->witness_waits;
-    bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0; /* being written, or being saved */
+    /* A snapshot is being written, or isn't durable yet. */
+    bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0;
     replog->snapshot_waits = wanted && !is_making && !replog->loading;
     if (!replog->snapshot_waits) return;
     effects->snapshot_due = replog->current.applied <= raft_status(replog->raft).durable_index;
@@ -68,7 +69,7 @@ enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, st
 {
     struct raft_status status = raft_status(replog->raft);
     const struct replog_current *current = &replog->current;
-    CHECK(!replog->config.raft.witness); /* its empty state must never reach another member */
+    CHECK(!replog->config.raft.witness); /* a witness's empty state must never reach another member */
     /* Contract rule 5: the index of a snapshot is locally durable. */
     bool durable = current->applied <= status.durable_index;
     if (!durable || replog->snapshot_active || replog->loading) return ERR_NOT_READY;

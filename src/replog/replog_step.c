@@ -55,8 +55,8 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot)
     raft_boot.snapshot_index = replog->current.applied;
     raft_boot.snapshot_term = replog->current.applied_term;
     raft_boot.snapshot_chain = replog->applied_chain;
-    /* Use the snapshot's configuration only if it is at least as new as the one in the config. At index 0, prefer the
-       config, which has the current details of the initial members. */
+    /* Use the snapshot's configuration only if it is at least as new as config.raft.members. If the snapshot has the
+       initial configuration (index 0), prefer config.raft.members, which has the initial members' current addresses. */
     if (replog->members.index > 0 && replog->members.index >= replog->config.raft.members->index)
         replog->config.raft.members = &replog->members;
     replog->raft = raft_new(&replog->config.raft, &raft_boot, replog->logger);
@@ -124,8 +124,8 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
 }
 
 /*
- * Returns the time by which the next event is due; replog_deadline ensures one. If it comes much later, this process
- * was paused, and the silence of its peers proves nothing.
+ * Returns the time by which the next event is due. replog_deadline ensures a tick by then. If the next event comes much
+ * later, this process was paused, and the silence of its peers proves nothing.
  */
 static time_ns replog_next_expected_event(const struct replog *replog)
 {
@@ -227,8 +227,9 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         struct peer_view *peer_view = replog_peer_view(replog, raft->connected.peer);
         if (peer_view != NULL) peer_view->release = event->peer_release;
     } else if (raft->type == RAFT_LOG_READ && raft->log_read.entry_count == 0) {
-        /* If the log was never compacted, the failure is transient, such as too many open files. A witness can't create
-           a snapshot to send instead, so it always retries. */
+        /* Entries for a follower couldn't be read from the WAL. If the log was never compacted, the failure is
+           transient, such as too many open files, so retry. A witness always retries, because it can't create a
+           snapshot to send instead. */
         bool retry = replog->snapshot_index == 0 || replog->config.raft.witness;
         struct raft_event failure = {RAFT_LOG_READ, .log_read = {.peer = raft->log_read.peer, .retry = retry}};
         replog_step_raft(replog, &failure, effects);
@@ -290,8 +291,8 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
         replog_on_snapshot_saved(replog, event->snapshot_index);
         break;
     case REPLOG_SNAPSHOT_FAILED:
-        /* Back off: discount a quarter of the log since the last snapshot, so that it has to grow before the next
-           attempt. */
+        /* Back off: reduce the count of log bytes since the last snapshot by a quarter, so that the log has to grow
+           before the next attempt. */
         replog->log_bytes_since_snapshot -= replog->log_bytes_since_snapshot / 4;
         replog->log_bytes_at_begin = 0;
         snapshot_waiters_fail(replog, ERR_NOT_READY);
@@ -312,7 +313,8 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
     }
 }
 
-/* `connected` is the peer that just connected to this member, or 0. */
+/* Handles a change of leader, or a reconnect to the current leader. `connected` is the peer that just connected to this
+   member, or 0. */
 static void replog_track_leader(struct replog *replog, member_id leader, member_id connected,
                                 struct replog_effects *effects)
 {
@@ -356,7 +358,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
         replog_sync_peer_views(replog);
         promotion_continue(replog, effects);
     }
-    finish_upgrade(replog, effects); /* not only on ticks, which a follower may not get */
+    finish_upgrade(replog, effects); /* runs after every event, because a follower may get no ticks */
     bool is_connect = event->type == REPLOG_RAFT && event->raft.type == RAFT_PEER_CONNECTED;
     replog_track_leader(replog, status.leader, is_connect ? event->raft.connected.peer : 0, effects);
     leadership_complete_move(replog);
@@ -364,7 +366,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
 
 time_ns replog_deadline(const struct replog *replog)
 {
-    /* Committed entries are waiting for the next tick, and no other event will trigger it. */
+    /* Request a tick immediately if committed entries are waiting for a new apply budget. */
     if (replog->apply_waits) return replog->current.now;
     const struct replog_hooks *hooks = &replog->functions->hooks;
     const time_ns deadlines[] = {replog_next_expected_event(replog), proposals_deadline(replog), reads_deadline(replog),

@@ -42,7 +42,7 @@ struct member_handler {
 };
 
 /* `ports` is copied. All other arguments are borrowed for the member's lifetime. The member clears the one-time
-   settings in `config` once it has used them. */
+   settings in `config`, such as force_new_cluster, once it has used them. */
 struct member *member_new(struct member_config *config, const struct member_ports *ports,
                           const struct replog_machine *functions, void *machine, const struct member_handler *handler,
                           void *user);
@@ -63,8 +63,8 @@ void member_step(struct member *member, struct replog_event *event);
 
 /* Repairs corrupt files, and frees space on a full disk. Call it at the end of each loop iteration. */
 void member_prepare(struct member *member);
-/* Flushes the replicated log and executes its effects. Returns false if there was no step since the last call, or if
-   the member has failed. */
+/* Flushes the replicated log and executes its effects. Returns false if the log wasn't stepped since the previous
+   flush, or if the member has failed. */
 bool member_flush(struct member *member);
 /* Returns true if there are unflushed steps, so the loop must not sleep. */
 bool member_was_stepped(const struct member *member);
@@ -76,10 +76,10 @@ void member_tick(struct member *member);
 time_ns member_deadline(const struct member *member);
 
 /* Returns the description of the member's fatal error, or NULL. A failed member acknowledges nothing (contract rule 7),
-   and the owner must stop it. */
+   and the caller must stop it. */
 const char *member_failure(const struct member *member);
 
-/* Returns true if the member was permanently removed from the cluster. The owner must then stop it. */
+/* Returns true if the member was permanently removed from the cluster. The caller must then stop it. */
 bool member_was_removed(const struct member *member);
 /* Returns true while force_new_cluster is pending (recovery/recovery.h). */
 bool member_is_forcing(const struct member *member);
@@ -102,16 +102,17 @@ struct snapshot_store *member_snapshots(const struct member *member);
 struct member_stats {
     struct peer_stats peers[MEMBERS_MAX];
     uint32_t peer_count;
-    struct public_key key, secret_key; /* this node's; secret_key is unset without a cluster secret */
+    /* This node's public key, and that of its cluster secret (all zero without one). */
+    struct public_key key, secret_key;
     uint64_t log_bytes, snapshot_bytes;
     uint64_t snapshots_made, snapshots_installed;
     uint64_t scrub_passes, scrub_bytes;
-    time_ns last_scrub; /* wall-clock time at which the last pass finished; 0 if none has */
+    time_ns last_scrub; /* wall-clock time at which the last scrub pass finished; 0 if none has */
     struct corruption_counts corruption;
     struct duration_histogram log_sync, state_sync;
     struct recent_durations recent_log_syncs;
     time_ns log_sync_recent_mean; /* the mean of recent_log_syncs */
-    uint64_t slow_applies;        /* steps that took 100 ms or more, as etcd counts them */
+    uint64_t slow_applies;        /* steps of the replicated log that took 100 ms or more (etcd's slow applies) */
     uint64_t late_heartbeats;     /* steps of a leader that took longer than the heartbeat interval */
 };
 void member_get_stats(const struct member *member, struct member_stats *out);

@@ -38,7 +38,8 @@ struct witness_files {
     struct raft_state *state; /* compaction updates state->base */
     uint64_t log_bytes_max;
 
-    struct log_position next; /* becomes the base once all data members have it */
+    /* The candidate for the next log base; takes effect once all data members have this entry. */
+    struct log_position next;
 };
 
 struct member {
@@ -49,7 +50,7 @@ struct member {
 
     struct disk_lock *lock;
     struct startup startup;
-    struct raft_state state; /* as last saved, or as being saved */
+    struct raft_state state; /* the Raft state that was last saved, or is being saved */
     struct membership membership;
     struct startup_verification verification;
     struct {
@@ -89,7 +90,7 @@ struct member {
     time_ns added_at;         /* when this member last proposed to add a joining node */
     member_id joining_member; /* the last node that asked to be added */
     time_ns correct_after;    /* no proposal to update this member's own entry before this time */
-    time_ns policy_after;     /* no proposal to change the admission policy or pin a key before this time */
+    time_ns policy_after;     /* no proposal to change the admission policy or to pin a member key before this time */
     bool corrected;           /* this member's entry in the configuration was found to match its settings */
     bool removed;
 };
@@ -105,8 +106,8 @@ void member_warn_if_slow(struct member *member, const char *event, const char *w
 /* Like member_step, but doesn't schedule a flush. */
 void member_step_replog(struct member *member, struct replog_event *event);
 
-/* Applies or cancels a pending force_new_cluster once the probe for a leader has a result. Call it before each
-   flush. */
+/* Cancels a pending force_new_cluster if a leader or newer data has appeared, or applies it once the wait for a leader
+   is over. Call it before each flush. */
 void member_forced_start_step(struct member *member);
 
 extern const struct peers_handler member_peers_handler;

@@ -115,8 +115,8 @@ static raft_index held_among(const struct replog *replog, const struct configura
 }
 
 /* Returns the index up to which the committed log is durable on all data members, including this leader. Learners and
-   joining members count, because they may become voters. A member counts until its removal is committed: if the removal
-   is lost with this leader, it may be the only data member left. */
+   joining members count, because they may become voters. A member that is being removed counts until its removal is
+   committed: if this leader fails and the removal is lost, that member may be the only data member left. */
 static raft_index held_by_data_members(const struct replog *replog)
 {
     struct raft_status status = raft_status(replog->raft);
@@ -156,7 +156,8 @@ void witness_send_snapshots(struct replog *replog, struct replog_effects *effect
 {
     if (replog->current.now < replog->witness_snapshot_after) return;
     replog->witness_snapshot_after =
-        replog->current.now + replog->config.raft.heartbeat_interval; /* the rate at which Raft requests snapshots */
+        /* The same interval at which Raft repeats its own snapshot requests. */
+        replog->current.now + replog->config.raft.heartbeat_interval;
     replog->witness_waits = false;
     if (replog->current.leader != replog->config.raft.self || replog->config.raft.witness) return;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {

@@ -10,8 +10,8 @@ static bool is_proven_key(const struct public_key *proven, const struct public_k
     return !public_key_is_none(wanted) && public_key_equal(proven, wanted);
 }
 
-/* Returns the public key of the secret that admits nodes: the replicated one, or else the one in this node's settings.
-   A node without a log always uses its settings. */
+/* Returns the public key of the cluster secret in effect: the one in the replicated configuration, or else the one in
+   this node's settings. A node without a log always uses its settings. */
 static const struct public_key *secret_in_effect(const struct admission_rules *rules)
 {
     bool is_replicated = rules->has_log && !public_key_is_none(&rules->latest->secret_key);
@@ -25,8 +25,9 @@ static enum admission_policy policy_in_effect(const struct admission_rules *rule
     return rules->latest->policy == ADMISSION_ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS;
 }
 
-/* Returns true if a credential for `entry` supports the claim. A node that is not yet in a cluster claims a random id
-   until it has found its entry, or has been added to replace the member with its name. */
+/* Returns true if a peer that holds a credential for the member `entry` may claim this identity. The ids need not match
+   if the peer is not in a cluster yet. Such a peer uses a random id until it finds its configuration entry, or is added
+   to replace the member that has the same name. */
 static bool claim_fits(const struct admission_rules *rules, const struct configured_member *entry,
                        const struct admission_claim *claim)
 {
@@ -44,8 +45,8 @@ static const struct configured_member *find_member_by_key(const struct admission
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
-            /* A member's name and key are registered together. Until then, the key is that of a join token, possibly
-               without expiry. */
+            /* A member's name and its own key are registered together. Before that, entry->key belongs to a join token,
+               which may have no expiry. */
             bool is_pinned = entry->join_token_expiry_s == 0 && configured_member_has_started(entry);
             if (is_pinned && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
         }
@@ -84,8 +85,9 @@ static bool is_found_at(const struct admission_rules *rules, const struct admiss
     return listed != NULL && member_urls_find_common(&listed->peer_urls, &evidence->found_at) != NULL;
 }
 
-/* Returns true if the member's key is trusted on first use at its address, under either policy. A member restored from
-   a backup already has a name, and must prove the cluster secret if there is one. */
+/* Returns true if the first key found at the member's address is trusted (trust on first use), whatever the admission
+   policy. Exception: a member restored from a backup, which already has a name, must prove the cluster secret if there
+   is one. */
 static bool awaits_first_key(const struct admission_rules *rules, const struct configured_member *entry)
 {
     if (!rules->has_log || !public_key_is_none(&entry->key)) return false;
@@ -119,8 +121,9 @@ static struct admission_decision decide_by_address(const struct admission_rules 
     }
     if (!trusts_addresses) return admitted(NOT_ADMITTED, NULL);
 
-    /* A member unknown to this node may have replaced the one at that address, and a node without a log may know
-       nothing but the address. In neither case may the peer claim to be a member that is listed at another address. */
+    /* Admit an unknown peer in two more cases: it may have replaced the member listed at its address, or this node has
+       no log and knows only addresses. In neither case may the peer claim to be a member that is listed at another
+       address. */
     bool may_be_unknown_member =
         claim == NULL || (claim->is_in_cluster && configuration_find(rules->latest, claim->member) == NULL);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;

@@ -38,8 +38,8 @@
 struct admission_evidence {
     struct public_key key, secret_key, join_token_key;
     char common_name[NODE_ID_BYTES_MAX + 1]; /* from a certificate issued by the operator's CA; "" if none */
-    bool has_node_certificate;               /* its certificate is of a kind that only nodes have */
-    struct member_urls found_at;             /* addresses that this node dialed recently, and found `key` at */
+    bool has_node_certificate;               /* the peer's certificate is of a kind that is issued only to nodes */
+    struct member_urls found_at; /* the addresses that this node dialed recently, and at which the peer proved `key` */
 };
 
 /* The identity that the peer claims in its Hello. */
@@ -54,7 +54,8 @@ struct admission_rules {
     /* The latest configuration in the log, and the latest committed one. Without a log, both are the members from this
        node's settings, or those received from a peer. */
     const struct configuration *latest, *committed;
-    const struct configuration *settings;       /* may list additional addresses of members, by name */
+    /* The members in this node's settings; may give additional addresses for a member's name. */
+    const struct configuration *settings;
     const struct configuration *expected_nodes; /* see member_config; may be NULL */
     struct public_key own_secret_key;           /* public key of this node's cluster secret; may be none */
     const struct key_id *join_token_members;    /* the member keys listed in this node's join token */
@@ -83,15 +84,17 @@ struct admission_decision {
     enum error error;
 };
 
-/* Decides whether the evidence supports the claim. If `claim` is NULL, decides whether it could support any claim. */
+/* Decides whether the evidence proves that the peer is who it claims to be. If `claim` is NULL, decides whether the
+   peer could be admitted under any identity. */
 struct admission_decision admission_decide(const struct admission_rules *rules,
                                            const struct admission_evidence *evidence,
                                            const struct admission_claim *claim);
 
 /*
  * Returns true, and the change in `out`, if the configuration's admission policy or cluster secret is out of date. Call
- * it on a leader that has applied all entries from earlier terms. secret_keys[N] is the public key of the secret that
- * rules->latest->items[N] has proven. `connected` is the set of members for which this is known, including the leader.
+ * it on a leader that has applied all entries from earlier terms. secret_keys[N] is the public key of the cluster
+ * secret that rules->latest->items[N] has proven. `connected` is the set of members whose element of secret_keys is
+ * known, including the leader.
  *
  * A cluster without a secret adopts the first one that any member has. The secret is replaced once no connected member
  * has it, and either a quorum shares a new one or all members are connected. It is removed only if all members are

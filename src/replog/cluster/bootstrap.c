@@ -13,8 +13,8 @@ const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, m
     return NULL;
 }
 
-/* Returns the node's slot. A new node gets a free slot, or else that of a disconnected node. Returns NULL if there is
-   neither. */
+/* Returns the node's slot. A new node gets a free slot, or else reuses the slot of a disconnected node. Returns NULL if
+   all slots belong to connected nodes. */
 static struct bootstrap_node *bootstrap_slot_of(struct bootstrap *bootstrap, member_id id)
 {
     struct bootstrap_node *slot = NULL;
@@ -84,7 +84,8 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
         bool wiped = known_id != 0 && known_id != id && !forced;
         return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
     }
-    /* These members can elect a leader without this one, so it is safe to wait until this member has caught up. */
+    /* A quorum has already bootstrapped, and can elect a leader without this member. So this member can safely withhold
+       its vote until it has caught up. */
     if (configuration_is_quorum(members, bootstrapped)) {
         return (struct bootstrap_decision){.cluster_id = known_id, .wiped = !forced};
     }

@@ -13,15 +13,16 @@
 #include "replog/files/raft_state.h"
 #include "replog/peers/peer_identity.h"
 
-/* The other nodes seen so far, whether members or not. Only connected nodes count: a disconnected one may since have
-   bootstrapped the cluster together with a node whose disk was wiped afterward. */
+/* The other nodes seen so far, whether members or not. bootstrap_decide ignores disconnected nodes, because their last
+   Hello may be out of date: such a node may since have bootstrapped the cluster, together with a node whose disk was
+   wiped afterward. */
 #define BOOTSTRAP_NODES_MAX (2u * MEMBERS_MAX)
 struct bootstrap {
     struct bootstrap_node {
         member_id id;
         bool connected;
         struct public_key key;
-        struct peer_hello hello; /* the last one received */
+        struct peer_hello hello; /* the last Hello received from this node */
     } nodes[BOOTSTRAP_NODES_MAX];
     uint32_t count;
 };
@@ -51,7 +52,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
    member's release. */
 uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own);
 
-/* Appends the comma-separated names of the members that this one is waiting for. */
+/* Appends the comma-separated names of the initial members that this node is still waiting for. */
 void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct configuration *members,
                               const struct raft_state *state, struct buffer *out);
 

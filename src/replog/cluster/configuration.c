@@ -235,11 +235,11 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
     }
 }
 
-/* Flag in the count of removed members: the members' keys follow. */
+/* A flag bit in the encoded count of removed members. If it is set, the current members' public keys follow. */
 #define KEYS_FOLLOW 128u
-/* Flag in the count of removed members: the admission policy follows. */
+/* A flag bit in the encoded count of removed members. If it is set, the admission policy follows. */
 #define POLICY_FOLLOWS 64u
-/* Flag in a member's role. */
+/* A flag bit in a member's encoded role. */
 #define IS_WITNESS 128u
 
 void configuration_append(const struct configuration *members, struct buffer *out)

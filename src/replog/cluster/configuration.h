@@ -65,9 +65,10 @@ struct configured_member {
     bool witness;
     member_id replaces; /* the member that this one is replacing; 0 if none */
     /* The member's pinned public key, which is its identity (admission.h). Until the member has started, this is the
-       public key of its join token instead, or none if it was added without a join token or restored from a backup. */
+       public key of its join token instead. It is all zero if the member was added without a join token, or restored
+       from a backup. */
     struct public_key key;
-    uint64_t join_token_expiry_s;   /* Unix time; 0 if the key doesn't expire */
+    uint64_t join_token_expiry_s;   /* when the join token expires, in Unix time; 0 if `key` doesn't expire */
     struct member_urls peer_urls;   /* for connections from other members; at least one */
     struct member_urls client_urls; /* advertised to clients; empty if unknown */
 };
@@ -82,13 +83,14 @@ static inline bool configured_member_has_started(const struct configured_member 
    members need each other's ids before they first connect. A member that joins later gets a random id instead. */
 void configured_member_set_name(struct configured_member *member, const char *node_id);
 
-/* The number of removed members that a configuration remembers. Ids are never reused, so a request to add one of these
-   is a delayed duplicate. */
+/* The number of removed members that a configuration remembers. Member ids are never reused, so a request to add a
+   removed id must be a delayed duplicate. */
 #define MEMBERS_REMOVED_MAX 16u
 
 /* How a node without a pinned key is admitted (admission.h). A cluster's policy never changes back from CREDENTIALS. */
 enum admission_policy {
-    /* Written by release 0.4, or by a restore. Treated as CREDENTIALS until the first leader decides. */
+    /* The configuration was written by release 0.4, or by a restore. Treated as CREDENTIALS until the first leader sets
+       a policy. */
     ADMISSION_UNDECIDED,
     ADMISSION_ADDRESSES,
     ADMISSION_CREDENTIALS,
@@ -97,21 +99,22 @@ enum admission_policy {
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
-    member_id removed[MEMBERS_REMOVED_MAX];          /* ids of removed members, newest first */
-    struct key_id removed_keys[MEMBERS_REMOVED_MAX]; /* their keys, to recognize them if they connect; may be none */
+    member_id removed[MEMBERS_REMOVED_MAX]; /* ids of removed members, newest first */
+    /* The key ids of the removed members, to recognize them if they connect. An id may be all zero. */
+    struct key_id removed_keys[MEMBERS_REMOVED_MAX];
     uint32_t removed_count;
     enum admission_policy policy;
-    struct public_key secret_key; /* the cluster secret's public key; none if the cluster has no secret */
-    raft_index index;             /* of the log entry that holds this configuration; 0 for the initial one */
+    struct public_key secret_key; /* the cluster secret's public key; all zero if the cluster has no secret */
+    raft_index index; /* the index of the log entry that holds this configuration; 0 for the initial configuration */
     /* The cluster's format version: members write, to disk and to each other, only what this release (base/release.h)
        can read. A new cluster starts at the oldest release among its initial members. After an upgrade, it is raised
        once no member is expected to be downgraded (finish_upgrade.c). 0 if releases aren't tracked. */
     uint32_t release;
-    /* The cluster already exists, and this node hasn't been added yet. The other items are only addresses to contact,
-       whose names and ids may be unknown. */
+    /* True if this node is configured to join an existing cluster, and hasn't been added yet. The other elements of
+       `items` are then only addresses to contact, whose names and ids may be unknown. */
     bool joins;
-    /* This list is only a default: no members were configured, or only through etcd's --initial-cluster flags. If the
-       log has different peer URLs for this node, those take precedence. */
+    /* True if this member list is only a default: no members were configured, or they came from etcd's
+       --initial-cluster flags. If the log has different peer URLs for this node, the log takes precedence. */
     bool assumed;
 };
 
@@ -157,7 +160,7 @@ bool configuration_of_entry(const struct entry *entry, struct configuration *out
 /* These return the member with this id, or the most recently added one with this name, or NULL if there is none. */
 const struct configured_member *configuration_find(const struct configuration *members, member_id id);
 const struct configured_member *configuration_find_name(const struct configuration *members, const char *node_id);
-/* Returns the member that is replacing this one, or NULL if there is none. */
+/* Returns the member that is replacing the member `id`, or NULL if there is none. */
 const struct configured_member *configuration_successor(const struct configuration *members, member_id id);
 /* Returns the member's index in `items`, or MEMBERS_MAX if it isn't a member. */
 uint32_t configuration_slot(const struct configuration *members, member_id id);
@@ -169,7 +172,7 @@ bool configuration_has_removed(const struct configuration *members, member_id id
 /* A set of members: bit N represents items[N]. */
 typedef uint32_t member_set;
 #define MEMBERS_ALL UINT32_MAX
-/* Returns the set that contains only this member. It is empty if the id is unknown. */
+/* Returns the set that contains only the member `id`. The set is empty if the id is unknown. */
 member_set configuration_set_of(const struct configuration *members, member_id id);
 /* Returns false if the id is unknown. */
 bool configuration_is_voter(const struct configuration *members, member_id id);
@@ -183,9 +186,10 @@ uint32_t configuration_count_voters(const struct configuration *members, member_
 /* Returns true if the set contains a majority of the voters. During joint consensus, it must contain a majority of both
    the old and the new voters (membership_change.h). */
 bool configuration_is_quorum(const struct configuration *members, member_set set);
-/* Returns true if this member alone is a quorum, so that it has no other member to catch up from. */
+/* Returns true if the member `id` alone is a quorum, so that it has no other member to catch up from. */
 bool configuration_is_sole_voter(const struct configuration *members, member_id id);
-/* Returns the highest index that a quorum has reached. reached[N] is the index of items[N]. */
+/* Returns the highest log index that a quorum has reached. reached[N] is the log index that the member items[N] has
+   reached. */
 raft_index configuration_quorum_index(const struct configuration *members, const raft_index *reached);
 
 #endif

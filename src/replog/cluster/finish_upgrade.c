@@ -10,7 +10,8 @@
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
 
-/* Events arrive much more often than this. A longer gap means that the process was paused, or that its clock jumped. */
+/* The most time that one event may add to the upgrade wait. Events normally arrive much more often, so a longer gap
+   means that the process was paused, or that its clock jumped. */
 #define EVENT_GAP_MAX (5 * TIME_NS_PER_S)
 
 static bool has_older_member(struct replog *log)

@@ -15,7 +15,7 @@ struct incarnation_record {
     uint64_t incarnation;  /* 0 if nothing is known */
     raft_term term;        /* the highest term that the member has persisted */
     raft_term last_term;   /* the term of its last durable entry during `term`; 0 if unknown */
-    raft_index last_index; /* the index of that entry */
+    raft_index last_index; /* the index of the member's last durable entry during `term` */
 };
 
 #define INCARNATION_RANDOM_BITS 32u
@@ -29,8 +29,8 @@ static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s
     return order << INCARNATION_RANDOM_BITS | random >> (64 - INCARNATION_RANDOM_BITS);
 }
 
-/* All of these bits are set if the process was started with a --force flag (recovery/recovery.h). One bit wouldn't
-   be enough, because release 0.4 chose these bits at random. */
+/* All of these bits are set in an incarnation number if the process was started with a --force flag
+   (recovery/recovery.h). One bit wouldn't be enough, because release 0.4 chose these bits at random. */
 #define INCARNATION_FORCED_BITS UINT64_C(0xff)
 
 static inline bool incarnation_is_forced(uint64_t incarnation)

@@ -41,12 +41,14 @@ bool join_token_parse(struct bytes text, struct join_token *out);
 bool join_token_add_member(struct join_token *token, struct bytes key_id);
 
 struct join_token_check {
-    const struct configured_member *member; /* that the token was issued for; NULL if the token is unknown or used */
+    /* The member that the token was issued for; NULL if the token is unknown or already used. */
+    const struct configured_member *member;
     bool has_expired;
 };
 
-/* Verifies a join token. `key` is the public key whose possession the peer has proven, or none. It is looked up in the
-   latest configuration, then in the committed one. `now_s` is Unix time. The result points into a configuration. */
+/* Verifies a join token. `key` is the token's public key, as proven by the peer in the handshake, or all zero. The key
+   is looked up in the latest configuration, then in the committed one. `now_s` is Unix time. The result points into one
+   of the two configurations. */
 struct join_token_check join_token_verify(const struct public_key *key, const struct configuration *latest,
                                           const struct configuration *committed, uint64_t now_s);
 

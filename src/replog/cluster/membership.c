@@ -127,7 +127,7 @@ static struct incarnation_record merge_peer_progress(struct incarnation_record r
 void membership_record_incarnations(struct membership *membership, const struct replog *replog)
 {
     struct raft_state *state = membership->state;
-    /* Don't mark old incarnations as handled if this save predates entering recovery. */
+    /* Mark this member's old incarnations as handled, unless the Raft state being saved predates entering recovery. */
     struct replog_status status = replog_status(replog);
     if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
     for (uint32_t i = 0; i < state->other_count; i++) {
@@ -148,8 +148,8 @@ static struct incarnation_record recorded_incarnation(const struct raft_state *s
     return (struct incarnation_record){0};
 }
 
-/* Returns the slot for the own incarnation that `member` reported and that this member has checked its disk against.
-   The slot holds 0 before the first check. */
+/* Returns the slot in membership->compared for the peer `member`. The slot holds the incarnation of this node that the
+   peer reported, once this node has checked its disk against that report. Until then it holds 0. */
 static uint64_t *compared_incarnation_slot(struct membership *membership, member_id member)
 {
     for (uint32_t i = 0; i < membership->compared_count; i++) {
@@ -218,8 +218,8 @@ struct admission_rules membership_rules(const struct membership *membership, con
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
-/* Returns true if the peer was removed from this cluster. An unlisted peer may instead have been added recently, but
-   then its configuration is newer than this node's. */
+/* Returns true if the peer was removed from this cluster. A peer that this node's configuration doesn't list may also
+   have been added recently, but in that case the peer's configuration is the newer one. */
 static bool was_removed(const struct membership *membership, const struct peer_hello *hello,
                         const struct replog *replog)
 {
@@ -387,10 +387,11 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
 
 /* ---- rejections by peers ---- */
 
-/* Longer than the maximum reconnect backoff of a rejected node. */
+/* How long a rejection counts as recent. This exceeds the maximum reconnect backoff of a rejected node. */
 #define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
 /* How long a rejected joining node retries, in multiples of rpc_timeout. Some rejections are transient: an exited
-   process with the same name may still appear connected, and a member that has just started is stale for a while. */
+   process with the same name may still appear connected, and a member that has just started accepts no join tokens or
+   addresses for a while (startup_verification.h). */
 #define JOIN_RETRY_TIMEOUTS 5
 
 /* Returns true if members have been rejecting this node for at least this long, and still do. */
@@ -459,8 +460,8 @@ static bool member_urls_equal(const struct member_urls *a, const struct member_u
     return true;
 }
 
-/* Returns false if the settings lack the client URLs of some initial member, as etcd's flags do. Each initial member
-   then registers its own in the log, so that they are known even while it is down. */
+/* Returns false if the settings lack the client URLs of some initial member, which is the case with etcd's flags. Each
+   initial member then registers its own client URLs in the log, so that they are known even while it is down. */
 static bool all_have_client_urls(const struct configuration *initial_members)
 {
     for (uint32_t i = 0; i < initial_members->count; i++) {
@@ -480,8 +481,8 @@ bool membership_build_self_update(const struct membership *membership, const str
                                   struct member_change *out)
 {
     const struct configured_member *own = member_config_self(membership->config);
-    /* Until the log contains a configuration, the others know this member by its entry from the bootstrap, not by its
-       current settings. */
+    /* Until the log contains a configuration, the other members know this member as it was recorded at bootstrap. So
+       compare the current settings with that record. */
     bool in_log = replog_members(replog)->index > 0;
     const struct configuration *members = in_log ? replog_members(replog) : &membership->state->members;
     const struct configured_member *listed = configuration_find(members, membership->state->member);
@@ -525,7 +526,7 @@ struct membership_comparison membership_compare_history(struct membership *membe
     struct membership_comparison comparison = {0};
     const struct peer_hello *hello = &peer->hello;
     const struct peer_history *history = &peer->history;
-    /* If a new incarnation of this member is being saved, defer the comparison until it is durable. */
+    /* Defer the comparison until the peer's History has arrived, and this member's current incarnation is durable. */
     if (!peer->has_history || replog_incarnation(replog) != durable_raft_state(membership)->incarnation)
         return comparison;
     if (history->known.incarnation != 0) {
@@ -614,7 +615,8 @@ static enum error check_join_aborted(const struct membership *membership, char t
     enum error reason = membership->rejected.reason;
     if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
 
-    /* A node with a list of members may be in that list, and may only be waiting for its DNS name to resolve. */
+    /* A node whose settings name the members doesn't abort for lack of a credential. It may be one of those members,
+       and only be waiting for its DNS name to resolve. */
     bool was_given_list = configuration_find_name(&config->members, "") == NULL;
     bool lacks_credential =
         reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
@@ -692,8 +694,8 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     struct bootstrap_decision decision =
         bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
     if (decision.cluster_id == 0) return ERR_OK;
-    /* A received configuration must stay exactly as the others recorded it. A new key has to be pinned through the
-       log. */
+    /* A configuration received from a peer must stay exactly as the other members recorded it. In that case, this
+       node's new public key is pinned later, through the log. */
     if (!membership->has_received_members) {
         membership->members.release =
             bootstrap_release(&membership->others, &membership->members, member_config_release(config));
@@ -752,8 +754,8 @@ static bool log_join_status(const struct membership *membership)
     return true;
 }
 
-/* Warns if this node keeps rejecting the members. Without a log, it can authenticate them only by its own credential,
-   which they may not share. */
+/* Warns if this node keeps rejecting the cluster's members. A node without a log can authenticate the members only by
+   its own cluster secret or join token, which may not match theirs. */
 static void log_untrusted_cluster(const struct membership *membership, time_ns now)
 {
     const struct member_config *config = membership->config;
@@ -812,8 +814,8 @@ void membership_log_recovery_status(struct membership *membership, const struct 
                     "this member lost its data and can't vote; waiting for a response from every other member",
                     "missing=\"%s\"", buffer_string(&awaited));
     } else {
-        /* A leader that depends on this member's acknowledgments doesn't last, so there may be several in the
-           meantime. */
+        /* Several leaders may come and go during this wait, because a leader that needs this member's acknowledgments
+           for its quorum soon steps down. */
         logger_warn(membership->ports->logger,
                     "this member lost data and can't vote; waiting for the other members to elect a leader",
                     "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),
@@ -822,8 +824,8 @@ void membership_log_recovery_status(struct membership *membership, const struct 
     buffer_free(&awaited);
 }
 
-/* Warns if keys are unknown in either direction, as happens to a member that was down while all the others were
-   replaced. */
+/* Warns if this member rejects its peers' public keys as unknown, or if they reject its key. This happens to a member
+   that was down while all the others were replaced. */
 static void advise_on_unknown_keys(struct membership *membership, const struct replog *replog,
                                    const struct peers *peers, time_ns now)
 {

@@ -35,12 +35,12 @@ struct membership {
        member. */
     struct configuration members;
     struct public_key key;        /* this node's public key */
-    struct public_key secret_key; /* the cluster secret's public key; may be none */
+    struct public_key secret_key; /* the cluster secret's public key; all zero if no secret is configured */
     bool has_received_members;    /* `members` was received from a member */
     bool joins;                   /* this node is new, and hasn't been added yet */
     bool has_changed;             /* `members` or `joins` has changed since the connections were last updated */
-    bool has_users;               /* authentication is enabled; maintained by the owner */
-    bool stale;                   /* see admission_rules; cleared by the owner */
+    bool has_users;               /* client authentication is enabled; kept up to date by struct member */
+    bool stale; /* this node may have missed a policy change (admission.h); cleared by struct member */
     struct {
         enum error reason; /* of the last rejection */
         time_ns since, last_at;
@@ -50,7 +50,9 @@ struct membership {
         /* This process's first incarnation, with the term and last entry that were on disk when it opened its log. */
         files;
     struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
-    uint64_t accounted_for;  /* the newest own incarnation whose lost state is covered by entering recovery */
+    /* The newest incarnation of this member whose lost state is already handled, because the member has entered
+       recovery. */
+    uint64_t accounted_for;
     struct {
         member_id peer;
         uint64_t incarnation;
@@ -58,11 +60,11 @@ struct membership {
            disk against. */
     } compared[RAFT_STATE_OTHERS_MAX];
     uint32_t compared_count;
-    time_ns report_at; /* when to log next what this node is waiting for */
+    time_ns report_at; /* the time of the next log message about what this node is waiting for */
     time_ns leader_seen;
     time_ns advise_at;      /* earliest time of the next warning about unknown keys */
     bool leaderless_logged; /* the missing leader was logged since `leader_seen` */
-    time_ns distrusted_at;  /* when this node last rejected the key at a listed address; 0 if never */
+    time_ns distrusted_at;  /* when this node last rejected a peer that it had dialed at a listed address; 0 if never */
 };
 
 /* Returns the hash of the configured cluster token, or 0 if there is none. */
@@ -106,8 +108,8 @@ bool membership_may_announce_removal(enum admission_credential credential);
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection, const struct replog *replog);
 
-/* Returns true, and the change in `out`, if this peer in HANDSHAKE_WAITING should be added to the cluster. Propose the
-   change with *requester (replog/replog.h). */
+/* Returns true, and the change in `out`, if this peer in HANDSHAKE_WAITING should be added to the cluster. The caller
+   must propose the change with *requester as its requester (replog/replog.h). */
 bool membership_build_join_request(const struct peer_identity *peer, const struct replog *replog,
                                    struct member_change *out, uint64_t *requester);
 /* Returns true if this member's entry in the configuration differs from its settings, and fills `out` with the change
@@ -133,9 +135,9 @@ void membership_record_incarnations(struct membership *membership, const struct 
 
 void membership_connected(struct membership *membership, const struct peer_identity *peer);
 void membership_lost(struct membership *membership, member_id member);
-/* Returns the nodes to connect to while there is no log. If a joining node is connected to no known member, the
-   addresses in its settings are included too, because the known members may have come from a node that was removed long
-   ago. */
+/* Stores in `out` the nodes to connect to while this node has no log. If a joining node is connected to no cluster
+   member, the addresses in its settings are included too. The member list that it received may be outdated, if the
+   sender was removed long ago. */
 void membership_contacts(const struct membership *membership, struct configuration *out);
 
 /* Bootstraps or joins the cluster, once enough peers are known. From then on, state->cluster_id is nonzero and durable.
@@ -144,11 +146,12 @@ void membership_contacts(const struct membership *membership, struct configurati
    or ERR_TOO_MANY_WITNESSES. */
 enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
 
-/* These functions periodically log what this node is waiting for. Before it has a log, that is the members it hasn't
-   connected to. During recovery, it is the members that haven't responded yet, or a leader elected without its vote. */
+/* The membership_log_* functions periodically log what this node is waiting for. A node without a log waits for the
+   members that it hasn't connected to. A recovering member waits for the members that haven't responded yet, or for a
+   leader to be elected without its vote. */
 #define MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL (5 * TIME_NS_PER_S)
 #define MEMBERSHIP_RECOVERING_REPORT_INTERVAL (30 * TIME_NS_PER_S)
-/* Longer than an election takes. */
+/* How long the cluster may lack a leader before an error is logged. This is longer than an election takes. */
 #define MEMBERSHIP_LEADERLESS_LOG_DELAY (10 * TIME_NS_PER_S)
 void membership_log_bootstrap_status(struct membership *membership, time_ns now);
 void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now);

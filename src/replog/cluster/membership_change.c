@@ -82,9 +82,9 @@ static enum error check_witnesses(const struct configuration *members)
     return count > 1 ? ERR_TOO_MANY_WITNESSES : ERR_OK;
 }
 
-/* Returns true if the candidate is already a member, possibly under another id. A node may request to join, and then
-   find that an operator has added it. Applying its request anyway would replace that member with an id that no node
-   uses. */
+/* Returns true if the candidate is already a member, possibly under another id. This happens if a node requests to
+   join, and then finds that an operator has already added it. Applying the join request anyway would replace the node's
+   member entry with one whose id no node uses. */
 static bool is_already_member(const struct configuration *members, const struct configured_member *candidate)
 {
     for (uint32_t i = 0; i < members->count && !public_key_is_none(&candidate->key); i++) {
@@ -105,8 +105,8 @@ static enum error apply_member_add(const struct configured_member *candidate, ui
     if (member.replaces != 0 && old == NULL) return ERR_NO_MEMBER;
     if (member.replaces != 0 && configuration_successor(members, member.replaces) != NULL) return ERR_SUCCESSOR_EXISTS;
     if (old != NULL && old->role != MEMBER_VOTER) {
-        /* The old member has no vote, so remove it right away. If it was itself a successor, the new member inherits
-           its predecessor. */
+        /* The member being replaced has no vote, so remove it right away. If it was itself replacing a third member,
+           the new member replaces that third member instead. */
         member.replaces = old->replaces;
         configuration_remove(members, old->id);
     }
@@ -138,8 +138,8 @@ static enum error apply_policy_change(const struct member_change *change, struct
     bool needs_credentials = members->policy == ADMISSION_CREDENTIALS || !public_key_is_none(&change->secret_key);
     if (needs_credentials && change->policy != ADMISSION_CREDENTIALS) return ERR_BAD_REQUEST;
 
-    /* Release 0.4 can't decode a policy. But no member can still be running it, since its peer protocol is
-       incompatible. */
+    /* Release 0.4 can't decode a policy, so raise the cluster's release. This is safe: no member can still be running
+       0.4, whose peer protocol is incompatible. */
     bool is_from_0_4 = members->policy == ADMISSION_UNDECIDED && members->release == POLICY_RELEASE - 1;
     if (is_from_0_4) members->release = POLICY_RELEASE;
     members->policy = change->policy;
@@ -165,15 +165,15 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
     }
     if (members->items[number].role == MEMBER_VOTER) return ERR_NOT_A_LEARNER;
     if (!configured_member_has_started(&members->items[number]))
-        return ERR_LEARNER_BEHIND; /* it has never started (see raft/recovering.c) */
+        return ERR_LEARNER_BEHIND; /* the learner has never started; see recovering_needs_term */
     members->items[number].role = MEMBER_VOTER;
     return check_member_limits(members, MEMBER_VOTER, learners_max);
 }
 
 /* ---- the leader's checks ---- */
 
-/* Returns the members that can contribute to a quorum: this one, and those that are active, aren't recovering, and have
-   been connected since `since`. */
+/* Returns the members that can contribute to a quorum: this node, and each peer that is active, isn't recovering, and
+   has been connected since `since`. */
 static member_set healthy_members(const struct replog *log, const struct configuration *members, time_ns since)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
@@ -197,8 +197,8 @@ static bool keeps_data_voter(const struct configuration *members)
     return false;
 }
 
-/* Returns true if the member has enough of the log to be promoted. A witness may have discarded all entries from before
-   the member was added (witness.c), so in a cluster with a witness the member must have at least those. */
+/* Returns true if the member `id` has enough of the log to be promoted. In a cluster with a witness, it must also have
+   all entries up to the latest configuration, because the witness may have discarded them (witness.c). */
 static bool may_be_promoted(const struct replog *log, member_id id)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -227,8 +227,8 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
     if (configuration_count_voters(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
     if (change->forced || log->config.lenient) return ERR_OK;
-    /* A member that has just caught up may have connected only recently. Don't delay its promotion, or its
-       predecessor's removal, for that reason. */
+    /* A member that has just caught up may have connected only recently. So don't require a minimum connection time for
+       its promotion, or for the removal of the member that it replaces. */
     const struct configured_member *successor = configuration_successor(now, change->member.id);
     bool is_settled = change->kind == MEMBER_PROMOTE || (successor != NULL && successor->role == MEMBER_VOTER);
     time_ns steady_time = is_settled ? 0 : log->config.steady_time;
@@ -241,8 +241,9 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     return ERR_UNHEALTHY;
 }
 
-/* If the candidate has the name of a member that is down, it replaces that member. If that member already has a
-   successor that is down too, it replaces the successor. */
+/* Sets candidate->replaces if the candidate has the name of a member that is down. If that member already has a
+   successor that is down too, the candidate replaces the successor instead. Returns ERR_NAME_IN_USE if a running member
+   has the name. */
 static enum error resolve_name_conflict(const struct replog *log, struct configured_member *candidate)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -277,7 +278,8 @@ bool release_may_rise(struct replog *log, uint32_t release)
     return release_is_read_by_all(log, release);
 }
 
-/* Authorizes the requester against the latest committed state. Returns CHANGE_RETRY_LATER if that isn't applied yet. */
+/* Checks that the requester may change the membership, using the state machine's latest committed state. Returns
+   CHANGE_RETRY_LATER if some committed entries aren't applied yet. */
 static enum error authorize_member_change(const struct replog *log, uint64_t requester)
 {
     struct raft_status status = raft_status(log->raft);
@@ -302,7 +304,7 @@ static enum error validate_member_change(const struct configuration *members, co
     const char *name = change->member.node_id;
     if (!member_urls_are_valid(&change->member.peer_urls) || !member_urls_are_valid(&change->member.client_urls))
         return ERR_BAD_REQUEST;
-    if (name[0] == 0) return ERR_OK; /* an operator's request has no name */
+    if (name[0] == 0) return ERR_OK; /* an operator's request doesn't include a member name */
     const struct configured_member *entry = configuration_find(members, change->member.id);
     bool keeps_name = entry != NULL && strcmp(entry->node_id, name) == 0;
     if (!keeps_name && !node_id_is_valid(bytes_of_string(name))) return ERR_BAD_REQUEST;

@@ -13,7 +13,7 @@ bool startup_verification_applies(const struct startup_verification *verificatio
     return has_log || (peer->hello.cluster_state == PEER_IN_CLUSTER && peer->admitted.credential != ADMITTED_BY_SECRET);
 }
 
-/* Returns true if a member with this configuration would reject the peer. */
+/* Returns true if a member with the configuration `reported` would reject the peer. */
 static bool would_reject_peer(const struct configuration *reported, const struct peer_identity *peer,
                               const struct admission_rules *own)
 {
@@ -27,8 +27,8 @@ static bool would_reject_peer(const struct configuration *reported, const struct
            admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
 }
 
-/* Returns true if another peer's configuration would reject this peer. One is enough: with a majority vote, two revoked
-   keys could outvote an up-to-date member. */
+/* Returns true if `peer` would be rejected under the configuration that any other peer has reported. One objection is
+   enough: with a majority vote, two peers with revoked keys could outvote an up-to-date member. */
 static bool is_disputed(const struct peer_survey *survey, const struct peer_identity *peer,
                         const struct admission_rules *rules)
 {
@@ -40,8 +40,8 @@ static bool is_disputed(const struct peer_survey *survey, const struct peer_iden
     return false;
 }
 
-/* Returns true if the peer has reported from an address that this node dialed, and no earlier peer in the survey was
-   found at that address. */
+/* Returns true if the peer at `position` has sent its configuration, and was found at an address that this node dialed.
+   Returns false if an earlier peer in the survey was found at the same address. */
 static bool reports_from_new_address(const struct peer_survey *survey, uint32_t position)
 {
     const struct peer_identity *peer = survey->items[position].identity;

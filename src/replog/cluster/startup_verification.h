@@ -34,8 +34,8 @@ enum verification_phase { VERIFICATION_IDLE, VERIFICATION_COLLECTING, VERIFICATI
 /* Zero-initialize at startup. */
 struct startup_verification {
     enum verification_phase phase;
-    time_ns deadline;        /* of COLLECTING */
-    bool has_logged_dispute; /* for use by the owner */
+    time_ns deadline;        /* when the COLLECTING phase times out */
+    bool has_logged_dispute; /* not used by this module; lets the caller log a dispute only once */
 };
 
 /* Returns true if this peer must be verified. A node without a log needn't verify peers that have no log either, nor
@@ -48,8 +48,8 @@ void startup_verification_begin(struct startup_verification *verification, time_
    `rules` are this node's own. */
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
                                  const struct peer_identity *peer, const struct admission_rules *rules);
-/* Returns true if it entered the next phase, in which case the caller must reevaluate all peers. A node without a log
-   never gets past CHECKING. */
+/* Advances to the next phase if possible. Returns true if the phase changed, in which case the caller must reevaluate
+   all peers. A node without a log never gets past CHECKING. */
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now);
 /* Returns true if no voter other than `self` is left that could report a newer configuration. */

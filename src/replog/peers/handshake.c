@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-/* How long a key found at an address remains valid evidence, in multiples of rpc_timeout. */
+/* How long a public key found at a dialed address counts as evidence for admission, in multiples of rpc_timeout. */
 #define FOUND_KEY_LIFETIME 10
 
 static bool handshake_is_closed(const struct peer_connection *connection)
@@ -33,7 +33,8 @@ static bool is_same_address(const struct member_url *a, const struct member_url 
     return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* Overwrites the record for this address, or else the oldest record. */
+/* Records that dialing `url` found a peer with this public key. Overwrites the record for the same address, or else the
+   oldest record. */
 static void record_found_key(struct peers *peers, const struct member_url *url, const struct public_key *key)
 {
     struct found_key *slot = &peers->found[0];
@@ -55,8 +56,8 @@ static struct member_urls addresses_of_key(const struct peers *peers, const stru
     return urls;
 }
 
-/* Schedules a dial to every listed address that this node has no connection with, in case the unknown key is found
-   there. */
+/* Schedules a dial to every listed address that this node has no connection with. Call it after rejecting a peer with
+   an unknown public key: finding that key at a listed address may admit the peer. */
 static void schedule_dial_backs(struct peers *peers)
 {
     time_ns soon = peers_now(peers) + PEERS_BACKOFF_MIN;
@@ -93,7 +94,8 @@ static void send_members_if_new(struct peer_connection *connection)
     connection->sent.members_index = members->index;
 }
 
-/* A changed term or log alone doesn't trigger a new History, since these change constantly. */
+/* Sends a History unless the last one had the same incarnations. A changed term or log position alone doesn't trigger a
+   new History, since these change constantly. */
 static void send_history_if_new(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -107,8 +109,8 @@ static void send_history_if_new(struct peer_connection *connection)
     *sent = history;
 }
 
-/* Sends whatever has changed, as far as the state allows. A connection is tied to one pair of member ids, so it is
-   closed when a joining node adopts its final id. */
+/* Sends the Hello, Members and History messages whose content has changed, as far as the handshake state allows. A
+   connection is tied to one pair of member ids, so it is closed when a joining node adopts its final id. */
 static void send_handshake_updates(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -126,8 +128,8 @@ static void send_handshake_updates(struct peer_connection *connection)
     send_history_if_new(connection);
 }
 
-/* Gossips the addresses that members have announced. This may be the only member that has seen them since they
-   moved. */
+/* Gossips the addresses that members have announced. If a member has moved, this node may be the only one that knows
+   its new address. */
 static void send_addresses(struct peer_connection *connection)
 {
     const struct peers *peers = connection->peers;
@@ -154,7 +156,8 @@ void handshake_send_status(struct peer_connection *connection)
 
 /* ---- Authenticate ---- */
 
-/* Returns false, and drops the connection, if it isn't TLS 1.3. */
+/* Stores the connection's channel binding in `out`. Returns false, and drops the connection, if the connection doesn't
+   use TLS 1.3. */
 static bool get_channel_binding(struct peer_connection *connection, bool signer_is_client, struct proof_binding *out)
 {
     out->signer_is_client = signer_is_client;
@@ -243,7 +246,7 @@ static struct admission_decision decide_admission(const struct peer_connection *
     return peers->handler->admit(peers->user, &connection->evidence, &claim);
 }
 
-/* Records the decision. Returns false, and rejects the peer, if it isn't admitted. */
+/* Records the admission decision in the connection. If the peer isn't admitted, rejects it and returns false. */
 static bool enforce_admission(struct peer_connection *connection, struct admission_decision decision)
 {
     struct peers *peers = connection->peers;
@@ -287,7 +290,8 @@ static void receive_authenticate(struct peer_connection *connection, const struc
 
 /* ---- announced addresses ---- */
 
-/* Returns true if the member's address has changed. */
+/* Records an announced address, unless one from the same or a later incarnation is known. Returns true if the member's
+   address has changed. */
 static bool record_announced_address(struct peers *peers, const struct peer_address *address)
 {
     struct peer *peer = peers_find(peers, address->member);
@@ -345,13 +349,14 @@ static enum handshake_state evaluate_peer(struct peer_connection *connection)
     return state;
 }
 
-/* `has_update` is true if the peer has just sent something that the handler needs to see. */
+/* Sets the connection's state, and notifies peers_handler.connected if needed. `has_update` is true if the peer has
+   just sent something that the handler needs to see even if the state is unchanged. */
 static void handshake_enter_state(struct peer_connection *connection, enum handshake_state state, bool has_update)
 {
     struct peers *peers = connection->peers;
     bool has_changed = state != connection->state;
     connection->state = state;
-    send_handshake_updates(connection); /* must reach the peer before any Raft message */
+    send_handshake_updates(connection); /* these updates must reach the peer before any Raft message */
     if (!peer_connection_is_up(connection) || !(has_changed || has_update)) return;
 
     mark_peer_reachable(connection);
@@ -378,9 +383,10 @@ void handshake_refresh(struct peer_connection *connection)
 
 /* ---- the first Hello ---- */
 
-/* Returns true if the peer's certificate is valid for a host at which this node expects it. For a member, and for a
-   joining node admitted only by its certificate's common name, these are the member's configured hosts. For any other
-   node, it is the host in its Hello. On false, ports->net->error_text lists the certificate's hosts. */
+/* Returns true if the peer's certificate is valid for a host at which this node expects the peer. A member is expected
+   at its configured hosts, and so is a joining node that was admitted only by its certificate's common name. Any other
+   node is expected at the host in its Hello. If the result is false, ports->net->error_text lists the certificate's
+   hosts. */
 static bool has_certificate_for_address(const struct peer_connection *connection, const struct peer *peer)
 {
     struct net *net = connection->peers->ports->net;
@@ -398,7 +404,8 @@ static bool has_certificate_for_address(const struct peer_connection *connection
     return false;
 }
 
-/* Sends the details to the peer, since the certificate has to be fixed on that side. */
+/* Rejects a peer whose certificate doesn't cover its host. The details are sent to the peer, since the certificate has
+   to be fixed on that side. */
 static void reject_certificate(struct peer_connection *connection)
 {
     struct peer_reject rejection = {.reason = ERR_UNTRUSTED};
@@ -414,9 +421,9 @@ static bool is_same_process(const struct peer_identity *first, const struct peer
     return public_key_equal(&first->key, &second->key) && first->hello.incarnation == second->hello.incarnation;
 }
 
-/* Returns true if `second` is a duplicate process that must be rejected: one that runs on a copy of the member's files,
-   or with the same name. The first process is assumed to be alive while it is connected, since its connection would
-   close if it were killed, and would soon time out if its host failed. */
+/* Returns true if `second` must be rejected as a duplicate of the connected process `first`. A duplicate runs on a copy
+   of the member's files, or under the same name. The first process is assumed to be alive while it is connected: its
+   connection would close if the process were killed, and would soon time out if its host failed. */
 static bool is_second_process(const struct peer_identity *first, const struct peer_identity *second)
 {
     if (is_same_process(first, second)) return false;
@@ -440,8 +447,9 @@ static void reject_second_process(struct peer_connection *connection, struct pee
     peer_connection_close(connection);
 }
 
-/* Returns true if the member's current connection is kept, although the same process has a second one. If both sides
-   dial simultaneously, both keep the connection dialed by the smaller id. */
+/* Decides between two connections to the same peer process. Returns true to keep peer->connection, and false to replace
+   it with `connection`. If both sides dial simultaneously, both keep the connection dialed by the member with the
+   smaller id. */
 static bool keeps_current_connection(const struct peer_connection *connection, const struct peer *peer)
 {
     const struct peers *peers = connection->peers;
@@ -467,7 +475,8 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
     return peer;
 }
 
-/* Returns false, and closes the connection, if it can't become the active connection of `peer`, which may be NULL. */
+/* Returns true if the connection may become the active connection of `peer`. Otherwise closes the connection and
+   returns false. `peer` is NULL if the sender is neither a member nor a guest. */
 static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
@@ -548,8 +557,8 @@ static void receive_later_hello(struct peer_connection *connection, const struct
     reevaluate_peer(connection, true);
 }
 
-/* Either this process is a duplicate, or the peer hasn't noticed yet that the previous process has exited. Log an error
-   only if the rejection persists. */
+/* Records that a peer rejected this node as a duplicate process. Either this process really is a duplicate, or the peer
+   hasn't noticed yet that this node's previous process has exited. So log an error only if the rejection persists. */
 static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
 {
     time_ns now = peers_now(peers);
@@ -571,11 +580,12 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     } else if (peer != NULL) {
         record_rejected_as_duplicate(peers, peer);
     }
-    /* Recheck admission, since the configuration may have changed in this loop iteration. */
+    /* Act on the rejection only if its sender is still admitted. The configuration may have changed in this loop
+       iteration. */
     const struct peer_hello *hello = peer_connection_is_identified(connection) ? &connection->identity.hello : NULL;
     if (decide_admission(connection, hello).error == ERR_OK)
         peers->handler->rejected(peers->user, &connection->identity, rejection);
-    bool had_succeeded = connection->reported; /* if so, the backoff was reset */
+    bool had_succeeded = connection->reported; /* a successful connection has reset the backoff */
     peer_connection_reset(connection, false);
     if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
 

@@ -88,7 +88,7 @@ void handshake_begin(struct peer_connection *connection);
 void handshake_receive(struct peer_connection *connection, const struct peer_frame *frame);
 /* Reevaluates an authenticated peer, and sends it whatever has changed on this side. */
 void handshake_refresh(struct peer_connection *connection);
-/* The peer's Hello must have been accepted. */
+/* Sends a Status message, which also serves as a keep-alive. Call this only after the peer's Hello was accepted. */
 void handshake_send_status(struct peer_connection *connection);
 
 #endif

@@ -316,7 +316,8 @@ static bool decode_reject(const Coracle__Peer__Reject *from, struct peer_reject 
                                 .members_index = from->members_index};
     for (size_t i = 0; i < from->detail.len; i++) {
         uint8_t c = from->detail.data[i];
-        out->detail[i] = c >= ' ' && c <= '~' && c != '"' ? (char)c : '?'; /* it is logged in quotes */
+        /* The detail is logged inside double quotes. */
+        out->detail[i] = c >= ' ' && c <= '~' && c != '"' ? (char)c : '?';
     }
     return true;
 }

@@ -32,7 +32,7 @@
 enum proof_purpose { PROOF_OF_MEMBER_KEY, PROOF_OF_CLUSTER_SECRET, PROOF_OF_JOIN_TOKEN, PROOF_PURPOSE_COUNT };
 
 struct proof {
-    struct public_key key; /* none if there is no proof */
+    struct public_key key; /* all zero if there is no proof */
     uint8_t signature[KEY_SIGNATURE_BYTES];
 };
 
@@ -79,19 +79,20 @@ struct peer_hello {
     union {
         struct {
             uint64_t nonce;         /* see cluster/bootstrap.h; 0 if the sender has lost its Raft state */
-            uint64_t cluster_token; /* hash of the setting; 0 if there is none */
-            uint64_t settings_hash; /* of the initial members and the secret */
+            uint64_t cluster_token; /* a hash of the configured cluster token; 0 if there is none */
+            uint64_t settings_hash; /* a hash of the initial members and the cluster secret */
         } bootstrap;
         enum peer_join_role join_role;
         struct {
             uint64_t nonce, cluster_token; /* the values from the bootstrap */
             uint64_t id;                   /* never 0 */
-            raft_index members_index;      /* of the committed configuration when this was sent */
+            /* The log index of the sender's committed configuration when it sent this Hello. */
+            raft_index members_index;
         } cluster;
     };
 };
 
-/* These return 0 if the Hello's cluster state has no such field. */
+/* These return the Hello's cluster id and bootstrap nonce, or 0 if a Hello in this cluster state has no such field. */
 uint64_t peer_hello_cluster_id(const struct peer_hello *hello);
 uint64_t peer_hello_nonce(const struct peer_hello *hello);
 
@@ -99,7 +100,9 @@ uint64_t peer_hello_nonce(const struct peer_hello *hello);
 struct peer_history {
     raft_term term;                  /* the sender's current term */
     struct incarnation_record known; /* the sender's record of the receiver; all zero if none */
-    uint64_t compared; /* The incarnation from the receiver's History that the sender has checked its disk against. */
+    /* The incarnation of the sender that the receiver reported in its own History, once the sender has checked its disk
+       against that report. */
+    uint64_t compared;
 };
 
 /* An address that a member has announced. A later incarnation's announcement replaces it. */
@@ -123,7 +126,7 @@ struct peer_status {
 struct peer_reject {
     enum error reason;             /* never ERR_OK */
     member_id removed_member;      /* this and members_index are for ERR_REMOVED */
-    raft_index members_index;      /* of the sender's committed configuration */
+    raft_index members_index;      /* the log index of the sender's committed configuration */
     char detail[ERROR_TEXT_BYTES]; /* for an operator; may be empty */
 };
 
@@ -135,7 +138,7 @@ enum handshake_kind {
     HANDSHAKE_ADDRESSES,
     HANDSHAKE_STATUS,
     HANDSHAKE_REJECT,
-    HANDSHAKE_UNKNOWN, /* from a later release; can't be encoded */
+    HANDSHAKE_UNKNOWN, /* a message kind from a later release; it can be decoded, but not encoded */
 };
 
 struct handshake_message {

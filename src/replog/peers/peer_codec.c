@@ -8,8 +8,8 @@
 #include "base/protobuf_wire.h"
 #include "replog/peers/peer_message.h"
 
-/* A frame must hold the largest batch that Raft sends, which may be a single entry above the batch limit, or a snapshot
-   chunk. */
+/* A frame must be able to hold a snapshot chunk, and the largest batch that Raft sends. That batch may be a single
+   entry that exceeds the batch size limit. */
 _Static_assert(PEER_FRAME_BYTES_MAX >= PEER_PROTOBUF_BYTES_MAX + ENTRY_HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MAX,
                "the largest entry fits into a frame");
 
@@ -30,7 +30,8 @@ static uint32_t frame_crc(const uint8_t *frame, size_t frame_bytes)
     return crc32c(0, frame + CHECKED_OFFSET, frame_bytes - CHECKED_OFFSET);
 }
 
-/* Reserves space for a complete frame. Returns where to write its protobuf message, which the trailer follows. */
+/* Reserves space for a complete frame. Returns where to write the frame's protobuf message. The trailer (entries or a
+   snapshot chunk) follows that message. */
 static uint8_t *begin_peer_frame(struct buffer *out, size_t trailer_bytes)
 {
     CHECK(trailer_bytes <= PEER_FRAME_BYTES_MAX - PEER_PROTOBUF_BYTES_MAX);

@@ -42,8 +42,8 @@ struct peer_frame {
 };
 enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *frame_bytes);
 
-/* Returns ERR_BAD_FRAME if the message is invalid. Each entry is a new allocation, which peer_message_release frees.
-   `data` is a view into the frame. */
+/* Decodes a message frame. Returns ERR_BAD_FRAME if the message is invalid. Each entry is a new allocation, which
+   peer_message_release frees. out->data points into the frame. */
 enum error peer_message_decode(const struct peer_frame *frame, struct peer_message *out);
 
 #endif

@@ -69,7 +69,8 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
 {
     peer->failures++;
     peer_schedule_retry(peers, peer);
-    /* If that member should be dialing this one, it has already been missing for a while. */
+    /* If the peer is responsible for dialing, this node dials only after waiting for it. A single failure then means
+       that the peer has been missing for a while. */
     bool missed = peer->failures >= peers->config->connect_attempts_max || peer_should_dial_us(peers, peer);
     if (responded || !missed || peer->unreachable_logged || peer->guest) return;
     peer->unreachable_logged = true;
@@ -148,7 +149,8 @@ void peer_connection_log_rejection(const struct peer_connection *connection, con
     struct peers *peers = connection->peers;
     if (reason == ERR_REMOVED) return; /* the removal itself was logged */
 
-    /* Both sides dial, so a member may be rejected on either connection. Log that only once. */
+    /* Both sides dial, so a member may be rejected on either connection. Track rejections per member, so that each is
+       logged only once. */
     member_id member = connection->peer != NULL ? connection->peer->id : connection->identity.admitted.member;
     struct deferred_rejection *deferred = &peers->deferred;
     if (reason != ERR_PEER_UNAUTHENTICATED) {
@@ -198,8 +200,9 @@ void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbe
 {
     bool is_waited_for = trip->expects_reply && trip->sent != 0;
     if (is_waited_for && heartbeat->term == trip->term) return;
-    /* A heartbeat that only announces a new commit index carries no read round. The next heartbeat repeats the last
-       round, which the peer has already confirmed. */
+    /* Only a heartbeat that starts a new read round is sure to get an immediate reply. A heartbeat that only announces
+       a commit index carries no read round, and the next one repeats the round that the peer has already confirmed. So
+       remember the highest round sent in this term. */
     if (heartbeat->term != trip->term) trip->read_round = 0;
     trip->expects_reply = heartbeat->context > trip->read_round;
     if (trip->expects_reply) trip->read_round = heartbeat->context;

@@ -47,7 +47,8 @@ struct peers_handler {
                                        const struct admission_claim *claim);
 
     /* These provide the current content of this node's handshake messages. `hello` omits the peer URL. `members` and
-       `history` are called only in the state PEER_IN_CLUSTER. The configuration is valid until the next call. */
+       `history` are called only while this node is PEER_IN_CLUSTER. The configuration that `members` returns is valid
+       until `members` is called again. */
     void (*hello)(void *user, struct peer_hello *out);
     const struct configuration *(*members)(void *user);
     void (*history)(void *user, member_id receiver, struct peer_history *out);
@@ -59,8 +60,8 @@ struct peers_handler {
     /* The peer has rejected this node. Its Hello may not have been received yet. */
     void (*rejected)(void *user, const struct peer_identity *peer, const struct peer_reject *rejection);
 
-    /* Called when the state becomes HANDSHAKE_BOOTSTRAPPING or HANDSHAKE_ESTABLISHED, and again after each update from
-       the peer. */
+    /* Called when the connection's state becomes HANDSHAKE_BOOTSTRAPPING or HANDSHAKE_ESTABLISHED, and again after each
+       handshake update from the peer. */
     void (*connected)(void *user, const struct peer_identity *peer, enum handshake_state state);
     /* Called when a connection closes, if `connected` was called for it. */
     void (*lost)(void *user, member_id member, bool crashed);
@@ -106,22 +107,23 @@ time_ns peers_deadline(const struct peers *peers);
 member_set peers_connected(const struct peers *peers, const struct configuration *members);
 
 void peers_survey(const struct peers *peers, struct peer_survey *out);
-/* Returns the public key of the cluster secret that a connected member has proven, or none. */
+/* Returns the public key of the cluster secret that a connected member has proven. The key is all zero if the member
+   has proven no secret, or isn't connected. */
 struct public_key peers_secret_key(const struct peers *peers, member_id member);
-/* Returns when this node last rejected a peer for its unknown key, or 0 if it never has. */
+/* Returns when this node last rejected a peer whose public key was unknown, or 0 if it never has. */
 time_ns peers_unknown_key_seen_at(const struct peers *peers);
 
-/* For metrics and status. */
+/* Connection statistics of one peer, for metrics and status responses. */
 struct peer_stats {
     member_id id;
     bool reachable;
     char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
     struct member_urls client_urls;   /* as the member announced them */
     struct bytes report;              /* the member's last status report; valid until the next event */
-    time_ns round_trip;               /* of the last heartbeat; 0 if unknown */
+    time_ns round_trip;               /* the round-trip time of the last heartbeat; 0 if unknown */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
-    uint64_t disconnected_s; /* total time without a connection since this member started */
+    uint64_t disconnected_s; /* the total time without a connection to this peer since this node started */
 };
 /* Fills in `out`, which must have MEMBERS_MAX elements. Returns the number of peers. */
 uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out);

@@ -12,8 +12,8 @@
 #include "replog/peers/peer_connections.h"
 #include "replog/peers/peer_message.h"
 
-/* In multiples of rpc_timeout. If a member that should dial this one doesn't, this one dials it after one to two times
-   this delay. */
+/* How long to wait for a peer that is responsible for dialing, in multiples of rpc_timeout. If the peer hasn't
+   connected after one to two times this delay, this node dials the peer itself. */
 #define PEER_MISSING_TIMEOUTS 2
 
 /*
@@ -22,9 +22,9 @@
  * An idle follower doesn't reply to every heartbeat, so the time is normally measured from the latest one. But a
  * heartbeat that starts a read round always gets an immediate reply, so its send time is kept until that reply arrives.
  * Otherwise no measurement could exceed the heartbeat interval.
+ *
+ * Zero-initialize the struct before use.
  */
-
-/* Zero-initialize before use. */
 struct round_trip {
     time_ns last; /* 0 if not measured yet */
     struct duration_histogram all;
@@ -47,7 +47,7 @@ struct peer_connection {
     struct peers *peers;
     LIST_ENTRY(peer_connection) in_peers;
     struct net_stream *stream;
-    /* The member that was dialed, or else the sender of the Hello. May be NULL. */
+    /* For an outgoing connection, the member that was dialed. Otherwise the peer that sent the Hello. May be NULL. */
     struct peer *peer;
     enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
@@ -58,7 +58,8 @@ struct peer_connection {
     struct admission_evidence evidence;
     struct peer_identity identity;
     struct configuration *members; /* owns the storage of identity.members */
-    /* What this side has sent last, so that it sends only changes. The incarnation is 0 before the first Hello. */
+    /* The handshake content that this node last sent on the connection, so that only changes are sent. The incarnation
+       is 0 before the first Hello. */
     struct {
         member_id member;
         uint64_t incarnation;
@@ -80,10 +81,10 @@ struct logged_rejection {
     time_ns next_at; /* when the next one may be logged */
 };
 
-/* Rejecting an unknown key is the normal first step of admission by address. So such a rejection is logged only if no
-   connection with this key succeeds soon afterward. */
+/* A rejection whose log message is deferred. Admission by address normally begins by rejecting the peer's unknown
+   public key. So such a rejection is logged only if no connection with that key succeeds soon afterward. */
 struct deferred_rejection {
-    time_ns log_at; /* TIME_NS_NEVER if there is none */
+    time_ns log_at; /* when to log the rejection; TIME_NS_NEVER if none is deferred */
     struct public_key key;
     member_id member; /* 0 if unknown */
     const char *event;
@@ -91,7 +92,7 @@ struct deferred_rejection {
     char detail[ERROR_TEXT_BYTES];
 };
 
-/* The key that this node found when it last connected to an address. */
+/* The public key of the node that responded when this node last dialed an address. */
 struct found_key {
     struct member_url url;
     struct public_key key;
@@ -105,22 +106,23 @@ struct peer {
     member_id id;
     bool guest;
     struct peer_connection *connection; /* the active connection, or the attempt in progress */
-    struct peer_address announced;      /* its incarnation is 0 if the member has announced no address */
-    char version[PEER_VERSION_BYTES];   /* of the member's binary; "" if not known yet */
-    struct member_urls client_urls;     /* as the member announced them */
-    struct peer_status status;          /* the last status received from this member */
-    uint32_t failures;                  /* consecutive failed attempts */
-    time_ns retry_at;                   /* TIME_NS_NEVER while there is a connection */
+    /* The address that the peer last announced; announced.incarnation is 0 if there is none. */
+    struct peer_address announced;
+    char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
+    struct member_urls client_urls;   /* as the member announced them */
+    struct peer_status status;        /* the last status received from this member */
+    uint32_t failures;                /* consecutive failed connection attempts */
+    time_ns retry_at;                 /* when to dial next; TIME_NS_NEVER while there is a connection */
     time_ns dialed_at;
     enum dial_result last_dial;
-    time_ns duplicate_since; /* when the member first rejected this node as a duplicate process; 0 if it hasn't */
+    time_ns duplicate_since; /* when the peer first rejected this node as a duplicate process; 0 if it hasn't */
     struct round_trip round_trip;
     uint64_t bytes_sent, bytes_received;
-    time_ns lost_at;           /* when the member was last reachable, or else when this member started */
+    time_ns lost_at; /* when the connection to the peer was last lost; initially, when this record was created */
     time_ns disconnected_time; /* total time without a connection before `lost_at` */
     struct logged_rejection rejection;
     bool unreachable_logged;
-    bool second_process_logged; /* during the current connection */
+    bool second_process_logged; /* a duplicate process of this peer was logged during the current connection */
     bool duplicate_logged;
 };
 
@@ -129,12 +131,13 @@ struct peers {
     const struct member_ports *ports;
     const struct peers_handler *handler;
     void *user;
-    struct key_pair keys[PROOF_PURPOSE_COUNT]; /* none for a credential that this node doesn't have */
+    /* This node's member key and credentials; all zero for a credential that it doesn't have. */
+    struct key_pair keys[PROOF_PURPOSE_COUNT];
     member_id self;
     struct net_listener *listeners[MEMBER_URLS_MAX];
     struct peer *peers[MEMBERS_MAX + PEERS_GUESTS_MAX];
     uint32_t count;
-    bool assumed;              /* the member ids are provisional */
+    bool assumed;              /* the member ids are provisional, because this node isn't in a cluster yet */
     bool unnamed;              /* this node's name isn't in the configuration yet */
     struct member_url own_url; /* this node's advertised address: from its settings, or else from the configuration */
     bool started;
@@ -170,21 +173,22 @@ static inline bool peer_connection_is_up(const struct peer_connection *connectio
     return connection != NULL &&
            (connection->state == HANDSHAKE_BOOTSTRAPPING || connection->state == HANDSHAKE_ESTABLISHED);
 }
-/* Returns true if the other member is responsible for dialing. Normally that is the member with the smaller id. But a
-   joining node always dials: at first no member knows its address, and then the members wait until it has a name. */
+/* Returns true if the peer, rather than this node, is responsible for dialing. Normally the member with the smaller id
+   dials. But a joining node always dials: at first no member knows its address, and once it is added, the members wait
+   for it until it has registered its name. */
 bool peer_should_dial_us(const struct peers *peers, const struct peer *peer);
 /* Schedules the next attempt to connect to a member, with backoff and jitter. */
 void peer_schedule_retry(struct peers *peers, struct peer *peer);
-/* Counts a failed attempt, and schedules the next one. `responded` is true if an admitted node was at the member's
-   address. */
+/* Counts a failed connection attempt, and schedules the next one. `responded` is true if some node responded at the
+   peer's address and was admitted. */
 void peer_record_failure(struct peers *peers, struct peer *peer, bool responded);
 /* Aborts a connection. `crashed` is true if the peer is assumed to have crashed. */
 void peer_connection_reset(struct peer_connection *connection, bool crashed);
 /* Sends the buffered output, then closes the connection gracefully. */
 void peer_connection_close(struct peer_connection *connection);
-/* Like peer_connection_close, for a peer that may never close its side. Such a stream would hold a socket and a TLS
-   session long after net_close. So the stream is moved to a new connection in HANDSHAKE_CLOSING, whose lifetime and
-   number are limited. */
+/* Closes the connection to a peer that may never close its own side. After a plain net_close, such a stream would hold
+   a socket and a TLS session for a long time. So the stream is moved to a new connection in HANDSHAKE_CLOSING, and such
+   connections are limited in lifetime and number. */
 void peer_connection_linger(struct peer_connection *connection);
 /* Logs a rejection, subject to the rate limit. `event` must be a static string. `detail` explains this particular
    case. */

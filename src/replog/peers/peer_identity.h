@@ -27,8 +27,9 @@ struct peer_identity {
     struct peer_hello hello;            /* the last one received; all zero before the first */
     bool has_history;                   /* a History was received after that Hello */
     struct peer_history history;
-    const struct configuration *members;       /* the last configuration that it sent; may be NULL */
-    const struct admission_evidence *evidence; /* for rechecking under other rules (startup verification) */
+    const struct configuration *members; /* the last configuration that it sent; may be NULL */
+    /* What the peer has proven; startup verification rechecks it against other configurations. */
+    const struct admission_evidence *evidence;
 };
 
 static inline struct admission_claim peer_claim_of(const struct peer_hello *hello)
@@ -44,12 +45,14 @@ static inline struct admission_claim peer_claim_of(const struct peer_hello *hell
 enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,
-    DIAL_FOUND_OTHER,  /* a node that wasn't admitted, or another member */
-    DIAL_WAS_REJECTED, /* an admitted node that doesn't know this node's key, or whose slot is occupied */
-    DIAL_FOUND_PEER,   /* an admitted node, whose connection has since closed */
+    DIAL_FOUND_OTHER, /* a node that wasn't admitted, or another member */
+    /* An admitted node that doesn't know this node's key, or that can't be accepted because its member id or all guest
+       slots are taken. */
+    DIAL_WAS_REJECTED,
+    DIAL_FOUND_PEER, /* an admitted node, whose connection has since closed */
 };
 
-/* A snapshot of all members and guests. It is valid until the next event on any connection. */
+/* The current state of all members and guests. It is valid until the next event on any connection. */
 struct peer_survey {
     struct surveyed_peer {
         member_id id;

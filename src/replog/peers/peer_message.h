@@ -24,21 +24,28 @@ enum peer_message_type {
        probe next; context: echoed from the PEER_APPEND */
     PEER_APPEND_REPLY,
     PEER_SNAPSHOT, /* index, log_term: the snapshot's last entry; offset, total, data: one chunk */
-    /* index; offset: the number of bytes received; rejected: resend from offset or, if `reason` is set, the receiver
-       declines the snapshot */
+    /* index: the snapshot's last entry; offset: the number of bytes received. If `rejected` is set, the leader must
+       resend from `offset`, unless `reason` is set too: then the receiver declines the snapshot. */
     PEER_SNAPSHOT_REPLY,
     PEER_TIMEOUT_NOW, /* leadership transfer: the receiver must campaign immediately */
     PEER_READ,        /* requests a read index from the leader; context: identifies the request */
-    PEER_READ_REPLY,  /* context; index: the read index; commit; rejected: the sender isn't the leader */
-    PEER_FORWARD,     /* context: the command's sequence; incarnation; entries: one command to propose; requester */
-    /* context: the command's sequence. If rejected, the command wasn't proposed (reason). Otherwise it was applied, and
-       `commit` is the leader's commit index. */
+    /* context: echoed from the PEER_READ; index: the read index; commit: the leader's commit index; rejected: the
+       sender isn't the leader */
+    PEER_READ_REPLY,
+    /* Forwards a command to the leader. entries: the one command to propose; context: its sequence number; incarnation:
+       the sender's; requester: see the field. */
+    PEER_FORWARD,
+    /* context: the command's sequence number. If `rejected` is set, the command wasn't proposed, and `reason` says why.
+       Otherwise the command was applied, and `commit` is the leader's commit index. */
     PEER_FORWARD_REPLY,
-    PEER_GOODBYE,         /* the sender is closing the connection gracefully, and hasn't crashed */
-    PEER_DIVERGED,        /* index: the receiver's state has diverged from the majority's at this index */
-    PEER_MACHINE_REQUEST, /* from a member's state machine to the leader's; context, incarnation, machine, requester */
-    /* context, incarnation: echoed from the request. If rejected, the request wasn't processed, and `reason` says why.
-       Otherwise reason: the result; machine; index: the leader's applied index; commit. */
+    PEER_GOODBYE,  /* the sender is closing the connection gracefully, and hasn't crashed */
+    PEER_DIVERGED, /* index: the receiver's state has diverged from the majority's at this index */
+    /* A request from a member's state machine to the leader's state machine. Uses the fields context, incarnation,
+       machine and requester. */
+    PEER_MACHINE_REQUEST,
+    /* context, incarnation: echoed from the request. If `rejected` is set, the request wasn't processed, and `reason`
+       says why. Otherwise `reason` and `machine` hold the result, `index` is the leader's applied index, and `commit`
+       is its commit index. */
     PEER_MACHINE_REPLY,
     PEER_MESSAGE_TYPE_END,
 };
@@ -68,11 +75,11 @@ struct peer_message {
     bool disk_full;      /* APPEND_REPLY: the sender would reject writes if it were the leader */
     uint64_t budget;     /* APPEND_REPLY: the sender's memory budget for history; 0 if it has none */
     uint32_t priority;   /* APPEND_REPLY: the sender's priority (replog_config); 0 if it shouldn't lead now */
-    /* APPEND to a witness. held_index: all data members have persisted the committed log up to this index. open: nodes
-       may join without being added by an operator. */
+    /* Both fields are set in a PEER_APPEND to a witness. held_index: all data members have persisted the committed log
+       up to this index. open: nodes may join without being added by an operator. */
     raft_index held_index;
     bool open;
-    /* APPEND_REPLY from a witness: it requests a snapshot that covers this index (witness.c). */
+    /* In a PEER_APPEND_REPLY from a witness: the witness requests a snapshot that covers this index (witness.c). */
     raft_index wanted_index;
     bool urgent;
     /* A snapshot chunk. `data` is borrowed from whoever owns the message. */

@@ -56,7 +56,8 @@ static void peers_receive_message(struct peer_connection *connection, const stru
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "message received before the handshake");
         return;
     }
-    if (connection->state != HANDSHAKE_ESTABLISHED) return; /* for example, just after a new incarnation */
+    /* Drop the message; this happens, for example, just after either side starts a new incarnation. */
+    if (connection->state != HANDSHAKE_ESTABLISHED) return;
     struct peer_message message;
     if (peer_message_decode(frame, &message) != ERR_OK) {
         peer_connection_drop(connection, ERR_BAD_FRAME, "malformed message");
@@ -74,7 +75,8 @@ static void peers_receive_message(struct peer_connection *connection, const stru
     peer_message_release(&message);
 }
 
-/* Returns the maximum size of the next frame. Only a member may send entries. */
+/* Returns the maximum size of the next frame on this connection. Only a peer that was accepted as a member may send
+   large frames, which carry entries. */
 static size_t frame_bytes_max(const struct peer_connection *connection)
 {
     if (connection->state <= HANDSHAKE_AUTHENTICATING) return HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX;
@@ -191,7 +193,8 @@ static void dial_peer(struct peers *peers, struct peer *peer)
     peer->connection->peer = peer;
 }
 
-/* Returns true if the address belongs to this node or to a peer, or is being dialed. */
+/* Returns true if `node` needn't be dialed: it is this node, or has the address of a known member, or an outgoing
+   connection to its address exists. */
 static bool is_address_dialed(const struct peers *peers, const struct configured_member *node)
 {
     if (strcmp(node->node_id, peers->config->node_id) == 0) return true;
@@ -222,7 +225,7 @@ static void probe_expected_nodes(struct peers *peers)
 
 /* ---- the list of members ---- */
 
-/* Dials a member, or waits for it to dial. A member that was connected before is always dialed immediately: it should
+/* Dials a peer, or waits for the peer to dial. A peer that was connected before is always dialed immediately: it should
    learn of this node's new incarnation quickly, and may be in a long backoff. */
 static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 {

@@ -113,8 +113,8 @@ void raft_members_free(struct raft *raft)
 
 static void raft_adopt_configuration(struct raft *raft, const struct entry *entry)
 {
-    /* An entry at the committed configuration's own index is adopted too: the copy from the Raft state file lacks most
-       URLs. */
+    /* An entry at the committed configuration's own index is adopted too, because the committed configuration may have
+       been loaded from the Raft state file, which lacks most URLs. */
     if (entry_type_of(entry) != ENTRY_MEMBERSHIP || entry_index(entry) < raft_committed_members(raft)->index) return;
     struct configuration *members = mem_alloc(sizeof *members);
     if (configuration_of_entry(entry, members)) {
@@ -173,7 +173,8 @@ void raft_learn_members(struct raft *raft, const struct configuration *members)
     memmove(raft->configurations + 1, raft->configurations,
             (raft->configuration_count - 1) * sizeof raft->configurations[0]);
     raft->configurations[0] = learned;
-    /* The older configurations now follow the learned one. */
+    /* The learned configuration is now first in the array. Drop the configurations that it supersedes, which are in
+       slots 1 to `older`. */
     for (uint32_t i = 1; i <= older; i++) mem_free(raft->configurations[i]);
     raft->configuration_count -= older;
     memmove(raft->configurations + 1, raft->configurations + 1 + older,
@@ -251,7 +252,8 @@ void progress_free_inflight(struct progress *peer, raft_index acked)
 
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer)
 {
-    /* A witness has little memory, and keeps two copies of each entry until it is durable. */
+    /* A witness gets a quarter of the window, because it has little memory, and keeps two copies of each entry until
+       the entry is durable. */
     const struct configuration *members = raft_members(raft);
     if (peer->inflight_bytes > raft->config.inflight_bytes_max / 4 && configuration_is_witness(members, peer->id))
         return false;

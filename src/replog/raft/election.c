@@ -12,7 +12,8 @@
 #define QUICK_RETRY (30 * TIME_NS_PER_MS)
 #define QUICK_TRIES_MAX 10u
 
-/* Returns true while this member neither votes nor campaigns after startup (raft_config.listen_time). */
+/* Returns true during the wait after startup in which this member neither votes nor campaigns
+   (raft_config.listen_time). */
 static bool election_in_startup_wait(const struct raft *raft)
 {
     if (raft->now >= raft->listen_until) return false;
@@ -76,7 +77,8 @@ static enum vote_decision decide_prevote(const struct raft *raft, const struct p
     return check_candidate(raft, request);
 }
 
-/* raft_handle_term has already rejected an older term, or adopted a newer one. */
+/* Decides whether to grant a vote. raft_handle_term has already rejected a request with an older term, or adopted a
+   newer term. */
 static enum vote_decision decide_vote(const struct raft *raft, const struct peer_message *request)
 {
     if (request->term != raft->term) return VOTE_DENIED_STALE_TERM;
@@ -107,7 +109,7 @@ static void election_request_votes(struct raft *raft, enum peer_message_type typ
     }
 }
 
-/* Returns true if a quorum, including this member, has voted for it. */
+/* Returns true if a quorum, counting this member's own vote, has voted for this member. */
 static bool election_is_won(const struct raft *raft)
 {
     member_set granted = 1u << raft->number;
@@ -143,9 +145,9 @@ static bool election_is_voter(const struct raft *raft)
 }
 
 /* Returns true if the cluster may be unable to elect a leader unless this learner campaigns. Suppose that a voter has
-   an entry that promotes this learner, but a later leader has overwritten that entry here. That voter may need the
-   learner's vote, and can't get it if the learner's log is more up-to-date. The learner, however, can win the votes of
-   the others, which are a quorum in its own configuration. */
+   an entry that promotes this learner, but a later leader has overwritten that entry in the learner's log. That voter
+   may need the learner's vote, and can't get it if the learner's log is more up-to-date. The learner, however, can win
+   the votes of the other members, which are a quorum in the learner's configuration. */
 static bool learner_must_campaign(const struct raft *raft)
 {
     return raft->number < MEMBERS_MAX && raft->idle_timeouts >= LEARNER_CAMPAIGN_TIMEOUTS;
@@ -217,8 +219,8 @@ static void election_reply(struct raft *raft, const struct peer_message *request
     raft_send(raft, &message, effects);
 }
 
-/* A witness denies its vote to a candidate whose log is behind. If no other data member is left, only the witness can
-   supply the missing entries, so it must campaign itself. */
+/* Makes a witness campaign soon if the candidate's log is behind its own. The witness must deny its vote to such a
+   candidate, and if no other data member is left, only the witness can supply the missing entries. */
 static void witness_check_candidate(struct raft *raft, const struct peer_message *message)
 {
     if (!raft->config.witness || raft->is_ahead || election_is_sticky(raft)) return;
@@ -237,7 +239,8 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
     if (!granted) raft_trace_vote_denial(raft, message, decision);
     if (!granted && election_is_sticky(raft)) PROBE(PREVOTE_DENIED_LEADER_ALIVE);
     if (granted && raft->leader_crashed && raft->election_deadline < raft->now + QUICK_RETRY) {
-        /* Delay this member's own campaign, so that it doesn't split the vote with the one just granted. */
+        /* Delay this member's own campaign, so that it doesn't compete with the candidate that just got its
+           pre-vote. */
         raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
     }
     election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, !granted, effects);

@@ -10,8 +10,8 @@
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
-/* Records that the leader's log conflicts at `index` with an entry that this member must not replace: it is committed
-   here, or has the same term as the leader's. */
+/* Records that the leader's log conflicts at `index` with a local entry that must not be replaced, because the local
+   entry is committed, or has the same term as the leader's entry. */
 static void follower_record_contradiction(struct raft *raft, raft_index index)
 {
     if (raft->contradicted_index != 0) return;
@@ -31,8 +31,8 @@ static void follower_reject_append(struct raft *raft, const struct peer_message 
     reply.rejected = true;
     reply.index = message->index;
     reply.recovering = raft->recovering;
-    /* The hint is the last entry that can match the leader's log: neither its index nor its term exceeds those in the
-       append. */
+    /* The hint is the last local entry that can match the leader's log: its index and term are at most the append's
+       previous index and term. */
     reply.hint_index = raft_log_last_at_most(&raft->log, message->index, message->log_term);
     reply.hint_term = raft_log_term(&raft->log, reply.hint_index);
     raft->last_ack_at = ACK_AT_ONCE;
@@ -70,8 +70,8 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
 }
 
 /* Backpressure: returns true if too many bytes wait to be applied. New entries then aren't acknowledged, so the leader
-   stops sending. This requires a committed entry to be waiting, because withholding acknowledgments could otherwise
-   stall commits. */
+   stops sending. Returns false unless some of the unapplied entries are committed: otherwise, withholding
+   acknowledgments could stall commits. */
 static bool follower_apply_is_backlogged(const struct raft *raft)
 {
     return raft->applied < raft->commit && raft->unapplied_bytes > raft->config.unapplied_bytes_max;
@@ -97,7 +97,8 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
         raft->ack_due = true;
         return;
     }
-    bool compared = previous + 1 >= log->first_index; /* earlier entries are committed and equal */
+    /* Entries before first_index are committed, so they match the leader's. */
+    bool compared = previous + 1 >= log->first_index;
     if (previous > log->last_index || (compared && raft_log_term(log, previous) != message->log_term)) {
         if (previous <= raft->commit) follower_record_contradiction(raft, previous);
         follower_reject_append(raft, message, effects);
@@ -123,7 +124,7 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
 void follower_acknowledge(struct raft *raft, struct raft_effects *effects)
 {
     bool waits = follower_apply_is_backlogged(raft);
-    raft->ack_due = waits; /* a later flush acknowledges the rest */
+    raft->ack_due = waits; /* while applying is backlogged, a later flush acknowledges the remaining entries */
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0) return;
     struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, raft->leader);
     reply.index = raft_acknowledged(raft);
@@ -179,9 +180,10 @@ bool recovering_awaits(const struct raft *raft, const struct progress *peer)
 }
 
 /*
- * Finds an upper bound on the terms in which a wiped member can have voted or acknowledged. Every candidate that it
- * voted for, and the leader that it followed, had durably reached that term. A vote for itself in a later term is
- * irrelevant, because that campaign is over. Returns false until the terms of all other members are known.
+ * Finds an upper bound on the terms in which this member can have voted or acknowledged before its disk was wiped. The
+ * bound is the highest term among the peers, because every candidate that this member voted for, and every leader that
+ * it followed, had durably reached the term in question. A vote for itself in a later term is irrelevant, because that
+ * campaign is over. Returns false until the terms of all other members are known.
  */
 static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
 {
@@ -201,7 +203,8 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     if (is_wiped(raft)) {
         if (!find_term_before_wipe(raft, &before_wipe)) return;
         if (before_wipe > raft->term) {
-            /* The read index of a leader with a lower term may be behind an entry that this member acknowledged. */
+            /* Adopt the higher term before requesting a read index. A leader with a lower term could return an index
+               that precedes an entry that this member acknowledged before the wipe. */
             raft_become_follower(raft, before_wipe, 0, effects);
             return;
         }

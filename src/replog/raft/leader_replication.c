@@ -127,7 +127,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
     if (event->log_read.entry_count == 0) {
         PROBE(LOG_READ_GONE);
         progress_probe(peer);
-        peer->probe_sent = true; /* until the next heartbeat */
+        peer->probe_sent = true; /* don't probe before the next heartbeat */
         if (event->log_read.retry) return;
         /* The entries were compacted away or are corrupt, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
@@ -135,7 +135,8 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         raft_effects_add_snapshot_peer(effects, peer->id);
         return;
     }
-    /* The read may have been issued before a reconnect, or in an earlier term. */
+    /* Ignore entries that the peer doesn't need next. The disk read may have been issued before a reconnect, or in an
+       earlier term. */
     if (entry_index(event->log_read.entries[0]) != peer->next) return;
     uint64_t bytes = 0;
     uint32_t count = 0;
@@ -267,7 +268,8 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         struct progress *peer = &raft->peers[i];
         peer->caught_up = progress_has_caught_up(raft, peer);
         peer->probe_sent = false;
-        /* A connection doesn't lose messages, but a follower drops appends while it installs a snapshot. */
+        /* Go back to probing if the appends in flight stay unacknowledged. A connection doesn't lose messages, but a
+           follower drops appends while it installs a snapshot. */
         bool stalled = peer->inflight_count > 0 && raft->now >= peer->last_advanced + 2 * raft->config.election_timeout;
         if (peer->state == PROGRESS_REPLICATE && stalled) {
             progress_probe(peer);
@@ -347,7 +349,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
                      "index=%" PRIu64 " last_index=%" PRIu64, message->index, raft->log.last_index);
         return;
     }
-    /* A recovering member can't confirm a read barrier. Once it has recovered, it sends the same context again. */
+    /* A recovering follower can't confirm a read barrier. Once it has recovered, it sends the same read round
+       (`context`) again. */
     if (!message->recovering && message->context > peer->read_round && message->context <= raft->read_round) {
         peer->read_round = message->context;
         read_index_acked(raft, effects);
@@ -370,7 +373,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     if (advanced || was_recovering != peer->recovering) {
         leader_advance_commit(raft);
         leader_finish_transfer(raft, effects);
-        /* don't wait for a tick: writes are blocked */
+        /* A witness transfers leadership without waiting for a tick, because client writes are blocked while it
+           leads. */
         if (raft->config.witness) leader_transfer_if_ineligible(raft, effects);
     }
 }
@@ -395,7 +399,7 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
     bool restarted = peer->incarnation_record.incarnation != event->connected.incarnation;
     if (restarted) peer->incarnation_record = (struct incarnation_record){.incarnation = event->connected.incarnation};
     if (event->connected.peer == raft->leader)
-        raft->last_ack_at = ACK_AT_ONCE; /* the leader will probe, and needs a reply */
+        raft->last_ack_at = ACK_AT_ONCE; /* the leader will probe the new connection, and needs an immediate reply */
     if (raft->role != RAFT_LEADER) return;
     read_index_forget(raft, event->connected.peer);
     /* Messages in flight are lost. A restarted peer may also have lost entries, so its match index is reset. */

@@ -96,7 +96,7 @@ struct raft_config {
     member_id self;
     const struct configuration *members; /* the latest committed configuration, which includes `self`; copied */
     bool witness;                        /* see 'A witness' */
-    time_ns election_timeout;            /* a follower waits for 1 to 1.6 times this */
+    time_ns election_timeout; /* a follower campaigns after 1 to 1.6 times this without contact from a leader */
     time_ns heartbeat_interval;
     /* Start the first pre-vote shortly after startup, instead of after an election timeout. PreVote prevents this from
        disrupting an existing leader. */
@@ -112,14 +112,15 @@ struct raft_config {
     uint64_t unapplied_bytes_max;
 };
 
-/* The result of recovery. All zero for a new member. */
+/* The persistent state that was loaded at startup. All zero for a new member. */
 struct raft_boot {
     raft_term term;
     member_id vote;
     raft_index snapshot_index; /* the entry before the first one of the log */
     raft_term snapshot_term;
     uint32_t snapshot_chain;
-    raft_term no_vote_before_term; /* for a wiped member, 1 at its first start and later the saved value; else 0 */
+    /* For a wiped member: 1 at its first start, and the saved value at later starts. 0 for any other member. */
+    raft_term no_vote_before_term;
 };
 
 /* The log may lack entries that this member acknowledged (see 'Recovering'). */
@@ -129,13 +130,15 @@ struct raft_uncertainty {
     raft_term known_last_term;
 };
 
-/* Each comment begins with the member of struct raft_event's union that the event uses, if any. */
+/* If an event uses a field of the union in struct raft_event, the event's comment begins with that field's name. */
 enum raft_event_type {
-    RAFT_TICK,    /* time has passed; required no later than raft_deadline */
-    RAFT_FLUSH,   /* end of a loop iteration: send and write the current batch */
-    RAFT_MESSAGE, /* message: any type; of snapshot and forwarding messages, only term, leader and commit are used */
-    RAFT_PROPOSE, /* entry */
-    RAFT_READ,    /* context: requests a read index for one batch of reads; valid on any member */
+    RAFT_TICK,  /* time has passed; required no later than raft_deadline */
+    RAFT_FLUSH, /* end of a loop iteration: send and write the current batch */
+    /* message: a peer message of any type. From snapshot and forwarding messages, Raft uses only the term, the leader's
+       identity and the commit index. */
+    RAFT_MESSAGE,
+    RAFT_PROPOSE,     /* entry: the leader appends it to its log */
+    RAFT_READ,        /* context: requests a read index for one batch of reads; valid on any member */
     RAFT_STATE_SAVED, /* number: this raft_save is durable */
     RAFT_LOG_WRITTEN, /* number: this raft_write is durable */
     RAFT_LOG_READ,    /* log_read: completes one of raft_effects.log_reads */
@@ -146,16 +149,17 @@ enum raft_event_type {
     RAFT_INSTALL_BEGIN,
     RAFT_SNAPSHOT_INSTALLED, /* installed: the snapshot has durably replaced the state and the log */
     RAFT_MEMBERS_LEARNED,    /* members: a peer reports this configuration as committed; it may be ahead of this log */
-    RAFT_SNAPSHOT_SENT,      /* snapshot_sent */
+    RAFT_SNAPSHOT_SENT,      /* snapshot_sent: a snapshot transfer to a peer has finished or failed */
     RAFT_PEER_CONNECTED,     /* connected: messages in flight on an earlier connection are lost */
-    RAFT_PEER_LOST,          /* lost */
+    RAFT_PEER_LOST,          /* lost: the connection to a peer has closed */
     RAFT_TRANSFER,           /* target: transfers leadership to this member; 0 selects the most up-to-date follower */
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
     RAFT_STALE_DISK, /* the disk is stale: it lacks state that peers have seen, so the member is treated as wiped */
     /* This process was paused or busy, so the silence of its peers proves nothing. The election and CheckQuorum timers
-       are extended, but only once until the next message from them. Must precede all events that have queued up. */
+       are extended, but not again until another message arrives from the peers. The host must send this event before
+       any events that queued up during the pause. */
     RAFT_RESUMED,
     RAFT_SAVE_STATE, /* forces a save, because the host has other state to persist along with term and vote */
 };
@@ -236,7 +240,8 @@ struct raft_read_log {
     uint64_t bytes_max;
 };
 
-/* Raft grows the arrays and reuses them. raft_effects_clear releases what wasn't moved out. */
+/* The actions that the host must execute after raft_step. Raft grows the arrays and reuses them. raft_effects_clear
+   releases the messages and entries that the host hasn't taken over. */
 struct raft_effects {
     struct peer_message *messages; /* to send now: everything on which they depend is durable */
     uint32_t message_count, message_capacity;
@@ -246,15 +251,15 @@ struct raft_effects {
     uint32_t log_read_count, log_read_capacity;
     member_id *snapshot_peers; /* peers that need the snapshot */
     uint32_t snapshot_peer_count, snapshot_peer_capacity;
-    struct raft_write write;  /* its entry_count is 0 if there is none */
-    struct raft_save save;    /* its number is 0 if there is none */
+    struct raft_write write;  /* the log write to issue; write.entry_count is 0 if there is none */
+    struct raft_save save;    /* the term and vote to save; save.number is 0 if there is none */
     bool role_changed;        /* role, leader or term changed: see raft_status */
     enum error propose_error; /* of a RAFT_PROPOSE: ERR_OK, ERR_NO_LEADER (not the leader), ERR_OVERLOADED */
     raft_index proposed_index;
 };
 
-/* Adds a message (moved) without waiting for a save. Only for messages that reveal no term or vote that isn't
-   durable. */
+/* Adds a message (moved) without waiting for term and vote to be saved. The message must not reveal a term or vote that
+   isn't durable yet. */
 void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message);
 void raft_effects_add_snapshot_peer(struct raft_effects *effects, member_id peer);
 void raft_effects_clear(struct raft_effects *effects);
@@ -266,8 +271,8 @@ struct raft;
 struct raft *raft_new(const struct raft_config *config, const struct raft_boot *boot, struct logger *logger);
 void raft_free(struct raft *raft);
 
-/* Replay at startup, before the first event. An entry (moved) is treated as durable, and truncates the log if its index
-   is already in use. */
+/* These replay the log at startup, before the first event. raft_recover_entry takes ownership of the entry, and treats
+   it as durable. If the entry's index is already in use, the log is truncated there first. */
 void raft_recover_entry(struct raft *raft, struct entry *entry);
 void raft_recover_commit(struct raft *raft, raft_index commit);
 void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncertainty);
@@ -293,7 +298,8 @@ struct raft_status {
     raft_index durable_index;
     raft_index first_index; /* index of the first entry that the log still has */
     bool recovering;
-    raft_term no_vote_before_term; /* this member lost the votes that it cast before this term; 0 if it lost none */
+    /* This member must not vote in earlier terms, because it lost its record of those votes; 0 if it lost none. */
+    raft_term no_vote_before_term;
     /* The index at which the leader's log conflicts with an entry that this member must keep; 0 if there is none. */
     raft_index contradicted_index;
     bool may_serve;      /* true for a leader with a committed entry of its own term */
@@ -306,7 +312,7 @@ struct raft_status {
 raft_term raft_current_term(const struct raft *raft);
 struct raft_status raft_status(const struct raft *raft);
 
-/* Return the effective configuration, and the latest committed one. Both are valid until the next event. */
+/* These return the effective configuration, and the latest committed one. Both are valid until the next event. */
 const struct configuration *raft_members(const struct raft *raft);
 const struct configuration *raft_committed_members(const struct raft *raft);
 /* Returns true if this member leads and would accept a new configuration now. */

@@ -84,7 +84,7 @@ void raft_send(struct raft *raft, struct peer_message *message, struct raft_effe
         return;
     }
     MEM_GROW(raft->waiting, raft->waiting_count, raft->waiting_capacity);
-    /* A change that isn't in any save yet will be in the next one. */
+    /* If term or vote has changed since the last save was issued, the message must wait for the next save. */
     uint64_t save_number = raft->state_dirty ? raft->save_number + 1 : raft->save_number;
     raft->waiting[raft->waiting_count++] = (struct waiting_message){.message = *message, .save_number = save_number};
     message->entries = NULL;
@@ -124,7 +124,7 @@ void raft_forget_votes(struct raft *raft, member_id peer)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < raft->waiting_count; i++) {
         const struct peer_message *message = &raft->waiting[i].message;
-        /* The message has no entries to release. */
+        /* A vote reply has no entries to release, so it can simply be dropped. */
         if (message->type == PEER_VOTE_REPLY && message->to == peer) continue;
         raft->waiting[kept++] = raft->waiting[i];
     }

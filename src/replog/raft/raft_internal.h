@@ -48,7 +48,7 @@ struct raft_log {
     uint32_t cache_base_chain; /* chain value of the entry before cache_first */
     uint64_t cached_bytes;
 
-    struct raft_term_run *runs; /* the first one begins at first_index - 1 */
+    struct raft_term_run *runs; /* the entries' terms, run-length encoded; the first run begins at first_index - 1 */
     size_t run_count, run_capacity;
 
     /* Durability: one write at a time, each with its own number (contract rule 6). */
@@ -112,7 +112,8 @@ struct inflight {
     uint64_t bytes;
 };
 
-/* The other members, and guests (effective_configuration.c). */
+/* The maximum number of progress records: the other members, plus connected nodes that aren't in the configuration
+   (guests; see effective_configuration.c). */
 #define RAFT_PEERS_MAX (2u * MEMBERS_MAX)
 
 /* A leader's view of one follower. */
@@ -123,14 +124,15 @@ struct progress {
     raft_index match; /* the peer's log is durable and matches the leader's up to this index */
     raft_index next;
     raft_index sent_commit; /* the commit index that the peer will know once it has received all sent messages */
-    /* Index of the configuration that removed the peer, or 0. The peer is served until it has been sent that commit
-       index. */
+    /* The index of the configuration entry that removed the peer, or 0. The leader keeps replicating to the peer until
+       it has told the peer that this entry is committed. */
     raft_index removal_index;
     bool connected;
     time_ns connected_since; /* TIME_NS_NEVER if it isn't connected */
-    bool caught_up;          /* progress_has_caught_up was true at the last heartbeat, or since */
+    bool caught_up;          /* progress_has_caught_up was true at the last heartbeat, or at some time since */
     bool probe_sent;         /* PROBE: an append was sent; SNAPSHOT: a snapshot was requested from the host */
-    /* PROBE: that append has entries, so only an acknowledgment that covers one of them completes the probe. */
+    /* In PROGRESS_PROBE: the probing append carries entries, so only an acknowledgment that covers one of them
+       completes the probe. */
     bool probe_has_entries;
     bool log_read_pending;  /* the host is reading entries for the peer */
     bool recovering;        /* its acknowledgments count toward no quorum */
@@ -139,7 +141,7 @@ struct progress {
     raft_term first_term;
     struct incarnation_record incarnation_record; /* what the peer has reported in its current incarnation */
     time_ns last_contact;
-    time_ns last_advanced; /* when `match` last advanced, or the window was last empty */
+    time_ns last_advanced; /* when `match` last advanced, or when no appends were last in flight */
     uint64_t read_round;   /* the last read barrier round that the peer confirmed */
     struct inflight inflight[PROGRESS_INFLIGHT_MAX];
     uint32_t inflight_head, inflight_count;
@@ -168,14 +170,14 @@ enum vote_decision {
 enum append_rejection {
     APPEND_REJECTED_STALE_TERM,
     APPEND_REJECTED_MISSING_ENTRY, /* the log ends before the entry that precedes the new ones */
-    APPEND_REJECTED_TERM_MISMATCH, /* the preceding entry has a different term here */
+    APPEND_REJECTED_TERM_MISMATCH, /* the entry that precedes the new ones has a different term in this member's log */
 };
 
 /* A pending read barrier. `from` is the follower that requested it, or 0 for this member. */
 struct pending_read {
     member_id from;
     uint64_t context;
-    raft_index index; /* set once its round has begun */
+    raft_index index; /* the read index; set once the barrier's heartbeat round has begun */
 };
 
 struct raft {
@@ -259,8 +261,10 @@ struct raft {
     uint32_t read_count, read_capacity;
     uint32_t round_reads;
     uint64_t read_round;
-    time_ns round_deadline;         /* when a round sent to only a quorum is widened to all; else TIME_NS_NEVER */
-    struct pending_read *forwarded; /* sent to the leader; only `context` is used */
+    /* When a heartbeat round that went to only a quorum is resent to all members; else TIME_NS_NEVER. */
+    time_ns round_deadline;
+    /* Read barriers that this follower has sent to the leader; only `context` is used. */
+    struct pending_read *forwarded;
     uint32_t forwarded_count, forwarded_capacity;
 };
 
@@ -311,11 +315,12 @@ struct progress *raft_peer(struct raft *raft, member_id id);
 /* Resets the peer's replication progress, to start probing at the end of the log. */
 void progress_begin(const struct raft *raft, struct progress *peer);
 void progress_probe(struct progress *peer);
-/* Returns true if the leader replicates to this peer: it is a member, or hasn't yet been sent the commit of its
-   removal. */
+/* Returns true if the leader replicates to this peer: the peer is a member, or was removed but hasn't yet been told
+   that its removal is committed. */
 bool progress_is_served(const struct progress *peer);
-/* Returns true if the peer is close enough to be promoted. Under load every member lags a little, so it needs only the
-   entries from before the previous round; the rest takes about as long as an election (dissertation §4.2.1). */
+/* Returns true if the peer's log is close enough to the leader's for a promotion. Under load every member lags a
+   little, so the peer needs only the entries from before the previous catch-up round. Replicating the rest takes about
+   as long as an election (dissertation §4.2.1). */
 bool progress_has_caught_up(const struct raft *raft, const struct progress *peer);
 /* Returns true if more entries may be sent before the peer acknowledges the last ones. */
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer);
@@ -355,15 +360,16 @@ void read_index_acked(struct raft *raft, struct raft_effects *effects);
 void read_index_tick(struct raft *raft, struct raft_effects *effects);
 /* Returns false if the reply shows that its sender is no longer the leader. */
 bool read_index_on_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
-/* Fails all waiting reads, because leadership or the leader is lost. */
+/* Fails all pending read barriers, because this member has lost its leadership, or its contact with the leader. */
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects);
-/* Drops the reads that a member requested over an earlier connection, because it may reuse their contexts. */
+/* Drops the read barriers that the peer `from` requested over an earlier connection, because the peer may reuse their
+   `context` values. */
 void read_index_forget(struct raft *raft, member_id from);
 /* Drops the record of a read that was forwarded to the leader. */
 void read_index_forget_forwarded(struct raft *raft, uint64_t context);
 
 /* ---- term_and_role.c ---- */
-/* These write the reason to the debug log. */
+/* These write to the debug log why a vote was denied, or why an append was rejected. */
 void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *request, enum vote_decision reason);
 void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *append,
                                  enum append_rejection reason);
@@ -372,7 +378,8 @@ void election_reset_timer(struct raft *raft);
 bool election_is_sticky(const struct raft *raft);
 /* Becomes a follower of `leader` (0 if unknown) in `term`, which must not be lower than the current term. */
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects);
-/* Records a term that the peer has durably reached, as received since this member started. */
+/* Records a term that the peer has reported, and so has durably reached. The first report since this member started is
+   also kept as first_term. */
 void raft_record_peer_term(struct raft *raft, member_id id, raft_term term);
 /* Returns true, and logs an error, if the term is higher than elections can have reached (TERM_LEAP_MAX). */
 bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term term);

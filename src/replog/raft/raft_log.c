@@ -145,7 +145,8 @@ void raft_log_evict(struct raft_log *log, raft_index limit, uint64_t bytes_max)
 {
     while (log->count > 0 && log->cached_bytes > bytes_max && log->cache_first <= limit) {
         struct entry *entry = log->entries[log->head];
-        /* The oldest entries are unlikely to be in the CPU cache. */
+        /* Prefetch an entry that will be evicted soon, because the oldest entries are unlikely to be in the CPU
+           cache. */
         if (log->count > EVICT_PREFETCH_ENTRIES)
             __builtin_prefetch(log->entries[log->head + EVICT_PREFETCH_ENTRIES], 1);
         log->cache_base_chain = entry_chain(entry);

@@ -37,7 +37,7 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_boot *
     recover_term(raft, boot->snapshot_term);
     raft_members_init(raft, config->members);
     raft->config.members = NULL;
-    /* The first tick sets the timer, since the time isn't known before. */
+    /* The first tick sets the election timer, because the current time isn't known until then. */
     raft->election_deadline = 0;
     return raft;
 }
@@ -112,7 +112,7 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
         break;
     case PEER_READ_REPLY:
         if (!read_index_on_reply(raft, message, effects)) {
-            /* The leader has stepped down, so this term has none, and a retry would be rejected too. */
+            /* The leader has stepped down. Forget it, because a retry of the read would be rejected too. */
             raft_become_follower(raft, raft->term, 0, effects);
         } else if (message->context == READ_CONTEXT_RECOVERY && raft->recovery_read_index != 0) {
             recovering_continue(raft, effects);
@@ -139,7 +139,7 @@ static void raft_on_log_written(struct raft *raft, uint64_t number, struct raft_
     recovering_continue(raft, effects);
 }
 
-/* Drops entries from memory. Applied and durable entries stay only for peers that lack them. */
+/* Evicts applied and durable entries from memory. Some stay cached, up to a budget, for peers that may lack them. */
 static void evict_entries(struct raft *raft)
 {
     raft_index limit = raft->applied < raft->log.durable_index ? raft->applied : raft->log.durable_index;

@@ -9,7 +9,7 @@
 
 #include "base/probe.h"
 
-/* How long a round waits for the chosen quorum before it is sent to all members. */
+/* How long a heartbeat round for reads waits for the chosen quorum before it is sent to all members. */
 #define ROUND_WIDEN_DELAY (2 * TIME_NS_PER_MS)
 
 static void pending_read_push(struct pending_read **array, uint32_t *count, uint32_t *capacity,
@@ -59,8 +59,9 @@ void read_index_request(struct raft *raft, member_id from, uint64_t context, str
 }
 
 /*
- * Begins a round. It goes only to a quorum of the members that confirmed the last round, because a reply costs a
- * follower more than a read costs the leader. If they don't reply in time, read_index_tick sends it to all members.
+ * Begins a heartbeat round. If possible, it goes only to a quorum of the members that confirmed the last round, because
+ * a reply costs a follower more than a read costs the leader. If they don't reply in time, read_index_tick sends the
+ * heartbeats to all members.
  */
 static void read_index_begin_round(struct raft *raft, struct raft_effects *effects)
 {
@@ -78,7 +79,8 @@ static void read_index_begin_round(struct raft *raft, struct raft_effects *effec
 
 void read_index_flush(struct raft *raft, struct raft_effects *effects)
 {
-    /* The other members may have been removed since the round began, in which case no reply will come. */
+    /* Recheck the current round. The other members may have been removed since it began, in which case no reply will
+       come. */
     read_index_acked(raft, effects);
     if (raft->role != RAFT_LEADER || raft->round_reads > 0 || raft->read_count == 0) return;
     if (raft->commit < raft->term_first_index) {
@@ -131,8 +133,8 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
         raft_update_commit(raft, message->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
             raft->recovery_read_requested = false;
-            /* The index is never 0, which means "none", because a leader replies only after it has committed an
-               entry. */
+            /* A recovery_read_index of 0 means "none". The leader's index is never 0, because a leader replies only
+               after it has committed an entry. */
             raft->recovery_read_index = message->index;
             return true;
         }

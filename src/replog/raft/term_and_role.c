@@ -6,7 +6,8 @@
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
-/* The upper bound leaves enough time to complete the election within two election timeouts. */
+/* Picks a random timeout of 1 to 1.6 times election_timeout. That upper bound leaves enough time to complete the
+   election within two election timeouts. */
 void election_reset_timer(struct raft *raft)
 {
     time_ns timeout = raft->config.election_timeout;
@@ -23,7 +24,8 @@ bool election_is_sticky(const struct raft *raft)
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects)
 {
     CHECK(term >= raft->term);
-    /* In a new term, even the same leader may have truncated its log since it last led. */
+    /* A new term resets the follower's state even if the leader is the same, because that member may have truncated its
+       log since it last led. */
     bool new_term = term > raft->term;
     if (raft->role == RAFT_LEADER) {
         for (uint32_t i = 0; i < raft->peer_count; i++) progress_record_acknowledged(raft, &raft->peers[i]);

@@ -40,7 +40,7 @@ static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session,
     }
 }
 
-enum error snapshot_download(struct session *session, struct snapshot_download *download)
+enum error snapshot_download(struct session *session, struct snapshot_fetch *download)
 {
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
     request.own_format = !download->as_etcd;

@@ -9,7 +9,7 @@
 
 #define SNAPSHOT_VERSION_BYTES 32u
 
-struct snapshot_download {
+struct snapshot_fetch {
     /* Set by the caller. */
     bool as_etcd;                                  /* request etcd's format even from a Coracle server */
     const struct observer *observer;               /* borrowed; may be NULL */
@@ -23,6 +23,6 @@ struct snapshot_download {
 
 /* Downloads a snapshot that includes all acknowledged writes, and passes it to `write`. Returns the session's errors,
    ERR_TIMEOUT, ERR_CORRUPT_FILE if the checksum is wrong, or ERR_IO if the download was aborted. */
-enum error snapshot_download(struct session *session, struct snapshot_download *download);
+enum error snapshot_download(struct session *session, struct snapshot_fetch *download);
 
 #endif

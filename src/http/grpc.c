@@ -448,7 +448,7 @@ static void reject_grpc_call(struct grpc_call *call, int http_status, enum grpc_
     buffer_free(&text);
 }
 
-static void begin_grpc_call(struct grpc_call *call, const struct http2_request *http,
+static void grpc_call_setup(struct grpc_call *call, const struct http2_request *http,
                             const struct call_headers *headers)
 {
     const struct http2 *http2 = call->stream->http2;
@@ -490,7 +490,7 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
     read_grpc_headers(request, &headers);
     size_t prefix = sizeof GRPC_CONTENT_TYPE - 1;
     if (headers.content_type.size >= prefix && memcmp(headers.content_type.data, GRPC_CONTENT_TYPE, prefix) == 0) {
-        begin_grpc_call(grpc_call_new(stream), request, &headers);
+        grpc_call_setup(grpc_call_new(stream), request, &headers);
         return;
     }
     struct http1_request plain = plain_request(request);

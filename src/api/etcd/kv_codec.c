@@ -451,15 +451,15 @@ static bool decode_compare(struct bytes message, struct txn_compare *out)
 
 /* The state of decoding a transaction. Validation comes afterwards, because a malformed message takes precedence over
    other errors. */
-struct txn_decoder {
+struct etcd_txn_decoder {
     struct arena *arena;
     uint32_t ops_max;
     uint32_t depth;
 };
 
-static bool decode_txn(struct txn_decoder *decoder, struct bytes message, struct txn *out);
+static bool decode_txn(struct etcd_txn_decoder *decoder, struct bytes message, struct txn *out);
 
-static bool decode_op(struct txn_decoder *decoder, struct bytes message, struct txn_op *out)
+static bool decode_op(struct etcd_txn_decoder *decoder, struct bytes message, struct txn_op *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
@@ -493,12 +493,12 @@ static bool decode_op(struct txn_decoder *decoder, struct bytes message, struct 
 /* The fields of a TxnRequest. */
 enum { TXN_COMPARE = 1, TXN_SUCCESS = 2, TXN_FAILURE = 3 };
 
-static void *decode_allocate(const struct txn_decoder *decoder, uint32_t count, size_t item_bytes)
+static void *decode_allocate(const struct etcd_txn_decoder *decoder, uint32_t count, size_t item_bytes)
 {
     return count > 0 ? arena_alloc(decoder->arena, count * item_bytes) : NULL;
 }
 
-static bool decode_txn(struct txn_decoder *decoder, struct bytes message, struct txn *out)
+static bool decode_txn(struct etcd_txn_decoder *decoder, struct bytes message, struct txn *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
@@ -527,7 +527,7 @@ static bool decode_txn(struct txn_decoder *decoder, struct bytes message, struct
 
 enum etcd_error etcd_read_txn(struct bytes message, uint32_t ops_max, struct arena *arena, struct txn *out)
 {
-    struct txn_decoder decoder = {.arena = arena, .ops_max = ops_max};
+    struct etcd_txn_decoder decoder = {.arena = arena, .ops_max = ops_max};
     work_add(message.size * WORK_PROTOBUF_BYTE);
     if (!decode_txn(&decoder, message, out)) return ETCD_ERROR_MALFORMED;
     enum etcd_error error = validate_txn(out, ops_max, 0);

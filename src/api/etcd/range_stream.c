@@ -162,7 +162,7 @@ static uint8_t *put_record(const struct range_call *call, uint8_t *at, const str
 
 /* Selects the next batch: the records from *first up to call->at. Reads from the scan if none are buffered. Returns
    their encoded size. */
-static size_t select_next_batch(struct range_call *call, const struct store *store, uint32_t *first)
+static size_t select_next_records(struct range_call *call, const struct store *store, uint32_t *first)
 {
     if (call->at == call->record_count) {
         call->record_count = (uint32_t)range_scan_next(&call->scan, store, call->records, BATCH_RECORDS);
@@ -263,7 +263,7 @@ static void range_call_write(struct range_call *call, const struct store *store)
     size_t written = 0;
     for (uint32_t i = 0; i < BATCHES_PER_STEP && written < PART_BYTES; i++) {
         uint32_t first;
-        size_t bytes = select_next_batch(call, store, &first);
+        size_t bytes = select_next_records(call, store, &first);
         written += bytes;
         bool last = range_scan_done(&call->scan) && call->at == call->record_count;
         if (bytes == 0 && !last) continue;

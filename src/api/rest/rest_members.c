@@ -145,7 +145,7 @@ static enum api_wait reply_members(const struct api_call *call)
 
 /* Rejects a membership change. Error messages contain member names, so unauthorized callers only get a permission
    error. */
-static enum api_wait reject_member_change(struct api_call *call, enum error error, struct buffer *why)
+static enum api_wait rest_reject_member_change(struct api_call *call, enum error error, struct buffer *why)
 {
     enum error denied = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
     if (denied != ERR_OK) buffer_free(why);
@@ -210,7 +210,7 @@ static enum api_wait begin_member_change(struct api_call *call, const struct htt
     }
     const struct configured_member *member = members_find_member(api, name);
     if (error == ERR_OK && member == NULL) error = members_fail_unknown(api, name, &why);
-    if (error != ERR_OK) return reject_member_change(call, error, &why);
+    if (error != ERR_OK) return rest_reject_member_change(call, error, &why);
     change.member.id = member->id;
     return propose_member_change(call, &change);
 }
@@ -247,7 +247,7 @@ enum api_wait api_member_add(struct api_call *call, const struct http1_request *
     struct buffer why = {0};
     struct member_change change = {.kind = MEMBER_ADD, .member.id = api_new_member_id(call->api)};
     enum error error = members_read_change(call->api, request->body, &change, &why);
-    return error == ERR_OK ? propose_member_change(call, &change) : reject_member_change(call, error, &why);
+    return error == ERR_OK ? propose_member_change(call, &change) : rest_reject_member_change(call, error, &why);
 }
 
 /* Reads {"release": "0.5"}. If there is no release, this node's is used. */

@@ -624,7 +624,7 @@ static enum error service_download_snapshot(struct archiver_port *port, uint64_t
 {
     struct session *session = CONTAINER_OF(port, struct archiver_service, port)->backup_session;
     struct scratch_writer writer = {out, text};
-    struct snapshot_download download = {.write = append_to_scratch, .user = &writer};
+    struct snapshot_fetch download = {.write = append_to_scratch, .user = &writer};
     enum error error = check_cluster_id(session, cluster_id, text);
     if (error != ERR_OK) return error;
 

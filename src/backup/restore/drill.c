@@ -685,7 +685,7 @@ static bool supervisor_must_abort(struct drill_result *result)
 
 /* Forwards the worker's messages to the observer. Returns true once there is a result, or false if the worker exits
    without one. */
-static bool supervise(int pipe_fd, const struct observer *observer, struct drill_result *out)
+static bool supervise_worker(int pipe_fd, const struct observer *observer, struct drill_result *out)
 {
     struct drill_message message, latest = {.progress = {.phase = "preparing"}};
     for (;;) {
@@ -741,7 +741,7 @@ void drill_run(const struct drill_options *options, struct drill_result *out)
     close(pipe_fds[1]);
 
     if (worker > 0) {
-        bool has_result = supervise(pipe_fds[0], options->observer, out);
+        bool has_result = supervise_worker(pipe_fds[0], options->observer, out);
         if (has_result) kill(worker, SIGKILL);
         int status = 0;
         struct rusage usage = {0};

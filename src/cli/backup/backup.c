@@ -26,7 +26,7 @@
 
 struct snapshot_saver {
     struct session *session;
-    struct snapshot_download download;
+    struct snapshot_fetch download;
 };
 
 static bool append_piece(void *user, struct bytes piece)

@@ -9,7 +9,6 @@
 #define CORACLE_CLIENT_LOAD_CALLS_H
 
 #include "base/bytes.h"
-#include "base/types.h"
 #include "client/methods.h"
 
 struct load_calls; /* one connection */

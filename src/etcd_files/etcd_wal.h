@@ -25,7 +25,6 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/error.h"
-#include "base/types.h"
 #include "codec/protobuf_message.h"
 
 struct etcd_wal_entry {

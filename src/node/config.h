@@ -20,7 +20,6 @@
 #define CORACLE_NODE_CONFIG_H
 
 #include "base/bytes.h"
-#include "base/types.h"
 #include "codec/json.h"
 
 /* ---- the table of settings ---- */

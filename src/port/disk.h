@@ -16,7 +16,6 @@
 
 #include <sys/queue.h>
 
-#include "base/bytes.h"
 #include "base/error.h"
 #include "base/types.h"
 

@@ -13,7 +13,6 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "base/types.h"
 
 /* The `drained` callback is guaranteed only if more than this many bytes were queued on the stream. */
 #define NET_DRAINED_BYTES_MIN (16u * 1024)

@@ -40,7 +40,6 @@
 #include <stdbool.h>
 
 #include "backup/storage/target.h"
-#include "base/bytes.h"
 
 #define ARCHIVE_NUMBER_MAX UINT64_C(999999999999)
 #define ARCHIVE_MERGED_FILES_MAX 128u

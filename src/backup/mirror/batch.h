@@ -4,7 +4,6 @@
 #ifndef CORACLE_BACKUP_MIRROR_BATCH_H
 #define CORACLE_BACKUP_MIRROR_BATCH_H
 
-#include "base/error.h"
 #include "client/methods.h"
 
 /* The maximum size of keys and values in one transaction, within the default limits of etcd and Coracle. A larger

@@ -16,7 +16,6 @@
 
 #include "cli/backup/recover_survey.h"
 #include "cli/run/local_cluster.h"
-#include "store/store.h"
 
 /*
  * The preflight functions check a recovery's inputs before its plan is printed or run. They change nothing, print each

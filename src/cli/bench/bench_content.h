@@ -13,7 +13,6 @@
 #define CORACLE_CLI_BENCH_BENCH_CONTENT_H
 
 #include "base/bytes.h"
-#include "base/types.h"
 
 #define BENCH_KEY_BYTES 16u
 #define BENCH_VALUE_BYTES_MIN 16u

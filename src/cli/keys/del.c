@@ -6,7 +6,6 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"
-#include "store/store_request.h"
 
 /* etcdctl pauses before it deletes a range, so that the user can still interrupt it. */
 #define DELETE_PAUSE_S 2u

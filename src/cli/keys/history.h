@@ -8,7 +8,6 @@
 #include "backup/timestamp.h"
 #include "cli/backup/archive.h"
 #include "cli/call.h"
-#include "codec/json.h"
 
 /* Fetches a one-item page of GET /v1/history, whose field "revision" is the store's revision at the time `at`. Needs
    read permission for `key`. */

@@ -4,7 +4,6 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/utf8.h"
-#include "store/store_request.h"
 
 void key_print_field(const char *name, struct bytes text, struct buffer *out)
 {

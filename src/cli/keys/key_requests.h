@@ -11,7 +11,6 @@
 
 #include "base/options.h"
 #include "cli/call.h"
-#include "client/methods.h"
 
 struct range_options {
     bool prefix, from_key;

@@ -35,9 +35,8 @@ static void format_into(char *out, size_t size, const char *format, ...)
 }
 
 /* Inserts a diagnostic after all that are at least as severe. The caller fills in `why` and `command`. */
-static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static struct diagnostic *
+add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
 {
     if (out->count == DIAGNOSTICS_MAX) out->count--;
     uint32_t index = 0;

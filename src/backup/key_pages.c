@@ -72,9 +72,7 @@ static void fetch_next_page(struct key_pages *pages)
     buffer_free(&packed);
     if (pages->revision == 0 && response->header != NULL) pages->revision = response->header->revision;
     if (response->n_kvs == 0) return;
-    buffer_clear(&pages->next);
-    buffer_append(&pages->next, response->kvs[response->n_kvs - 1]->key.data,
-                  response->kvs[response->n_kvs - 1]->key.len);
+    buffer_set(&pages->next, proto_bytes(response->kvs[response->n_kvs - 1]->key));
     buffer_append_byte(&pages->next, 0);
 }
 

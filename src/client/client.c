@@ -729,8 +729,7 @@ void client_set_auth_token(struct client *client, const char *token)
     mem_free(client->user_name);
     client->user_name = NULL;
     buffer_clear(&client->login);
-    buffer_clear(&client->token);
-    buffer_append_string(&client->token, token);
+    buffer_set(&client->token, bytes_of_string(token));
     client->token_state = TOKEN_VALID;
     buffer_clear(&client->authorization);
     buffer_append_format(&client->authorization, "Bearer %s", token);

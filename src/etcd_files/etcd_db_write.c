@@ -503,6 +503,5 @@ enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk,
         error = export_step(writer, disk, file, out, text);
         disk_close(disk, file);
     }
-    if (error != ERR_OK && text[0] == '\0') snprintf(text, ERROR_TEXT_BYTES, "%s", disk->error_text);
-    return error;
+    if (error != ERR_OK && text[0] == '\0') return error_format(text, error, "%s", disk->error_text);
 }

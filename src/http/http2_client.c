@@ -36,8 +36,7 @@ static void fail_call_locally(struct http2_client_call *call, enum grpc_status s
     if (call->stream->closed) return;
     call->failed = true;
     call->status = (int)status;
-    buffer_clear(&call->text);
-    buffer_append_string(&call->text, text);
+    buffer_set(&call->text, bytes_of_string(text));
     http2_reset(call->stream, NGHTTP2_CANCEL);
 }
 

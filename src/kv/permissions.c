@@ -43,11 +43,6 @@ static struct permissions_range permissions_range_of(struct bytes key, struct by
 
 /* ---- a user's effective permissions ---- */
 
-static bool permission_allows(enum permission_type has, enum permission_type needed)
-{
-    return has == PERMISSION_READ_WRITE || has == needed;
-}
-
 /* Merges the role's ranges into the sorted list. permissions_coalesce later joins those that touch or overlap. */
 static void permissions_add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
 {
@@ -55,7 +50,7 @@ static void permissions_add_role(struct permissions *permissions, const struct r
     uint32_t count = 0, left = 0;
     for (uint32_t i = 0; i < role->count; i++) {
         const struct permission *permission = &role->permissions[i];
-        if (!permission_allows(permission->type, needed)) continue;
+        if (permission->type != PERMISSION_READ_WRITE && permission->type != needed) continue;
         struct permissions_range range = permissions_range_of(permission->key, permission->range_end);
         while (left < permissions->count && compare_bounds(&permissions->items[left].begin, &range.begin) <= 0) {
             merged[count++] = permissions->items[left++];

@@ -71,8 +71,7 @@ void quota_propose_alarm(struct kv *kv, struct replog_effects *effects)
     logger_warn(kv->logger, "storage quota exceeded; raising the NOSPACE alarm",
                 "bytes=%" PRIu64 " quota_bytes=%" PRIu64, used_bytes, kv->config.quota_bytes);
     struct command command = {COMMAND_ALARM, .alarm_change = {alarm, .raised = true}};
-    enum error error = kv_propose(kv, &command, effects);
-    if (error == ERR_OK) kv->alarm_index = effects->raft.proposed_index;
+    if (kv_propose(kv, &command, effects) == ERR_OK) kv->alarm_index = effects->raft.proposed_index;
 }
 
 enum error alarms_check(const struct alarms *alarms, const struct command *command)

@@ -38,11 +38,6 @@ static int64_t revision_times_second(const struct revision_times *times, size_t 
     return marker_get(times, marker, MARKER_SECOND);
 }
 
-static store_revision revision_times_revision(const struct revision_times *times, size_t marker)
-{
-    return marker_get(times, marker, MARKER_REVISION);
-}
-
 int64_t revision_times_last_second(const struct revision_times *times)
 {
     size_t count = revision_times_count(times);
@@ -304,7 +299,7 @@ static bool span_is_trusted(const struct timeline_span *span)
 static store_revision timeline_revision_before(const struct timeline *timeline, size_t marker)
 {
     const struct revision_times *times = timeline->times;
-    return marker < revision_times_count(times) ? revision_times_revision(times, marker) : timeline->current;
+    return marker < revision_times_count(times) ? marker_get(times, marker, MARKER_REVISION) : timeline->current;
 }
 
 int64_t timeline_second_of(const struct timeline *timeline, store_revision revision)

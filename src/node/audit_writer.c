@@ -180,8 +180,7 @@ static bool may_rename(const char *path)
    `storage`. */
 static const char *rotated_file_name(const struct audit_writer *writer, unsigned number, struct buffer *storage)
 {
-    buffer_clear(storage);
-    buffer_append_string(storage, writer->path);
+    buffer_set(storage, bytes_of_string(writer->path));
     if (number > 0) buffer_append_format(storage, ".%u", number);
     return buffer_string(storage);
 }

@@ -336,8 +336,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
         return ERR_CONFIG;
     }
     enum error error = data_dir_create(context->config, disk);
-    if (error != ERR_OK) snprintf(text, ERROR_TEXT_BYTES, "%s", disk->error_text);
-    return error;
+    if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
 }
 
 /* Frees the disk queue, which stops its thread. */

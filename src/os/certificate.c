@@ -21,10 +21,8 @@
 #define LABEL_BYTES_MAX 63u
 #define SECURITY_BITS_MIN 112
 
-static enum error certificate_error(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static enum error certificate_error(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static enum error certificate_error(char text[static ERROR_TEXT_BYTES],
+                                                                          enum error error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

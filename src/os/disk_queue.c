@@ -72,7 +72,10 @@ void background_write_free(struct background_write *write)
     uv_close((uv_handle_t *)&write->ring_poll, ring_poll_closed);
 }
 
-bool background_write_begin(struct background_write *write, int fd, uint64_t offset, const void *data, size_t size)
+/* Starts a write that is durable on completion, provided that the file system honors RWF_DSYNC. `data` must stay valid
+   until then. Only one write may be in flight. Returns false if the write can't be submitted. */
+static bool background_write_begin(struct background_write *write, int fd, uint64_t offset, const void *data,
+                                   size_t size)
 {
     CHECK(!write->active && size <= INT32_MAX);
     if (write->submit_failed) return false;
@@ -88,7 +91,8 @@ bool background_write_begin(struct background_write *write, int fd, uint64_t off
     return write->active;
 }
 
-void background_write_finish(struct background_write *write)
+/* Waits for the write in flight, if any, and calls `completed`. */
+static void background_write_finish(struct background_write *write)
 {
     if (!write->active) return;
     struct io_uring_cqe *completion;

@@ -53,10 +53,4 @@ struct background_write *background_write_new(struct os_loop *loop, void (*compl
 /* No write may be in flight. Accepts NULL. */
 void background_write_free(struct background_write *write);
 
-/* Starts a write that is durable on completion, provided that the file system honors RWF_DSYNC. `data` must stay valid
-   until then. Only one write may be in flight. Returns false if the write can't be submitted. */
-bool background_write_begin(struct background_write *write, int fd, uint64_t offset, const void *data, size_t size);
-/* Waits for the write in flight, if any, and calls `completed`. */
-void background_write_finish(struct background_write *write);
-
 #endif

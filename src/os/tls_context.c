@@ -68,10 +68,7 @@ static void replace_quotes(char *text)
     }
 }
 
-static void set_verify_error(struct tls_verdict *verdict, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-static void set_verify_error(struct tls_verdict *verdict, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void set_verify_error(struct tls_verdict *verdict, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -36,7 +36,6 @@ struct pending {
 };
 
 struct request_slot;
-struct recheck;
 
 struct awaited_requests {
     struct api *api; /* borrowed */
@@ -72,8 +71,6 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
 /* ---- request groups: any number of concurrent requests of one call ---- */
-
-struct grouped_request;
 
 /* The owner sets the first four fields and zeroes `in_flight`. The group must not move in memory while it has
    requests. */

@@ -193,8 +193,7 @@ static void connections_on_ended(void *user)
 static void connections_on_closed(void *user, enum net_close_reason reason)
 {
     (void)reason;
-    struct client_connection *client = user;
-    connection_mark_dead(client);
+    connection_mark_dead(user);
 }
 
 static const struct net_stream_handler stream_handler = {.received = connections_on_received,

@@ -34,8 +34,6 @@
    results are processed until the next iteration ends. So heartbeats wait for one such step, not for three. */
 #define FLOW_OVERRUN_WORK (4u * ITERATION_WORK_MAX)
 
-struct postponed_result;
-
 struct flow {
     TAILQ_ENTRY(flow) in_queue;
     STAILQ_HEAD(, postponed_result) postponed;

@@ -12,11 +12,6 @@ struct skip_key {
     size_t first, count, capacity;
 };
 
-static struct bytes skip_key_name(const struct skip_key *key)
-{
-    return store_record_key(key->items[key->first]);
-}
-
 static uint64_t skip_key_hash(const struct hash_link *link, uint64_t seed)
 {
     (void)seed;
@@ -29,7 +24,7 @@ static struct skip_key *skip_key_find(const struct skip_index *skip_index, struc
     uint64_t hash = bytes_hash(name, skip_index->seed);
     for (struct hash_link *link = hash_table_chain(&skip_index->keys, hash); link != NULL; link = link->next) {
         struct skip_key *key = CONTAINER_OF(link, struct skip_key, in_keys);
-        if (key->hash == hash && bytes_equal(skip_key_name(key), name)) return key;
+        if (key->hash == hash && bytes_equal(store_record_key(key->items[key->first]), name)) return key;
     }
     return NULL;
 }

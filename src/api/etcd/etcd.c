@@ -22,8 +22,7 @@ struct etcd_header etcd_header_now(const struct api *api)
 
 void etcd_append_header_now(struct etcd_call *call)
 {
-    struct etcd_header header = etcd_header_now(call->api);
-    etcd_append_header(call->out, &header);
+    etcd_append_header_at(call, store_current_revision(kv_store(call->api->kv)));
 }
 
 void etcd_append_header_at(struct etcd_call *call, store_revision revision)

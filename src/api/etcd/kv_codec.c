@@ -2,6 +2,8 @@
 
 #include "api/etcd/kv_codec.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/protobuf_wire.h"
 #include "base/sort.h"
@@ -277,9 +279,7 @@ static enum etcd_error validate_op(const struct txn_op *op, size_t ops_max, uint
    in etcd's order, so that a request with several errors gets the same one as from etcd. */
 static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth)
 {
-    size_t largest = txn->compare_count;
-    if (txn->success_count > largest) largest = txn->success_count;
-    if (txn->failure_count > largest) largest = txn->failure_count;
+    size_t largest = MAX(txn->compare_count, MAX(txn->success_count, txn->failure_count));
     if (largest > ops_max) return ETCD_ERROR_TOO_MANY_OPS;
     enum etcd_error error = ETCD_ERROR_NONE;
     for (uint32_t i = 0; i < txn->compare_count && error == ETCD_ERROR_NONE; i++) {

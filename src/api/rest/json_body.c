@@ -57,6 +57,14 @@ enum error rest_body_number(const json_t *value, const char *name, int64_t *out,
     return json_is_integer(value) && *out >= 0 ? ERR_OK : rest_body_reject(name, "a nonnegative integer", why);
 }
 
+/* Returns REST_FIELD_COUNT for any other name. */
+static enum rest_field rest_field_of(struct bytes name)
+{
+    size_t field = 0;
+    while (field < REST_FIELD_COUNT && !bytes_equal(name, bytes_of_string(rest_field_names[field]))) field++;
+    return (enum rest_field)field;
+}
+
 enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why)
 {
     *out = (struct rest_item){.has_revision = false};
@@ -80,13 +88,6 @@ enum error rest_body_item(json_t *object, const char *const *names, struct rest_
 const char *const rest_field_names[REST_FIELD_COUNT + 1] = {"k", "k_base64", "v", "v_base64", NULL};
 
 /* ---- reading ---- */
-
-enum rest_field rest_field_of(struct bytes name)
-{
-    size_t field = 0;
-    while (field < REST_FIELD_COUNT && !bytes_equal(name, bytes_of_string(rest_field_names[field]))) field++;
-    return (enum rest_field)field;
-}
 
 static enum error decoded_field_size(const struct rest_fields *fields, enum rest_field plain, size_t *size,
                                      struct buffer *why)

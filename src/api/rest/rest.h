@@ -71,8 +71,6 @@ extern const char *const rest_field_names[REST_FIELD_COUNT + 1]; /* NULL-termina
 struct rest_fields {
     struct bytes texts[REST_FIELD_COUNT];
 };
-/* Returns REST_FIELD_COUNT for any other name. */
-enum rest_field rest_field_of(struct bytes name);
 /* Computes the size of the key or value in bytes. Errors: ERR_EMPTY_KEY, ERR_KEY_TOO_LARGE, ERR_TOO_LARGE,
    ERR_BAD_REQUEST. */
 enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why);

@@ -318,12 +318,9 @@ static bool drill_comparison_feed(struct drill_comparison *comparison, const str
    revision. */
 #define ATTEMPTS_MAX 2u
 
-static bool drill_stop(struct drill_result *result, enum drill_outcome outcome, enum error error, const char *format,
-                       ...) __attribute__((format(printf, 4, 5)));
-
 /* Returns false, so that a step can `return drill_stop(…)`. */
-static bool drill_stop(struct drill_result *result, enum drill_outcome outcome, enum error error, const char *format,
-                       ...)
+__attribute__((format(printf, 4, 5))) static bool drill_stop(struct drill_result *result, enum drill_outcome outcome,
+                                                             enum error error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

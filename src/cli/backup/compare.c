@@ -12,11 +12,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "backup/key_pages.h"
 #include "backup/mirror/position.h"
 #include "base/mem.h"
+#include "base/sort.h"
 #include "base/types.h"
 #include "cli/progress.h"
 
@@ -282,12 +282,6 @@ static bool compare_history(struct comparison *comparison)
 
 /* ---- leases ---- */
 
-static int compare_lease_ids(const void *a, const void *b)
-{
-    int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
-    return left < right ? -1 : left > right;
-}
-
 struct lease_ids {
     int64_t *items;
     size_t count;
@@ -302,7 +296,7 @@ static bool list_leases(struct comparison *comparison, struct compared_cluster *
     out->count = response->n_leases;
     out->items = mem_alloc((out->count + 1) * sizeof out->items[0]);
     for (size_t i = 0; i < out->count; i++) out->items[i] = response->leases[i]->id;
-    qsort(out->items, out->count, sizeof out->items[0], compare_lease_ids);
+    sort_numbers(out->items, out->count);
     return true;
 }
 
@@ -314,13 +308,12 @@ static bool compare_leases(struct comparison *comparison)
     bool good = list_leases(comparison, &comparison->sides[0], &leases[0]) &&
                 list_leases(comparison, &comparison->sides[1], &leases[1]);
     for (size_t a = 0, b = 0; good && (a < leases[0].count || b < leases[1].count);) {
-        int order = a == leases[0].count   ? 1
-                    : b == leases[1].count ? -1
-                                           : compare_lease_ids(&leases[0].items[a], &leases[1].items[b]);
-        comparison->leases += order == 0;
-        comparison->expired_leases += order != 0;
-        a += order <= 0;
-        b += order >= 0;
+        bool in_first = b == leases[1].count || (a < leases[0].count && leases[0].items[a] <= leases[1].items[b]);
+        bool in_second = a == leases[0].count || (b < leases[1].count && leases[1].items[b] <= leases[0].items[a]);
+        comparison->leases += in_first && in_second;
+        comparison->expired_leases += in_first != in_second;
+        a += in_first;
+        b += in_second;
     }
     mem_free(leases[0].items);
     mem_free(leases[1].items);

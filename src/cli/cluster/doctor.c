@@ -311,8 +311,7 @@ static int diagnose(struct call_run *run)
                   stderr);
         }
     } else {
-        const char *level = json_get_text(response, "level");
-        exit_code = strcmp(level, "note") == 0 ? CLI_OK : CLI_FAILED;
+        exit_code = strcmp(json_get_text(response, "level"), "note") == 0 ? CLI_OK : CLI_FAILED;
         if (run->remote.json) {
             struct buffer out = {0};
             json_append_value(&out, response, "");

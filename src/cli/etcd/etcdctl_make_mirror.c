@@ -102,8 +102,7 @@ static void make_mirror_copy_change(struct ctl_mirror *mirror, const Mvccpb__Key
     mirror->revision = revision;
 
     size_t prefix_bytes = strlen(given.prefix);
-    buffer_clear(&mirror->their_key);
-    buffer_append_string(&mirror->their_key, given.their_prefix);
+    buffer_set(&mirror->their_key, bytes_of_string(given.their_prefix));
     buffer_append(&mirror->their_key, kv->key.data + prefix_bytes, kv->key.len - prefix_bytes);
     mirror_batch_set(batch, batch->count, buffer_bytes(&mirror->their_key), is_put ? &kv->value : NULL);
 }

@@ -668,8 +668,7 @@ static int run_history(struct call_run *run)
         page = archive.location != NULL ? archived_changes_next(run, &archived, &arena)
                                         : history_query(run, buffer_bytes(&path), &arena);
         if (page != NULL) is_cut = print_history_page(page, run->remote.json, writers, &printed);
-        buffer_clear(&path);
-        buffer_append_string(&path, json_get_text(page, "next"));
+        buffer_set(&path, bytes_of_string(json_get_text(page, "next")));
     } while (path.size > 0 && !is_cut);
     if (page != NULL && printed == 0 && run->exit_code == CLI_OK) run->exit_code = CLI_NOT_FOUND;
     if (page != NULL && !run->remote.json && cli_flush()) {

@@ -10,7 +10,8 @@
 #define HOSTS_MAX 64
 #define DAY_S 86400
 
-char *cert_files_path(const char *directory, const char *name, const char *extension)
+/* Returns "DIR/NAME.crt", owned by the caller. */
+static char *cert_files_path(const char *directory, const char *name, const char *extension)
 {
     return mem_format("%s/%s%s", directory, name, extension);
 }

@@ -53,7 +53,4 @@ int cert_files_add_client(struct cert_files *files, const char *name, struct cer
 /* Renews the certificates of all nodes in the directory, and calls `add` for each. */
 int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, struct cert_result *result), void *user);
 
-/* Returns "DIR/NAME.crt", owned by the caller. */
-char *cert_files_path(const char *directory, const char *name, const char *extension);
-
 #endif

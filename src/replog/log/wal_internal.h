@@ -129,8 +129,6 @@ struct wal_write {
     size_t buffer_bytes;
 };
 
-struct wal_read;
-
 struct wal {
     struct wal_config config;
     struct wal_callbacks callbacks;

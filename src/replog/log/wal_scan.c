@@ -62,11 +62,6 @@ enum wal_chain_verdict {
     CHAIN_REJECTED,
 };
 
-static void wal_chain_init(struct wal_chain *log_chain, struct log_position base)
-{
-    *log_chain = (struct wal_chain){.base = base, .anchor = base, .last = base};
-}
-
 static void wal_chain_free(struct wal_chain *log_chain)
 {
     mem_free(log_chain->links);
@@ -332,7 +327,8 @@ struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term 
     struct wal_scan *scan = mem_alloc_zero(sizeof *scan);
     scan->log_id = log_id;
     scan->next_number = 1;
-    wal_chain_init(&scan->log_chain, (struct log_position){base_index, base_term, base_chain});
+    struct log_position base = {base_index, base_term, base_chain};
+    scan->log_chain = (struct wal_chain){.base = base, .anchor = base, .last = base};
     return scan;
 }
 

@@ -6,8 +6,8 @@
 /* Headroom for the JSON syntax around the key and value. */
 #define BODY_BYTES_AROUND 4096u
 
-/* As in etcd, a body that exceeds the limit by up to this size is still read, so that the error can say what is too
-   large. It must also cover the largest key. */
+/* As in etcd, a request body that exceeds the value size limit by up to this many bytes is still read, so that the
+   error can say what is too large. This margin must also cover the largest key. */
 #define BYTES_READ_ABOVE (512u * 1024)
 
 enum error api_check_state(const struct api *api, enum api_needs needs)

@@ -1,10 +1,10 @@
 /*
- * api.h - what all client requests share: the API's view of the node, a call in progress, and what a call can wait for.
- * api/routes.h maps requests to handlers.
+ * api.h - what all client requests share: the API's view of the node, a call (one client request in progress), and what
+ * a call can wait for. api/routes.h maps requests to handlers.
  *
- * The API does no I/O. A call starts with a parsed request. It either responds immediately, or returns an awaited
- * request and continues with its result. Connections, timeouts and the order of responses belong to the server
- * (server/connections.h).
+ * The API does no I/O. A call starts with a parsed request. It either responds immediately, or asks the server for an
+ * asynchronous operation (struct awaited_request) and continues with the result. Connections, timeouts and the order of
+ * responses belong to the server (server/connections.h).
  */
 #ifndef CORACLE_API_API_H
 #define CORACLE_API_API_H
@@ -21,7 +21,7 @@
 
 /* Per-method gRPC counters for /metrics, updated by server/connection_http2.c and etcd/json_gateway.c. */
 #define API_METHODS_MAX 64u
-#define API_GRPC_STATUS_COUNT 17u /* of enum grpc_status */
+#define API_GRPC_STATUS_COUNT 17u /* the number of values of enum grpc_status */
 struct api_method_calls {
     uint64_t started;
     uint64_t handled[API_GRPC_STATUS_COUNT];
@@ -32,7 +32,7 @@ struct api_method_calls {
 /* The TLS state of the client port or the peer port. */
 struct api_encryption {
     bool is_exposed;   /* other hosts can connect without TLS */
-    bool is_unguarded; /* other hosts need neither a certificate nor the cluster secret */
+    bool is_unguarded; /* other hosts can connect without a client certificate or the cluster secret */
     bool has_certificate;
     double certificate_days_left;
     uint64_t certificates_rejected; /* how often reloading the certificate files failed */
@@ -42,7 +42,7 @@ enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 /* The budgets that a node divides among all clients ('Budgets' in docs/OPERATIONS.md). */
 enum api_budget {
     API_BUDGET_CONNECTIONS,
-    API_BUDGET_MEMORY, /* of connections */
+    API_BUDGET_MEMORY, /* the memory that connections use */
     API_BUDGET_REQUESTS,
     API_BUDGET_WATCHES,
     API_BUDGET_LEASES,
@@ -56,8 +56,8 @@ struct api_host {
     const char *version; /* "0.1.0" */
     const char *node_id;
     uint64_t value_bytes_max;
-    uint32_t txn_ops_max;    /* limit for each list of a transaction */
-    uint64_t quota_bytes;    /* limit for the store; 0 means no limit */
+    uint32_t txn_ops_max;    /* the maximum number of compares, or of operations in one branch, of a transaction */
+    uint64_t quota_bytes;    /* the size limit of the store; 0 means no limit */
     bool quota_is_lowered;   /* the configured quota was reduced to fit into memory */
     int64_t lease_ttl_min_s; /* the minimum TTL of a lease */
     uint64_t lease_ids;      /* the number of lease IDs that this node has generated */
@@ -65,7 +65,7 @@ struct api_host {
     const struct member_config *member_config;
     struct member_stats member;
     struct disk_space disk_space;
-    struct replog_status log; /* updated by api.refresh_log, like log_peers, which only a leader has */
+    struct replog_status log; /* updated by api.refresh_log, as is log_peers; only a leader has log_peers */
     struct raft_peer_status log_peers[MEMBERS_MAX];
     uint32_t log_peer_count;
     bool shutting_down;
@@ -80,18 +80,19 @@ struct api_host {
     uint64_t machine; /* identifies the host; 0 if unknown */
     struct safe_points safe_points;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
-    uint64_t thread_headroom; /* the threads that the process may still start, plus 1; 0 if there is no limit */
+    /* The number of threads that the process may still start, plus 1; 0 if there is no limit. */
+    uint64_t thread_headroom;
     double cpu_seconds;
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;
     uint64_t over_budget[API_BUDGET_COUNT];         /* rejected requests and evicted connections */
     uint64_t logins_rejected;                       /* logins with a wrong password or an unknown user */
     struct api_method_calls calls[API_METHODS_MAX]; /* indexed by etcd_method_number */
-    time_ns watch_progress_interval;                /* for watchers that request notifications; 0 means never */
-    uint64_t watch_memory_max;                      /* limit for all watchers together, estimated; 0 means no limit */
-    uint64_t watch_streams;                         /* open streams */
-    uint64_t watch_events;                          /* events sent; each counts once for each watcher */
-    uint64_t watch_ticks;                           /* seeds the jitter of progress notifications */
+    time_ns watch_progress_interval; /* between progress notifications to watchers that request them; 0 means never */
+    uint64_t watch_memory_max;       /* limits the estimated memory of all watchers together; 0 means no limit */
+    uint64_t watch_streams;          /* open streams */
+    uint64_t watch_events;           /* events sent; each counts once for each watcher */
+    uint64_t watch_ticks;            /* seeds the jitter of progress notifications */
 };
 
 /*
@@ -103,12 +104,13 @@ struct api_snapshot_kind {
     bool has_users; /* if false, users, roles and password hashes are omitted */
 };
 struct snapshot_download; /* defined by the server */
-/* `left_bytes` is the number of bytes that follow, excluding the SHA-256. It may be an overestimate until the users
-   have been read, and is 0 only at the end. */
+/* Receives one chunk of a snapshot download. `left_bytes` is the number of bytes that follow the chunk, excluding the
+   SHA-256. That number may be an overestimate until the snapshot's users have been read, and is 0 only at the end. */
 typedef void (*api_snapshot_reader)(void *user, enum error error, struct bytes data, uint64_t left_bytes);
 struct api_snapshots {
-    /* Pins the snapshot file until `close`. Each `next` causes one asynchronous call of `read`, with the next chunk
-       (borrowed) or a final error. Errors: ERR_NOT_READY if there is no valid snapshot; ERR_OVERLOADED. */
+    /* `open` keeps the snapshot file from being deleted until `close`. Each `next` causes one asynchronous call of
+       `read`, with the next chunk (borrowed) or a final error. Errors: ERR_NOT_READY if there is no valid snapshot;
+       ERR_OVERLOADED. */
     enum error (*open)(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
                        struct snapshot_download **out);
     void (*next)(struct snapshot_download *copy);
@@ -121,9 +123,10 @@ struct api {
     /* Read-only. NULL while a new or wiped node waits for the other members. Only the health checks, /version and the
        process metrics are available then. */
     const struct replog *replog;
-    struct kv *kv; /* NULL while `replog` is */
-    /* Set by the server, and never cleared, once the node has applied a read index that a quorum confirmed after
-       startup (Raft dissertation §6.4). See api_check_state. A witness has no data, so it only needs a replog. */
+    struct kv *kv; /* NULL while `replog` is NULL */
+    /* Set by the server, and never cleared, once the node has applied the log up to a read index that a quorum
+       confirmed after startup (Raft dissertation §6.4). See api_check_state. A witness has no data, so it counts as
+       caught up once it has a replog. */
     bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */
@@ -136,12 +139,13 @@ struct api {
     void *user;
     const struct api_snapshots *snapshots;
     void *snapshots_host;
-    /* Both get `user` as their first argument. `entropy` fills `data` with random bytes. `issue_auth_token` appends a
-       token for the user with this number, and returns false if this member has only a verification key. */
+    /* These two callbacks get api.user as their first argument. `entropy` fills `data` with random bytes.
+       `issue_auth_token` appends an auth token for the user whose ID is `number`, and returns false if this node has
+       only a key for verifying tokens, not for signing them. */
     void (*entropy)(void *user, void *data, size_t size);
     bool (*issue_auth_token)(void *user, uint64_t number, struct buffer *out);
     struct largest_prefixes *largest_prefixes; /* for /metrics (prefix_usage.h); NULL disables the scan */
-    struct shares watch_shares;                /* memory of watchers, by owner (etcd/watch_service.h) */
+    struct shares watch_shares;                /* the memory of watchers, accounted per client (etcd/watch_service.h) */
     struct etcd_watch_message *watch_message;  /* the event message being encoded; may be NULL */
 };
 
@@ -155,9 +159,10 @@ enum api_needs {
 /*
  * Checks whether the node's state allows serving a request. Every request passes this check before it starts.
  *
- * A node that has just started may have missed any change: `auth enable`, a new password, a revoked permission. A new
- * or wiped node even replays the log from before these changes. So its users can't be trusted until it has caught up
- * once. After that it enforces the last permissions that it has applied, even while it is partitioned.
+ * A node that has just started may have missed any change to authentication: `auth enable`, a new password, a revoked
+ * permission. A new or wiped node even replays the log from before these changes. So the node's copy of the users and
+ * roles can't be trusted until the node has caught up once. After that, the node enforces the last permissions that it
+ * has applied, even while it is partitioned.
  *
  * Errors, which all mean that the request had no effect:
  *    ERR_NO_LEADER, ERR_NOT_READY     the node is waiting for a leader, a replog or entries
@@ -169,13 +174,13 @@ enum error api_check_state(const struct api *api, enum api_needs needs);
 bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
 
 /*
- * Returns the size of the largest body that a parser should accept: the largest value and key as base64, with JSON
- * around them. If JSON's escapes make a value longer than that, it must be sent as base64.
+ * Returns the size of the largest request body that an HTTP parser should accept: the largest value and key as base64,
+ * with JSON around them. A value whose JSON escapes would exceed this size must be sent as base64.
  */
 size_t api_body_bytes_max(uint64_t value_bytes_max);
 
-/* The size limit for a command in the log. It is checked only before proposing, so a member with a lower limit still
-   applies commands that other members proposed. */
+/* A command in the replicated log may exceed the value size limit by this many bytes. The size is checked only before
+   proposing, so a member with a lower limit still applies commands that other members proposed. */
 #define API_COMMAND_BYTES_AROUND (512u * 1024)
 static inline uint64_t api_command_bytes_max(const struct api_host *host)
 {
@@ -185,10 +190,10 @@ static inline uint64_t api_command_bytes_max(const struct api_host *host)
 
 /* The things that a call can wait for. */
 enum api_wait {
-    API_DONE,           /* nothing: the body is in `out`, and the header as api_call.response specifies */
+    API_DONE,           /* nothing: the response is complete, in api_call.out and api_call.response */
     API_PROPOSE,        /* the result of proposing awaited_request.command */
     API_READ,           /* a linearizable read */
-    API_SNAPSHOT,       /* a snapshot that contains everything that was acknowledged before */
+    API_SNAPSHOT,       /* a snapshot that contains all writes that were acknowledged before the request */
     API_LEASE_RENEW,    /* the renewal of a lease by the leader */
     API_LEASE_TIME,     /* a lease's remaining time, from the leader */
     API_MOVE_LEADER,    /* a leadership transfer */
@@ -199,60 +204,66 @@ enum api_wait {
 };
 
 /*
- * An asynchronous request that a call waits for: to the replicated log, or for server work such as hashing a password.
- * The server authorizes it, and a denial becomes its result (kv/users.h). Code that reads the store must authorize
- * call->awaited_request.caller itself.
+ * An asynchronous operation that a client's call waits for: a request to the replicated log, or server work such as
+ * hashing a password. The server authorizes the operation; if it is denied, that error becomes its result (kv/users.h).
+ * A handler that reads the store directly must check the permissions of call->awaited_request.caller itself.
  */
 struct awaited_request {
     enum api_wait wait;    /* neither API_DONE nor API_STREAM */
-    struct entry *command; /* API_PROPOSE: moved */
+    struct entry *command; /* API_PROPOSE: the entry to propose; ownership moves with the request */
     struct bytes key;      /* API_READ: the first key to read, if known; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
     member_id member;      /* API_MOVE_LEADER: the new leader; otherwise the member being changed */
-    struct bytes password; /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the request was submitted */
-    struct bytes hash;     /* API_CHECK_PASSWORD: borrowed like `password` */
-    uint64_t tag;          /* any value; returned with the result */
-    struct caller caller;  /* set by the server before the call starts */
-    time_ns deadline;      /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
-    uint64_t work;         /* API_PROPOSE: the command's estimated cost (kv_admit) */
+    /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
+    struct bytes password;
+    struct bytes hash;    /* API_CHECK_PASSWORD: borrowed like `password` */
+    uint64_t tag;         /* any value; returned with the result */
+    struct caller caller; /* set by the server before the call starts */
+    time_ns deadline;     /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
+    uint64_t work;        /* API_PROPOSE: the command's estimated cost (kv_admit) */
 };
-/* Encodes the command into the request. Returns API_PROPOSE. */
+/* Encodes the command as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. */
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command);
 /* Returns true if the transaction would visit too many keys, or if its response would be too large. Returns false if
-   the caller lacks permission for the transaction, so that the sizes of its keys don't leak. */
+   the caller lacks permission for the transaction, so that the result reveals nothing about data that the caller may
+   not read. */
 bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
-/* Encodes the membership change into the request. Returns API_PROPOSE. replog/cluster/membership_change.c determines
-   the result's error. */
+/* Encodes the membership change as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. The errors
+   that the proposal can fail with are in replog/cluster/membership_change.c. */
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change);
-/* Moves the request out of `from`, so that the server can submit it. `wait` is the value that the call returned. */
+/* Moves the awaited request out of `from`, so that the server can submit it. `wait` is the value that the handler
+   returned. */
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait);
-/* Frees the request's command if it wasn't submitted. */
+/* Frees awaited_request->command, the log entry to propose, unless api_take_awaited_request has already moved it
+   out. */
 void api_drop_awaited_request(struct awaited_request *awaited_request);
 
 /*
- * The transport of a streamed response, implemented by the server. It is either a gRPC call, where each piece is a
- * message, or an HTTP response body. Only `hold` may deliver an event to the method before it returns.
+ * A carrier is the transport of a streamed response, implemented by the server. The response is sent in pieces: either
+ * as the messages of a gRPC call, or as parts of an HTTP response body. Of these functions, only `hold` may call back
+ * into the streaming method before it returns.
  */
 struct api_carrier {
-    /* Returns a buffer. Append one piece to it, then call `sent` before any other function. */
+    /* Returns a buffer. Append one piece of the response to it, then call `sent` before any other function of the
+       carrier. */
     struct buffer *(*begin)(void *user);
     void (*sent)(void *user);
-    /* Starts a message of `size_bytes` that is too large to buffer. The following pieces are parts of that message,
-       each consisting of complete protobuf fields in field number order. NULL for an HTTP body, which has no message
-       framing. */
+    /* Starts a gRPC message of `size_bytes` that is too large to buffer. The message is then sent in several pieces.
+       Each piece consists of complete protobuf fields, and the fields are in the order of their numbers. This function
+       is NULL for an HTTP body, which has no message framing. */
     void (*announce)(void *user, uint64_t size_bytes);
     /* Completes the response. An HTTP body ignores `status` and `text`. */
     void (*finish)(void *user, int status, struct bytes text);
     void (*submit)(void *user, const struct awaited_request *request);
     /* Returns the number of bytes queued for the client. */
     size_t (*waiting_bytes)(const void *user);
-    /* Requests one `drained` event for when at most `bytes` are queued. The event is always asynchronous, even if the
-       queue is already that short. */
+    /* Requests one `drained` event, to be delivered when at most `bytes` are queued for the client. The event is always
+       asynchronous, even if the queue is already that short. */
     void (*await_drain)(void *user, size_t bytes);
-    /* Reports the method's memory usage, which counts toward the connection's. */
+    /* Reports the memory that the streaming method uses. It counts toward the memory of the connection. */
     void (*report_memory)(void *user, size_t bytes);
-    /* Pauses the delivery of client messages while `held` is true. NULL for an HTTP body, whose request has arrived
-       completely. */
+    /* Pauses the delivery of client messages while `held` is true. This function is NULL for an HTTP response, because
+       the request body has already arrived completely. */
     void (*hold)(void *user, bool held);
 };
 
@@ -269,7 +280,8 @@ struct api_condition {
     struct api_etag match, none_match;
 };
 
-/* The state that a REST request reads: at a Unix time (kv/revision_times.h), at a revision, or the current state. */
+/* The point in the store's history that a REST request reads: a Unix time (kv/revision_times.h), a revision, or, if
+   neither is given, the present. */
 struct api_read_point {
     bool has_time;
     int64_t second;
@@ -303,13 +315,16 @@ struct api_call {
     const char *content_type;
     struct api_condition condition;
     struct api_read_point past;
-    struct rest_write *write; /* a write that needs several awaited requests */
-    struct usage_scan *usage; /* of GET /v1/usage */
-    struct buffer key;        /* kept between calls on a connection, so that a get allocates nothing */
+    struct rest_write *write; /* the state of a REST write that waits for several operations in sequence */
+    struct usage_scan *usage; /* the scan in progress for GET /v1/usage */
+    struct buffer key;        /* reused across a connection's requests, so that reading a key needs no allocation */
 };
 
-/* Events for a streamed response (etcd/stream.h), in this order: an awaited request has completed; the output has
-   drained; the connection is full; about a second has passed. */
+/* These four functions deliver events to a streamed response (etcd/stream.h):
+   - api_stream_result: an awaited request has completed;
+   - api_stream_drained: the queued output has drained;
+   - api_stream_full: the connection has too much output queued;
+   - api_stream_tick: about a second has passed. */
 void api_stream_result(struct api_call *call, uint64_t tag, const struct kv_result *result);
 void api_stream_drained(struct api_call *call);
 void api_stream_full(struct api_call *call);
@@ -318,15 +333,16 @@ void api_stream_tick(struct api_call *call, time_ns now);
 bool api_stream_ends(const struct api_call *call);
 /* Called at shutdown. Aborts an unbounded stream with an error. */
 void api_stream_stop(struct api_call *call);
-/* Called after the carrier's `finish`, or when the client has disconnected. The server must then cancel the awaited
-   requests in flight. */
+/* Frees a streamed response. Called after api_carrier.finish, or when the client has disconnected. The server must then
+   cancel the stream's awaited requests that are still in flight. */
 void api_stream_close(struct api_call *call);
 
 /* Generates the ID of a new member. */
 member_id api_new_member_id(struct api *api);
 
-/* Returns why this member's vote doesn't count yet, or NULL if it counts and any member that it replaces has left. Part
-   of /readyz, so that a rolling replacement waits before it removes the next host. */
+/* Returns a message that says why this member's vote doesn't count yet. Returns NULL if the vote counts, and the member
+   that this one replaces, if any, has left. /readyz includes this check, so that a rolling replacement waits before it
+   removes the next host. */
 const char *api_vote_problem(const struct replog_status *log);
 
 #endif

@@ -6,12 +6,14 @@
 
 /* A timestamp that is up to this far in the future counts as the present. */
 #define CLOCK_SKEW_S 30u
-/* A problem's text may differ in every report, so it is written to the log at most this often. A standby's problem must
-   be refreshed before it expires. */
+/* The text of a problem may differ in every report, so it is written to the replicated log at most this often. The
+   interval is short enough to refresh a standby archiver's problem before it expires. */
 #define PROBLEM_REPEAT_S (BACKUP_STANDBY_PROBLEM_S / 2)
-/* If the writer has been silent for this long, a standby's SAFE report is treated as the writer's. */
+/* If the archiver that writes an archive hasn't reported for this long, a SAFE report from a standby archiver is
+   treated as if it came from the writer. */
 #define WRITER_SILENCE_S (BACKUP_HEARTBEAT_S + 10)
-/* Caps the reported interval. A longer one is a mistake, and would disable the alarm. */
+/* Caps the interval that an archiver reports. A longer interval is a mistake, and would disable the warning about a
+   lagging archive. */
 #define INTERVAL_S_MAX 86400u
 
 _Static_assert(BACKUP_TARGET_BYTES <= BACKUP_TEXT_BYTES && BACKUP_PROBLEM_BYTES <= BACKUP_TEXT_BYTES,
@@ -49,8 +51,8 @@ struct backup_event backup_event_of(const struct backup_registry *registry, cons
     bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
     if (is_drill || report->kind == BACKUP_REPORT_BACKUP_SAVED || report->is_writer) return event;
 
-    /* Archivers on two hosts may have different names for one shared directory, so a standby's target may have no
-       writer. */
+    /* Archivers on two hosts may have different names for one shared directory. So the target that a standby archiver
+       reports may have no active archiver under that name. */
     const struct archive_record *record = backup_registry_find(registry, event.target);
     bool has_writer = record != NULL && record->version != 0 &&
                       backup_seconds_between(event.time_s, record->reported_s) < WRITER_SILENCE_S;
@@ -119,7 +121,8 @@ void safe_points_note(struct safe_points *points, const struct backup_registry *
         if (!has_version(registry, point->version)) point->version = 0;
         if (point->version == record->version || (point->version == 0 && slot == NULL)) slot = point;
     }
-    /* If there is no free slot, the status relies on the heartbeats in the log. */
+    /* If there is no free slot, the archive's status is computed from the periodic reports in the replicated log
+       alone. */
     if (slot != NULL) *slot = (struct safe_point){record->version, event->time_s - event->safe_s, now};
 }
 

@@ -2,14 +2,14 @@
  * backup_status.h - the health of the cluster's archives and last backup, for the diagnostics, the metrics and GET
  * /v1/backups.
  *
- * The source is the replicated registry (kv/backup_registry.h). An archiver reports every two seconds, but a report is
- * written to the log only if it changes the archive's state, or if the record is BACKUP_HEARTBEAT_S old. In between,
- * the member that receives the reports keeps the safe point (the newest restorable time) in memory, and sends its age
- * to the other members (member_report.h). That age is tied to one version of the record, so it can't override a later
- * report in the log.
+ * The source is the replicated registry (kv/backup_registry.h), which has one record per archive. An archiver reports
+ * every two seconds, but a report is written to the replicated log only if it changes the archive's state, or if the
+ * record is BACKUP_HEARTBEAT_S old. In between, the member that receives the reports keeps the safe point (the newest
+ * restorable time) in memory, and sends the safe point's age to the other members (member_report.h). That age is tied
+ * to one version of the record, so it can't override a later report in the log.
  *
- * An age from a running member doesn't need synchronized clocks, but a timestamp from the log does. A timestamp in the
- * future has the age BACKUP_AGE_UNKNOWN, which exceeds every limit.
+ * An age that a running member sends doesn't depend on synchronized clocks, but a timestamp from the log does. A
+ * timestamp in the future has the age BACKUP_AGE_UNKNOWN, which exceeds every limit.
  */
 #ifndef CORACLE_API_BACKUP_STATUS_H
 #define CORACLE_API_BACKUP_STATUS_H
@@ -33,17 +33,20 @@ enum backup_report_kind {
     BACKUP_REPORT_VERIFYING = 1, /* the archiver hasn't verified yet what the archive can restore */
     BACKUP_REPORT_SAFE,          /* the archive is verified; safe_age_ms and safe_revision are set */
     BACKUP_REPORT_UNRESTORABLE,  /* a restore would lack the cluster's recent state; overrides earlier reports */
-    BACKUP_REPORT_DRILL_PASSED,  /* `coracle archive check --restore`; safe_revision is the one that it compared */
+    /* `coracle archive check --restore` passed; safe_revision is the revision that it compared */
+    BACKUP_REPORT_DRILL_PASSED,
     BACKUP_REPORT_DRILL_FAILED,
     BACKUP_REPORT_BACKUP_SAVED, /* `coracle backup` has stored its file; nothing else is set */
 };
 
 struct backup_report {
     enum backup_report_kind kind;
-    char target[BACKUP_TARGET_BYTES];   /* from backup_target_name; empty only for BACKUP_SAVED */
-    char problem[BACKUP_PROBLEM_BYTES]; /* a message for the operator, or ""; possible even with SAFE */
-    bool is_writer;                     /* false for a standby archiver */
-    uint64_t safe_age_ms;               /* of the newest point in time that can be restored */
+    /* The archive's name, from backup_target_name; empty only for BACKUP_REPORT_BACKUP_SAVED. */
+    char target[BACKUP_TARGET_BYTES];
+    /* A message for the operator, or ""; even a BACKUP_REPORT_SAFE report may have one. */
+    char problem[BACKUP_PROBLEM_BYTES];
+    bool is_writer;       /* true for the archiver that writes the archive, false for a standby archiver */
+    uint64_t safe_age_ms; /* the age of the newest point in time that can be restored */
     uint64_t safe_revision;
     uint64_t interval_ms; /* --interval: the maximum lag of a healthy archive */
     uint64_t size_bytes;  /* 0 if unknown */
@@ -63,7 +66,8 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
 /* Copies as much of a text as fits, with %XX for each byte that isn't printable ASCII. */
 void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES]);
 
-/* Half of ARCHIVE_BEHIND_S, so that the log alone shows a healthy archive as healthy. */
+/* An archive's record is refreshed through the replicated log at least this often. The value is half of
+   ARCHIVE_BEHIND_S, so that a healthy archive never appears to lag, even without member reports. */
 #define BACKUP_HEARTBEAT_S 30u
 /* The tolerated lag beyond the archiver's interval. It covers a restart of the archiver, or a failover to a standby. */
 #define ARCHIVE_BEHIND_S 60u
@@ -79,11 +83,12 @@ struct backup_clock {
 
 /* ---- receiving reports ---- */
 
-/* The safe points that active archivers have reported to this member. Zero-initialized means empty. */
+/* The safe points (newest restorable times) that active archivers have reported to this member. Zero-initialized means
+   empty. */
 struct safe_points {
     struct safe_point {
-        uint32_t version; /* of the archive_record; 0 if the slot is free */
-        uint64_t age_s;   /* at `heard` */
+        uint32_t version; /* the version of the archive's record in the registry; 0 if the slot is free */
+        uint64_t age_s;   /* the age of the safe point when it was reported, at time `heard` */
         struct backup_clock heard;
     } items[MEMBER_REPORT_LAGS_MAX];
 };
@@ -103,11 +108,12 @@ void safe_points_report(const struct safe_points *points, struct backup_clock no
 
 struct archive_status {
     const struct archive_record *record;
-    uint64_t safe_age_s;  /* only with ARCHIVE_SAFE */
+    uint64_t safe_age_s;  /* valid only if the record's state is ARCHIVE_SAFE */
     uint64_t drill_age_s; /* only if a drill has run */
-    bool is_silent;       /* no writer has reported for ARCHIVE_BEHIND_S */
-    bool is_behind;       /* the safe point is too old, or the first one is overdue */
-    const char *problem;  /* the writer's, or else a standby's; "" if there is none */
+    bool is_silent;       /* the active archiver hasn't reported for ARCHIVE_BEHIND_S */
+    bool is_behind;       /* the newest restorable time is too old, or the first base backup is overdue */
+    /* The problem that the active archiver reports, or else that a standby archiver reports; "" if there is none. */
+    const char *problem;
 };
 
 struct backup_status {

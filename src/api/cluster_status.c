@@ -19,7 +19,8 @@ const struct peer_stats *api_find_peer(const struct api_host *host, member_id id
     return NULL;
 }
 
-/* Returns the days until the node's first certificate expires, plus 1. Returns 0 if there is no certificate. */
+/* Returns the days until the earliest expiration of the node's certificates, plus 1. Returns 0 if there is no
+   certificate. */
 static uint64_t certificate_days(const struct api_host *host)
 {
     uint64_t first = 0;
@@ -38,7 +39,8 @@ static uint64_t saturating_excess(uint64_t value, uint64_t over)
     return value > over ? value - over : 0;
 }
 
-/* Returns the size of the state in this member's snapshots. A witness stores the snapshots of data members. */
+/* Returns the size of the state that this member's snapshots hold. For a witness, which stores the snapshots of data
+   members, that is the size of their state. */
 static uint64_t state_bytes_of(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -71,7 +73,8 @@ struct disk_headroom api_disk_headroom(const struct api *api)
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }
 
-/* The leader computes each lag from indexes read at the same time, so the lag stays meaningful in an old report. */
+/* Reports how many entries each member is behind. The leader reads both indexes of a difference at the same time, so
+   the number stays meaningful when the report gets old. */
 static void cluster_report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
 {
     const struct raft_status *raft = &host->log.raft;
@@ -157,8 +160,8 @@ static bool api_find_report(const struct api *api, member_id id, struct member_r
     return peer != NULL && peer->reachable && peer->report.size > 0 && member_report_decode(peer->report, out);
 }
 
-/* Finds the leader's view of a member. A follower has it from the leader's last report. Returns false if there is no
-   leader, or if it hasn't reported since it was elected. */
+/* Finds a member's replication progress as the leader sees it. A follower takes it from the leader's last report.
+   Returns false if there is no leader, or if the leader hasn't reported since it was elected. */
 static bool api_find_progress(const struct api *api, member_id id, struct member_progress *out)
 {
     struct member_report report;
@@ -236,7 +239,8 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
         *out = (struct member_state){.member = member,
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
-        /* A missing report alone proves nothing: reports are also briefly missing after a start. */
+        /* A missing report means an empty node only if there is no leader, because reports are also briefly missing
+           after a node starts. */
         out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
@@ -274,8 +278,8 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     struct buffer body = {0};
     collect_cluster_state(api, &state, reports);
     diagnostics_evaluate(&state, diagnostics);
-    /* A witness may be the only member left to say which members the cluster waits for. So it sends the summary, but
-       not the details, which require authentication. */
+    /* A witness may be the only member left that can say which members the cluster waits for. So it sends the summary.
+       It omits the details, because they require authentication, which a witness can't perform. */
     if (api->host->is_witness) diagnostics->count = 0;
     write_diagnostics_json(diagnostics, &body);
     mem_free(diagnostics);
@@ -313,13 +317,15 @@ static void write_progress(struct buffer *out, const struct api_host *host, memb
     }
 }
 
-/* Only authenticated users may see the addresses and stats of members, and a witness can't authenticate users. */
+/* Returns true if this node must hide a member's addresses and stats. Only authenticated users may see them, and a
+   witness can't authenticate users. */
 static bool is_withheld(const struct api *api, bool self)
 {
     return api->host->is_witness && !self && !replog_join_is_open(api->replog);
 }
 
-/* Writes the ID of the member's public key, if it is known. This node's own key may not be pinned yet. */
+/* Writes the ID of the member's public key, if it is known. This node's own key is taken from its stats, because the
+   membership may not record it yet. */
 static void write_key_id(struct buffer *out, const struct api *api, const struct configured_member *member, bool self)
 {
     const struct public_key *key = self ? &api->host->member.key : &member->key;

@@ -20,12 +20,13 @@ struct disk_headroom {
 };
 
 /* Returns this member's free and needed disk space. If the WAL and the snapshots are on different disks, returns the
-   one with less headroom. Call api.refresh_host first. */
+   numbers of the disk with less headroom. Call api.refresh_host first. */
 struct disk_headroom api_disk_headroom(const struct api *api);
 
 /* Returns true if the cluster's release supports the backup registry. No backup event may be proposed otherwise. */
 bool api_has_backup_registry(const struct api *api);
-/* These return the current clocks for a report, and the Unix time for an event. Both call api.refresh_member. */
+/* api_backup_clock returns this node's clocks, for processing a backup report. api_backup_time_s returns the Unix time,
+   for a backup event. Both call api.refresh_member. */
 struct backup_clock api_backup_clock(const struct api *api);
 uint64_t api_backup_time_s(const struct api *api);
 /* *out is valid until the replog is next stepped. Call api.refresh_member first. */

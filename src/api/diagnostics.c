@@ -6,13 +6,13 @@
 
 /* The same threshold as for the certificate expiration warnings in the node's log. */
 #define CERTIFICATE_DAYS 30u
-/* A member that lags less catches up within a second. */
+/* Warn about a member that is this many entries behind. With a smaller lag, it catches up within a second. */
 #define ENTRIES_BEHIND 10000u
 /* Above this WAL sync time, every write is noticeably slow. */
 #define SLOW_SYNC_US 100000u
 /* A node has this many threads, and starts some of them only when it needs them. */
 #define THREADS_NEEDED 8u
-/* Leases and certificates depend on clocks that agree. */
+/* Warn if two members' clocks differ by this much, because leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
 
 static void vformat_into(char *out, size_t size, const char *format, va_list arguments)
@@ -72,7 +72,8 @@ static const char *plural_suffix(uint64_t count)
     return count == 1 ? "" : "s";
 }
 
-/* `whole` must not be 0. Both numbers come from another member, so they may be large enough to overflow. */
+/* `whole` must not be 0. Both numbers come from another member, so the multiplication must be guarded against
+   overflow. */
 static uint64_t percent_of(uint64_t part, uint64_t whole)
 {
     return part <= UINT64_MAX / 100 ? 100 * part / whole : part / (whole / 100 + 100);
@@ -238,7 +239,7 @@ static void diagnostics_check_certificate(const struct member_state *state, stru
 
 static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
-    if (state->member->witness) return; /* it serves no clients */
+    if (state->member->witness) return; /* a witness serves no clients */
     bool is_plain = (state->report->exposed_ports & 1) != 0;
     struct diagnostic *diagnostic;
     if (cluster->has_authentication) {
@@ -470,8 +471,8 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 
 /* ---- the summary ---- */
 
-/* Names the unreachable voters. A member that has lost its data needs all of them (replog/raft/raft.h,
-   'Recovering'). */
+/* Names the unreachable voters in the summary. If a member has lost its data, it can't recover until all of them are
+   back (replog/raft/raft.h, 'Recovering'). */
 static void summarize_missing_voters(const struct cluster_state *cluster, unsigned missing, struct diagnostics *out)
 {
     struct buffer names = {0};

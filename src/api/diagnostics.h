@@ -34,11 +34,11 @@ struct diagnostics {
     struct diagnostic items[DIAGNOSTICS_MAX]; /* most severe first */
 };
 
-/* The local view of one member. */
+/* What this node knows about one member of the cluster. */
 struct member_state {
     const struct configured_member *member;
     bool is_reachable;
-    bool is_empty;                      /* its node runs, but has no log yet */
+    bool is_empty;                      /* the member's node is running, but has no log yet */
     uint64_t entries_behind;            /* UINT64_MAX if unknown */
     const char *version;                /* "" if unknown */
     const struct member_report *report; /* NULL if there is no recent report */
@@ -50,15 +50,16 @@ struct cluster_state {
     bool has_leader;
     bool is_over_quota, is_corrupt; /* the alarms of the cluster */
     bool has_authentication;
-    bool trusts_addresses;       /* the admission policy is ADMISSION_ADDRESSES */
-    uint64_t report_interval_ms; /* a report's clock may lag by this much because of the report's age */
-    int64_t now_ms;              /* this member's Unix time */
+    bool trusts_addresses; /* the admission policy is ADMISSION_ADDRESSES */
+    /* The time between member reports; the clock value in a report may be this much out of date. */
+    uint64_t report_interval_ms;
+    int64_t now_ms; /* this member's Unix time */
     struct backup_status backups;
 };
 
 void diagnostics_evaluate(const struct cluster_state *state, struct diagnostics *out);
 
-/* Returns "good", "note", "warning" or "bad". */
+/* Returns "note", "warning" or "bad". */
 const char *diagnostic_level_name(enum diagnostic_level level);
 
 #endif

@@ -11,7 +11,8 @@
 #define API_ETCD_CLUSTER_VERSION "3.7"
 #define API_ETCD_STORAGE_VERSION API_ETCD_CLUSTER_VERSION ".0"
 
-/* Returns the replog's current status. Valid until the next call. */
+/* Returns the replog's current status. The result is valid until the status is next refreshed, for example by this
+   function. */
 const struct replog_status *api_log(const struct api *api);
 /* Returns the replicated alarms, plus local ones if this member's disk is full or its state has diverged. A local
    alarm clears when its cause does. */
@@ -52,8 +53,9 @@ void api_write_members(const struct api *api, struct buffer *out);
    Call api.refresh_member and api.refresh_log first. */
 const struct member_urls *api_client_urls(const struct api_host *host, const struct configured_member *member);
 
-/* A browser's EventSource stops after an error status, but reconnects when a stream closes. So if the request accepts
-   an event stream and `error` is transient, responds with an empty stream that names the error, and returns true. */
+/* If the request accepts an event stream and `error` is transient, responds with an empty stream that names the error,
+   and returns true. This makes a browser's EventSource retry: it gives up after an error status, but reconnects when a
+   stream closes. */
 bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error);
 
 /*
@@ -63,9 +65,11 @@ bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_
 #define API_JSON "application/json"
 #define API_TEXT "text/plain; charset=utf-8"
 
-/* Appends only the response header, and sets `closes` in it. The caller appends the body to call->out. */
+/* Appends only the response header, marked to close the connection unless keep-alive is on. The caller appends the body
+   to call->out. */
 void api_reply_head(const struct api_call *call, const struct http_response *response);
-/* Appends a complete response, and sets `closes` and `body_bytes` in its header. Returns API_DONE. */
+/* Appends a complete response: the header, as api_reply_head does but with the length of `body`, and then the body.
+   Returns API_DONE. */
 enum api_wait api_reply(const struct api_call *call, const struct http_response *response, struct bytes body);
 /* Like api_reply, but frees `body`. */
 enum api_wait api_reply_buffer(const struct api_call *call, const struct http_response *response, struct buffer *body);
@@ -86,8 +90,8 @@ struct api_field {
     size_t string_bytes; /* 0 if the value is written as base64 */
 };
 struct api_field api_field(const char *plain_name, const char *base64_name, struct bytes bytes);
-/* Returns the field for a key in responses that the CLI parses. The CLI can't parse strings with a NUL byte, so such a
-   key is written as base64, too. The field opens a JSON object. */
+/* Returns the JSON field for a key in responses that the CLI parses. The CLI can't parse strings with a NUL byte, so
+   such a key is written as base64, too. The field's text starts with "{", so it must come first in its object. */
 struct api_field api_key_field(struct bytes key);
 size_t api_field_bytes(const struct api_field *field);
 void api_write_field(const struct api_field *field, struct buffer *out);

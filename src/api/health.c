@@ -155,12 +155,13 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
     return api_reply_buffer(call, &response, &body);
 }
 
-/* Returns the checks that `name`, the path below the root, and ?exclude= select. If it names an unknown check, returns
-   0 and sets *known to false. */
+/* Returns the bit set of the checks to run. `name` is the path after /livez or /readyz. If it names a check, only that
+   check is selected; otherwise all are, except those in ?exclude=. If the named check is unknown, returns 0 and sets
+   *known to false. */
 static uint32_t chosen_checks(const struct http1_request *request, struct bytes name, uint32_t all, bool *known)
 {
     uint32_t chosen = 0;
-    *known = name.size <= 1; /* nothing, or a slash */
+    *known = name.size <= 1; /* an empty name or a single slash selects all checks */
     for (uint32_t check = 0; check < CHECK_COUNT; check++) {
         if ((all & BIT(check)) == 0) continue;
         if (name.size > 1) {

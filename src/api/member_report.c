@@ -3,7 +3,8 @@
 #include "codec/protobuf_message.h"
 #include "proto/coracle.pb-c.h"
 
-/* The numbers that have the same name in the struct and in the message. One list serves both directions. */
+/* The numeric fields that have the same name in struct member_report and in the protobuf message. Both encoding and
+   decoding use this list. */
 #define NUMBERS(FIELD)                                                                                                 \
     FIELD(clock_ms)                                                                                                    \
     FIELD(machine)                                                                                                     \

@@ -331,8 +331,8 @@ static void write_handled(struct buffer *out, const char *labels, const struct a
     }
 }
 
-/* All methods and codes are exported from the start. If a counter first appeared with the value 1, rate() would miss
-   that event. */
+/* Writes the gRPC metrics. The counters of all methods and status codes are exported even while they are 0. If a
+   counter first appeared with the value 1, Prometheus's rate() would miss that increase. */
 static void write_calls(struct buffer *out, const struct api_method_calls *calls)
 {
     static const struct {

@@ -61,7 +61,7 @@ enum api_wait api_root(struct api_call *call, const struct http1_request *reques
 /* Properties of routes. A route without IS_STATUS, IS_CHECK or IS_STATIC is served only by a node that has caught up
    (api_check_state). */
 enum {
-    MAY_WAIT = 1,    /* is deferred even while the node has no replog (api_should_wait) */
+    MAY_WAIT = 1,    /* requests wait even while the node has no replog (api_should_wait) */
     IS_STATUS = 2,   /* see api_is_status */
     IS_CHECK = 4,    /* see api_is_check */
     IS_STATIC = 8,   /* the response doesn't depend on the cluster */
@@ -132,7 +132,8 @@ static enum api_wait reject_route(struct api_call *call, struct bytes path)
                                         [HTTP1_POST] = "POST",
                                         [HTTP1_PUT] = "PUT",
                                         [HTTP1_DELETE] = "DELETE"};
-    struct buffer *allow = &call->key; /* the header may be sent after this function returns */
+    /* Not a local buffer, because the Allow header may be sent after this function returns. */
+    struct buffer *allow = &call->key;
     buffer_clear(allow);
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if (find_route(path, METHOD(i)) == NULL) continue;
@@ -268,7 +269,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
 enum api_wait api_finish(struct api_call *call, const struct kv_result *result, struct buffer *out)
 {
     call->out = out;
-    api_drop_awaited_request(&call->awaited_request); /* in case the server never submitted the command */
+    api_drop_awaited_request(&call->awaited_request); /* frees the log entry if the server never submitted it */
     struct kv_result adjusted = *result;
     adjusted.error = users_error_for(&call->awaited_request.caller, result->error);
     enum api_wait wait = call->finish(call, &adjusted);

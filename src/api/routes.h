@@ -54,7 +54,8 @@ enum api_needs api_needs_of(const struct http1_request *request);
    server then defers the request for a limited time. */
 bool api_should_wait(const struct api *api, const struct http1_request *request);
 
-/* Begins a call. `request` is borrowed until the function returns. */
+/* Starts handling an HTTP request. Returns what the call waits for, or API_DONE if the response is complete. `request`
+   is borrowed until the function returns. */
 enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request,
                         struct buffer *out);
 
@@ -63,8 +64,8 @@ enum api_wait api_reject_host(struct api *api, struct api_call *call, const stru
                               struct buffer *out);
 
 /*
- * Continues a call with the result of its awaited request, which may be a server error such as ERR_TIMEOUT or
- * ERR_SHUTTING_DOWN. Frees the call's command if it wasn't submitted. Returns the same values as api_begin.
+ * Continues a call with the result that it waited for, which may be a server error such as ERR_TIMEOUT or
+ * ERR_SHUTTING_DOWN. If the call's log entry was never submitted, frees it. Returns the same values as api_begin.
  */
 enum api_wait api_finish(struct api_call *call, const struct kv_result *result, struct buffer *out);
 

@@ -19,8 +19,8 @@
 #define METRICS_PAUSE (60 * TIME_NS_PER_S)
 #define METRICS_PAUSE_FACTOR 100
 
-/* Sets *since to the revision of RECENT_S ago, or to the oldest one with a known time. Returns the length of that
-   window in seconds. */
+/* Sets *since to the revision that was current RECENT_S seconds ago, or to the oldest revision with a known time if
+   that is later. Returns the number of seconds from then until now. */
 static int64_t find_recent(const struct api *api, store_revision *since)
 {
     struct timeline timeline;
@@ -121,7 +121,8 @@ static void move_scan(struct usage_scan *from, struct usage_scan *to)
     *from = (struct usage_scan){0};
 }
 
-/* Descends into the largest prefix if it has more than 90% of the data. A level without prefixes isn't shown. */
+/* Finishes the scan of one level of prefixes. If the largest prefix has more than 90% of the data, starts scanning the
+   level below it. Otherwise publishes this level's result, or the parent level's if this level has no prefixes. */
 static void end_level(struct api *api)
 {
     struct largest_prefixes *prefixes = api->largest_prefixes;
@@ -162,7 +163,8 @@ bool api_wants_prefix_metrics(const struct http1_request *request)
 static enum error check_metrics(const struct api_call *call, bool has_caller)
 {
     struct users *users = kv_users(call->api->kv);
-    /* The metrics port may lack the certificates or firewall rules that protect the client port. */
+    /* Never serve key prefixes on the metrics port: it may lack the certificates or firewall rules that protect the
+       client port. */
     if (call->only_checks || (users->enabled && !has_caller)) return ERR_DENIED;
     return users_check_read_all(users, &call->awaited_request.caller);
 }

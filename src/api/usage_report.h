@@ -22,13 +22,13 @@ struct largest_prefixes {
     struct usage_scan shown; /* the last complete result */
     struct usage_scan above; /* the complete scan of the level above `running` */
     struct usage_scan running;
-    unsigned depth; /* of `running`, from 1; 0 if no scan is in progress */
+    unsigned depth; /* the level that `running` scans, starting at 1; 0 if no scan is in progress */
     uint64_t work;  /* the cost of the current scan, or else of the last one */
     time_ns ended;  /* Unix time when the last scan finished */
 };
 
-/* Returns true if the request explicitly asks for the prefix metrics. The server authenticates no other metrics
-   request, since that may need a quorum. */
+/* Returns true if the request explicitly asks for the prefix metrics. Only such metrics requests are authenticated,
+   because authentication may need a quorum. */
 bool api_wants_prefix_metrics(const struct http1_request *request);
 /* Appends the prefix metrics if the caller may read all keys, since prefixes reveal parts of keys. Otherwise appends
    nothing, and returns an error from kv/users.h if the request explicitly asked for them. */

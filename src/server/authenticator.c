@@ -23,7 +23,7 @@ struct cached_credential {
     uint64_t cache_key; /* part of a keyed hash, so clients can't choose it */
     uint64_t user;
     time_ns used;
-    uint64_t revision; /* JWT only: the revision claim; below, the validity period */
+    uint64_t revision; /* the token's revision claim; this field and the next two are only for JWTs */
     uint64_t not_before_s, expires_s;
 };
 
@@ -34,7 +34,7 @@ struct authenticator {
     struct hmac *hmac;
     time_ns token_ttl;
     struct cached_credential *seen; /* the cache, indexed by cache_key */
-    struct buffer decoded;          /* the name and password */
+    struct buffer decoded;          /* the decoded user name and password of HTTP Basic */
 };
 
 struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
@@ -60,8 +60,9 @@ void authenticator_free(struct authenticator *authenticator)
 
 /* ---- signatures ---- */
 
-/* Computes the HMAC of a text with the replicated secret. The cluster ID is included, because a cluster restored from a
-   member's files has the same secret. If there is no secret yet, the result is used only as a cache key. */
+/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The cluster ID is included, because a
+   new cluster that was restored from a member's files has the same secret. If there is no secret yet, the result is
+   used only as a cache key. */
 static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
                                      uint8_t out[SIGNATURE_BYTES])
 {
@@ -81,7 +82,7 @@ static uint64_t cache_key_of(const uint8_t signature[SIGNATURE_BYTES])
 
 /* ---- credential cache ---- */
 
-/* Returns the CACHE_WAYS slots in which this key may be stored. */
+/* Returns the CACHE_WAYS slots in which the entry for `cache_key` may be stored. */
 static struct cached_credential *cache_set_of(struct authenticator *authenticator, uint64_t cache_key)
 {
     if (authenticator->seen == NULL)
@@ -108,8 +109,9 @@ static unsigned count_user_slots(const struct cached_credential *set, uint64_t u
     return count;
 }
 
-/* Caches the credentials in their existing slot, or else in a free or expired one. Otherwise evicts the least recently
-   used entry of the user with the most slots in the set, counting the new entry. */
+/* Caches the credentials in their existing slot, or else in a free or expired one. If there is no such slot, evicts an
+   entry: it finds the user with the most entries in the set, counting the new one, and evicts that user's least
+   recently used entry. */
 static void auth_cache_insert(struct authenticator *authenticator, const struct cached_credential *new)
 {
     struct cached_credential *set = cache_set_of(authenticator, new->cache_key), *victim = NULL;
@@ -239,7 +241,7 @@ static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes 
         if (user != NULL) out->user = user->id;
         jwt_free(&jwt);
         if (!good) return false;
-        /* An unknown user may be applied later, so don't cache that. */
+        /* Don't cache a token whose user is unknown, because this node may apply the user's creation later. */
         if (out->user != 0) auth_cache_insert(authenticator, out);
     } else {
         seen->used = loop_now(authenticator->loop);
@@ -260,7 +262,8 @@ static bool authenticate_jwt(struct authenticator *authenticator, struct bytes t
         return false;
     }
     *out = claims.user != 0 ? (struct caller){.user = claims.user} : (struct caller){.problem = ERR_DENIED};
-    out->token_revision = claims.revision > 0 ? claims.revision : 1; /* 1 is the revision before any change of users */
+    /* 0 would disable the revision check; 1 is the auth revision before any change */
+    out->token_revision = claims.revision > 0 ? claims.revision : 1;
     return true;
 }
 
@@ -282,8 +285,9 @@ static bool begin_password_check(struct authenticator *authenticator, struct byt
     return true;
 }
 
-/* Authenticates in two steps: a read barrier brings the users up to date, and then the password is hashed. Between
-   calls, out->problem records the step: ERR_NOT_READY for the barrier, ERR_BAD_PASSWORD for the hash. */
+/* Authenticates in two steps: a read barrier brings this node's copy of the users up to date, and then the password is
+   hashed. The function is called again after each step. In between, out->problem records the step in progress:
+   ERR_NOT_READY for the barrier, ERR_BAD_PASSWORD for the hash. */
 static bool authenticate_password(struct authenticator *authenticator, struct bytes text,
                                   const struct kv_result *result, struct caller *out,
                                   struct awaited_request *awaited_request)
@@ -308,8 +312,9 @@ static bool authenticate_password(struct authenticator *authenticator, struct by
     return was_compared || !begin_password_check(authenticator, text, out, awaited_request);
 }
 
-/* Authenticates a status request against this member's possibly stale passwords, when no read barrier is possible. So a
-   match isn't cached, and a mismatch is reported as ERR_NO_LEADER. Between calls, out->problem is ERR_NO_LEADER. */
+/* Authenticates a status request when there is no leader, and so no read barrier. This node's copy of the passwords may
+   be stale, so a match isn't cached, and a mismatch is reported as ERR_NO_LEADER. While the password is being hashed,
+   out->problem is ERR_NO_LEADER, too. */
 static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
                                           const struct kv_result *result, struct caller *out,
                                           struct awaited_request *awaited_request)
@@ -330,7 +335,7 @@ static bool authenticate_common_name(const struct users *users, const char *name
                                      struct caller *out, struct awaited_request *awaited_request)
 {
     const struct user *user = users_find(users, bytes_of_string(name));
-    if (user == NULL && result == NULL) { /* this member may not have applied the user yet */
+    if (user == NULL && result == NULL) { /* this node may not have applied the user's creation yet */
         awaited_request->wait = API_READ;
         return false;
     }
@@ -352,8 +357,8 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
     const struct kv *kv = authenticator->api->kv;
     if (kv == NULL || !kv_users(kv)->enabled) {
         *out = (struct caller){.unchecked = credentials->kind != CREDENTIALS_NONE || common_name != NULL};
-        /* Tokens are issued only while authentication is on, so this member may have missed the command that enabled
-           it. */
+        /* The request has an auth token, although authentication is off on this node. Tokens are issued only while it
+           is on, so this node may not have applied `auth enable` yet. Wait for a read barrier, and check again. */
         bool is_behind = kv != NULL && result == NULL && credentials->kind == CREDENTIALS_TOKEN;
         if (is_behind) awaited_request->wait = API_READ;
         return !is_behind;

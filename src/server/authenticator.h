@@ -3,8 +3,9 @@
  *
  * A built-in auth token contains the user's number and the time of issue, signed with a replicated secret (kv/users.h).
  * So any member can verify it locally, and no list of issued tokens exists. A token becomes invalid when the user's
- * password changes or authentication is disabled. A member also rejects a token that is older than the TTL and that it
- * hasn't seen within the TTL, like etcd's simple tokens. JSON Web Tokens are verified by jwt.h instead.
+ * password changes or authentication is disabled. As with etcd's simple tokens, a member also rejects a token that is
+ * older than the TTL, unless the member has seen it in use within the TTL. JSON Web Tokens are verified by jwt.h
+ * instead.
  *
  * Verified tokens and passwords are cached for one TTL after their last use. So a token stays valid while it is in use,
  * and a password that comes with every request (HTTP Basic) is hashed only once. Hashing runs off the core thread. When
@@ -25,18 +26,20 @@
 struct authenticator;
 
 /* All arguments are borrowed. If `signer` isn't NULL, auth tokens are JSON Web Tokens (jwt.h) with their own expiration
-   time. As in etcd, a JWT issued before the last change of users or roles is rejected for key requests. */
+   time. As in etcd, a JWT issued before the last change of users or roles is rejected for requests that read or write
+   keys. */
 struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
                                         time_ns token_ttl);
 void authenticator_free(struct authenticator *authenticator);
 
 /*
- * Authenticates a request. `common_name` is that of the client's certificate, or NULL, and is used only if there are no
- * credentials. `result` is NULL in the first call.
+ * Authenticates a request. `common_name` comes from the client's certificate, or is NULL; it is used only if there are
+ * no credentials. Pass NULL as `result` the first time.
  *
  * Returns true when done: *out then has the user, or the error in out->problem. Returns false if *awaited_request must
- * be submitted first; then call again with its `result` and the same *out. The views in *awaited_request are valid as
- * long as `credentials`, but only until the next call into this module.
+ * be submitted first; then call this function again with that request's `result` and the same *out. The password and
+ * hash in *awaited_request are borrowed. They are valid only until `credentials` is freed, or until any function of
+ * this module is called again.
  */
 bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
                             const char *common_name, const struct kv_result *result, struct caller *out,
@@ -47,9 +50,11 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
                                  const char *common_name, const struct kv_result *result, struct caller *out,
                                  struct awaited_request *awaited_request);
-/* Sets flow->owner to the caller, unless authentication is on and the caller has no valid credentials. */
+/* Charges the connection to the caller's user, or to its host if there is no user, by setting flow->owner. Does nothing
+   if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);
-/* Sets flow->owner from the headers of a request whose body is still arriving, if that needs no waiting. */
+/* Like authenticator_set_owner, for a request whose body is still arriving. Does nothing unless the headers can be
+   authenticated without waiting. */
 void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
                                    const char *common_name, struct flow *flow);
 

@@ -5,15 +5,15 @@
 #include "base/mem.h"
 
 /* A request number has the slot index in its low bits and the slot's generation above them, so it is never 0. The top
-   bit identifies the read barrier of a recheck. */
+   bit is set for the read barrier that precedes a second authorization (struct recheck). */
 #define SLOT_BITS 24u
 #define SLOT_MASK ((1u << SLOT_BITS) - 1)
 #define GENERATION_MASK ((1ull << (63 - SLOT_BITS)) - 1)
 #define RECHECK_BIT (UINT64_C(1) << 63)
 #define NONE UINT32_MAX
 
-/* The memory limit for requests that await a recheck, divided among their owners (base/shares.h). Above it, requests
-   are denied without a recheck. */
+/* The memory limit for requests that wait to be authorized again (struct recheck). It is divided among the clients
+   (base/shares.h). If a client has used up its share, its denied requests fail without the second check. */
 #define RECHECK_BYTES_MAX (16u * 1024 * 1024)
 
 struct request_slot {
@@ -22,7 +22,7 @@ struct request_slot {
     uint32_t next_free;
 };
 
-/* A request that will be authorized again after a read barrier, when this member's users are up to date. */
+/* A request that will be authorized again after a read barrier, when this node's copy of the users is up to date. */
 struct recheck {
     TAILQ_ENTRY(recheck) in_requests;
     uint64_t number;
@@ -85,8 +85,8 @@ static struct pending *find_pending_request(const struct awaited_requests *reque
 
 /* ---- permissions ---- */
 
-/* Authorizes the request, except for reads, which are authorized when the response is built. Replaces request->command
-   with one that includes the caller. If `quiet` is set, a denial isn't logged. */
+/* Authorizes the request, except for reads, which are authorized when the response is built. For a proposal, replaces
+   request->command with an entry that also identifies the caller. If `quiet` is set, a denial isn't logged. */
 static enum error authorize_request(const struct api *api, struct awaited_request *request, bool quiet)
 {
     if (api->kv == NULL) return ERR_OK;
@@ -149,8 +149,8 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     return reject_awaited_request(requests, request, error);
 }
 
-/* Handles the result of a recheck's barrier. Returns false if the request was submitted, or true if *result is its
-   final error. */
+/* Authorizes a request again after its read barrier, whose result is *result. Returns false if the request was then
+   submitted. Returns true if it failed; *result then has its error. */
 static bool finish_recheck(struct awaited_requests *requests, struct kv_result *result)
 {
     struct recheck *recheck;
@@ -196,7 +196,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.origin = pending->flow->origin;
-    own.caller.audit = NULL; /* the request may outlive its call */
+    own.caller.audit = NULL; /* the request may outlive the client call, which owns the audit record */
     if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);

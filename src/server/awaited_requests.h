@@ -2,10 +2,10 @@
  * awaited_requests.h - tracks the asynchronous requests of client calls (struct awaited_request, api/api.h). Authorizes
  * each request, submits it to the replog, and delivers the result to the call if the call still exists.
  *
- * This member's copy of the users may be stale. So before it denies a request, or executes one that no other member
- * sees, it waits for a read barrier and authorizes the request again (a "recheck"). All other requests are authorized a
- * second time anyway: commands when they are applied, reads when the response is built, and membership changes and
- * lease renewals by the leader.
+ * This node's copy of the users and roles may be stale. So in two cases the node waits for a read barrier and
+ * authorizes the request again (a "recheck"): before it denies a request, and before it executes one that no other
+ * member checks (a snapshot or a leadership transfer). All other requests are authorized a second time anyway: commands
+ * when they are applied, reads when the response is built, and membership changes and lease renewals by the leader.
  *
  * Results that exceed the loop iteration's work budget are postponed (scheduler.h).
  */
@@ -17,19 +17,19 @@
 #include "api/api.h"
 #include "server/scheduler.h"
 
-/* A request number that is never allocated, so the server can use it for its own request. This module ignores its
-   result. */
+/* A request number that this module never allocates, so the server can use it for a request of its own. Results with
+   this number are ignored here. */
 #define AWAITED_REQUESTS_UNUSED_NUMBER 1u
 
 /* Submits a request to the replog or to the password hasher. Never called for API_YIELD. Takes ownership of
    request->command. A returned error becomes the request's result. */
 typedef enum error (*awaited_requests_handler)(void *user, uint64_t number, const struct awaited_request *request);
 
-/* Embedded in the struct that waits for a result. A request is in flight while `number` isn't 0. The owner sets `flow`
-   (borrowed) and `on_result`, and zeroes the other fields. */
+/* The handle of one awaited request, embedded in the struct that waits for the result. The request is in flight while
+   `number` isn't 0. To initialize it, set `flow` (borrowed) and `on_result`, and zero the other fields. */
 struct pending {
     uint64_t number;
-    struct bytes key; /* from awaited_request */
+    struct bytes key; /* the first key to read, for prefetching; from awaited_request.key */
     struct flow *flow;
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
@@ -43,8 +43,8 @@ struct awaited_requests {
     void *user;
     struct request_slot *slots;
     uint32_t capacity, first_free, count;
-    TAILQ_HEAD(, recheck) rechecks; /* in the order of their barriers */
-    struct shares recheck_shares;   /* memory of the rechecks, by owner */
+    TAILQ_HEAD(, recheck) rechecks; /* requests that wait to be authorized again, in the order of their read barriers */
+    struct shares recheck_shares;   /* the memory of `rechecks`, accounted per client */
     struct scheduler scheduler;
 };
 
@@ -65,14 +65,14 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
    that will be delivered next, at most STORE_PREFETCH_MAX. */
 void awaited_requests_prefetch(const struct awaited_requests *requests, const struct kv_result *results,
                                uint32_t count);
-/* Delivers the next postponed result. Call it between scheduler_begin_drain and scheduler_next_iteration. Results of
-   API_YIELD and errors of the handler are delivered only here. Returns false if no result is due, or if the work budget
-   is exhausted. */
+/* Delivers the next postponed result. Call it between scheduler_begin_drain and scheduler_next_iteration. Only this
+   function delivers the results of API_YIELD, and the errors of requests that were rejected when submitted. Returns
+   false if no result is due, or if the work budget is exhausted. */
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
 /* ---- request groups: any number of concurrent requests of one call ---- */
 
-/* The owner sets the first four fields and zeroes `in_flight`. The group must not move in memory while it has
+/* To initialize a group, set the first four fields and zero `in_flight`. The group must not move in memory while it has
    requests. */
 struct request_group {
     struct awaited_requests *requests;

@@ -33,7 +33,7 @@ struct http_call_functions {
     struct buffer *(*out)(struct http_call *call);
     /* Sends the complete response in `out`. */
     void (*response)(struct http_call *call, struct buffer *out);
-    /* Starts a streamed response, which is sent through call->api.carrier. */
+    /* Starts a streamed response, which is sent through the transport functions in call->api.carrier. */
     void (*open_stream)(struct http_call *call);
     void (*submit)(struct http_call *call, const struct awaited_request *request);
     /* Saves the request in call->held. Returns false if the connection's limit for waiting requests is reached. */
@@ -45,7 +45,8 @@ struct http_call {
     const struct http_call_functions *functions;
     struct client_connection *client;
     struct api_call api;
-    struct http1_request *held; /* deferred until the node can serve it, or until it is authenticated */
+    /* A request that is deferred until the node can serve it, or until it is authenticated. */
+    struct http1_request *held;
     bool waits_for_node;
     time_ns began;
 };
@@ -73,7 +74,7 @@ struct client_http2 {
     struct http2 *grpc;
     LIST_HEAD(, http2_call) listed; /* long-running calls, which the periodic sweep visits */
     bool had_request;
-    bool preface_sent; /* output, starting with our preface, may be sent (connections_serve) */
+    bool preface_sent; /* output may be sent, starting with the server preface; see connections_serve */
     bool shutting_down;
     uint64_t stopped_at;  /* http2_full_count when all streams were last paused */
     size_t waiting_bytes; /* memory of requests that await a result */
@@ -87,8 +88,8 @@ struct client_connection {
     struct buffer held;    /* HTTP/2 input that waits for `resume` */
     struct connections *clients;
     LIST_ENTRY(client_connection) in_all;
-    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or clients->owned, until it is dead */
-    uint64_t owner;                          /* the value of flow.owner that clients->owners has counted */
+    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or clients->owned, until the socket is closed */
+    uint64_t owner; /* the user or host that this connection is counted for in clients->owners; follows flow.owner */
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
@@ -103,9 +104,10 @@ struct client_connection {
     bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
-    bool ended;                          /* the client has half-closed the connection, but may still read */
-    size_t memory_bytes;                 /* this connection's part of clients->memory_bytes */
-    uint64_t written_bytes, taken_bytes; /* passed to net_write; accepted by the kernel as of taken_at */
+    bool ended;          /* the client has half-closed the connection, but may still read */
+    size_t memory_bytes; /* this connection's part of clients->memory_bytes */
+    /* Bytes passed to net_write; and bytes that the kernel had accepted at time taken_at. */
+    uint64_t written_bytes, taken_bytes;
     time_ns taken_at;
     uint64_t quantum_end;   /* yield to other connections when scheduler_work() reaches this */
     uint64_t iteration;     /* the last loop iteration that sent data to the client */
@@ -133,9 +135,10 @@ struct connections {
     struct awaited_requests awaited_requests;
     struct client_listener listeners[2 * MEMBER_URLS_MAX]; /* the addresses in config->listen come first */
     LIST_HEAD(, client_connection) all;                    /* the newest first */
-    /* LRU queues, ordered by the time of the last request, or of the accept if there was no request. */
+    /* The connections that aren't authenticated yet (guests), and all others (owned). Both are LRU queues, ordered by
+       the time of the last request, or of the accept if there was no request. */
     struct client_queue guests, owned;
-    struct shares owners; /* the number of connections of each owner */
+    struct shares owners; /* the number of connections of each user or client host */
     struct client_connection **dirty;
     uint32_t dirty_count, dirty_capacity;
     uint32_t open_count;
@@ -153,9 +156,10 @@ struct connections {
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     /* For connection_http2.c: */
     struct buffer scratch;
-    LIST_HEAD(, http2_call) spares;        /* free list of call structs */
-    uint32_t spare_count, spare_low_water; /* its length, and the minimum length since the last trim */
-    time_ns slow_logged;                   /* when a slow call was last logged */
+    LIST_HEAD(, http2_call) spares; /* free list of call structs */
+    /* The length of `spares`, and its minimum length since the last connection_http2_trim. */
+    uint32_t spare_count, spare_low_water;
+    time_ns slow_logged; /* when a slow call was last logged */
     uint64_t slow_unlogged;
 };
 
@@ -202,21 +206,22 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
 void connection_mark_dirty(struct client_connection *client);
 /* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Call this when client->flow.owner may have changed. If owned connections now exceed their limit, evicts one, possibly
-   this one. */
+/* Call this when client->flow.owner, the user or host that the connection is charged to, may have changed. If the
+   connections with an owner now exceed their limit, evicts one, possibly this one. */
 void connection_update_owner(struct client_connection *client);
 /* Marks the connection as dead after its socket was closed. Freeing is left to the next flush, since callbacks may be
    on the stack. */
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */
 void connection_drop(struct client_connection *client);
-/* Recomputes the connection's memory usage in O(1), and enforces the global limit. Any connection may be dead
-   afterwards. */
+/* Recomputes the connection's memory usage in O(1), and enforces the limit for all connections. That may close any
+   connection, including this one. */
 void connection_count_memory(struct client_connection *client);
-/* Call this when there may be new output. Large output is counted toward the memory limit now, small output at the
-   flush. */
+/* Call this when there may be new output. Large output is counted toward the memory limit immediately; small output is
+   counted at the next flush. */
 void connection_notify_output(struct client_connection *client);
-/* Evicts a connection in favor of a new one from `origin`. Returns false if the new one must be rejected instead. */
+/* Evicts a connection to free a slot for a new one from the host `origin`. Returns false if the new connection must be
+   rejected instead. */
 bool connections_evict_one(struct connections *clients, uint64_t origin);
 
 /* Stops or resumes reading from the client. */
@@ -277,7 +282,8 @@ void connection_http2_sweep(struct client_connection *client, time_ns now);
 void connection_http2_resume_held(struct client_connection *client);
 /* Starts shutdown: rejects new calls and aborts unbounded streams. Other calls run to completion. */
 void connection_http2_stop(struct client_connection *client);
-/* Called about once a second. Frees the pooled call structs that weren't needed since the last call. */
+/* Called about once a second. Frees the pooled http2_call structs that have stayed unused since this function last
+   ran. */
 void connection_http2_trim(struct connections *clients);
 void connection_http2_free_spares(struct connections *clients);
 

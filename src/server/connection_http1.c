@@ -50,7 +50,8 @@ static void http1_on_piece_sent(void *user)
     connection_notify_output(client);
 }
 
-/* The method is still on the stack, so the response is closed at the next flush. */
+/* Ends a streamed response. The streaming method is still on the call stack, so the stream is only freed at the next
+   flush. */
 static void http1_on_finish(void *user, int status, struct bytes text)
 {
     (void)text;
@@ -114,7 +115,8 @@ bool connection_http1_is_drained(const struct client_connection *client)
 static void http1_close_streamed_body(struct client_http1 *http1)
 {
     api_stream_close(&http1->call.api);
-    request_group_cancel(&http1->requests); /* including those submitted while the stream was closing */
+    /* This includes the requests that were submitted while the stream was closing. */
+    request_group_cancel(&http1->requests);
     buffer_free(&http1->body.piece);
     memset(&http1->body, 0, sizeof http1->body);
 }
@@ -189,7 +191,7 @@ static void http1_on_partial_request(struct client_connection *client)
     if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
         authenticator_set_owner_early(client->clients->authenticator, &head, connection_common_name(client),
                                       &client->flow);
-        /* So that the flush calls connection_update_owner. */
+        /* Mark the connection dirty, so that the next flush calls connection_update_owner. */
         if (client->flow.owner != 0) connection_mark_dirty(client);
     }
     if (!client->receiving) client->active = connection_now(client);

@@ -4,10 +4,10 @@
  * This file connects the gRPC framing (http/grpc.h) to the methods (api/etcd/etcd.h, api/etcd/stream.h), and to the
  * replog through awaited_requests.h.
  *
- * A connection has the limits of http2_limits_default. Request messages that are retained while their calls await a
- * result are limited to WAITING_BYTES_MAX. While more than response_bytes_max (2 MiB) are queued for a client, it gets
- * only small responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to
- * writes can't be deferred, so only the global memory limit (connections.h) bounds them.
+ * A connection has the limits of http2_limits_default. In addition, the request messages that waiting calls retain are
+ * limited to WAITING_BYTES_MAX. While more than response_bytes_max (2 MiB) are queued for a client, it gets only small
+ * responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to writes
+ * can't be deferred, so only the global memory limit (connections.h) bounds them.
  */
 #include "api/etcd/stream.h"
 
@@ -21,8 +21,9 @@
 /* A longer grpc-timeout (146 years) counts as none, so that arithmetic on a deadline can't overflow. */
 #define TIMEOUT_MAX (TIME_NS_NEVER / 2)
 
-/* A request that would exceed this limit fails with "too many requests", unless no other request is waiting. So a
-   request of the maximum size can always run. */
+/* The memory limit for one connection's requests that await a result. A request that would exceed it fails with "too
+   many requests". The limit doesn't apply if no other request is waiting, so that a request of the maximum size can
+   always run. */
 #define WAITING_BYTES_MAX (4u * 1024 * 1024)
 /* The shortest time between two log lines about slow calls. An overloaded node may have very many of them. */
 #define SLOW_INTERVAL (1 * TIME_NS_PER_S)
@@ -239,8 +240,9 @@ static void http2_call_free(struct http2_call *call)
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
-    request_group_cancel(&call->requests);      /* including those submitted while the stream was closing */
-    struct buffer message = call->etcd.message; /* kept for the next call */
+    /* This includes the requests that were submitted while the stream was closing. */
+    request_group_cancel(&call->requests);
+    struct buffer message = call->etcd.message; /* the buffer is reused when the pooled struct serves another call */
     call->etcd.message = (struct buffer){0};
     etcd_call_free(&call->etcd);
     audit_call_free(call->caller.audit);
@@ -436,9 +438,9 @@ static void open_grpc_stream(struct http2_call *call)
     list_call(call);
 }
 
-/* Returns true if calls that require a leader must be rejected. They are accepted early in an election, because the
-   clients of a failed leader reconnect to another member immediately. A member that can't reach a quorum can't expect
-   an election to succeed, so it rejects them without delay. */
+/* Returns true if calls that require a leader must be rejected. Early in an election such calls are still accepted,
+   because the clients of a failed leader reconnect to another member immediately. But if this member can't reach a
+   quorum, it can't expect the election to succeed, and rejects the calls without delay. */
 static bool lacks_a_leader(const struct connections *clients)
 {
     const struct api *api = clients->api;
@@ -463,8 +465,8 @@ static void begin_audit(struct http2_call *call, struct bytes token)
     audit_begin_grpc(audit, &from, call->method->path, &call->caller);
 }
 
-/* Authenticates the call, and opens its stream if the method has one. `result` is for authenticator_identify. Returns
-   false if the call's messages must wait until authentication has finished. */
+/* Authenticates the call, and opens its stream if the method has one. `result` is passed on to authenticator_identify.
+   Returns false if the call's messages must wait until authentication has finished. */
 static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, const struct kv_result *result)
 {
     struct client_connection *client = call->client;
@@ -515,7 +517,8 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
-    if (clients->api->kv == NULL) return true; /* no server preface was sent, so the client can use another node */
+    /* Wait indefinitely: the server preface wasn't sent yet, so the client can still choose another node. */
+    if (clients->api->kv == NULL) return true;
     if (call->needs_leader && lacks_a_leader(clients)) return false;
 
     bool has_deadline = call->deadline != TIME_NS_NEVER;
@@ -523,8 +526,8 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
-/* A witness rejects etcd's clients with the learner error, which makes them try another member. Only Coracle's own
-   client gets the witness error. */
+/* Returns true if the user agent is Coracle's own client. A witness sends its own error only to that client. etcd's
+   clients get the learner error, which makes them try another member. */
 static bool is_own_client(const struct http2_request *http)
 {
     static const char prefix[] = "coracle/";
@@ -580,7 +583,8 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
         open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
     } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
-        fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS); /* etcd_call_free frees the call's command */
+        /* The unsubmitted log entry is freed later, by etcd_call_free. */
+        fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS);
     } else {
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
         call_submit_request(call, &request, call->etcd.message.capacity);
@@ -595,7 +599,8 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
     if (call->stream != NULL) {
-        update_call_owner(call); /* only now: opening a stream costs a client nothing */
+        /* Done at the first message, because merely opening a stream is too cheap to count as a request. */
+        update_call_owner(call);
         etcd_stream_message(call->stream, message);
         return;
     }

@@ -8,10 +8,11 @@
 /* Output up to this size isn't counted toward the memory limit until the next flush. */
 #define COUNTED_LATER_BYTES_MAX (16u * 1024)
 
-/* Parsing this much JSON costs about FLOW_LIGHT_WORK_MAX. */
+/* Buffered input above this size counts as large. Parsing this much JSON costs about FLOW_LIGHT_WORK_MAX. */
 #define LARGE_INPUT_BYTES (32u * 1024)
 
-/* 1/N of the connections and of the memory is reserved for guests, so that a new client can always authenticate. */
+/* 1/GUESTS_SHARE of the connections and of their memory is reserved for guests (connections that aren't authenticated
+   yet), so that a new client can always authenticate. */
 #define GUESTS_SHARE 16u
 
 /* The maximum number of connections that are inspected to find one to evict. */
@@ -61,7 +62,8 @@ void connection_drop(struct client_connection *client)
 
 /* ---- memory ---- */
 
-/* Returns the owner whose connections use the most memory, or 0 if guests exceed their share. */
+/* Returns the owner (user or client host) whose connections use the most memory. Returns 0 if the unauthenticated
+   connections exceed their share. */
 static uint64_t greediest_by_memory(const struct connections *clients)
 {
     struct shares shares = {.taken = 0};
@@ -78,8 +80,8 @@ static uint64_t greediest_by_memory(const struct connections *clients)
     return greediest;
 }
 
-/* Resets the largest connection of the owner that uses the most memory, so that a greedy client doesn't affect
-   others. */
+/* Finds the owner (user or client host) that uses the most memory, and resets its largest connection, so that a greedy
+   client doesn't affect others. */
 static void drop_largest(struct connections *clients)
 {
     uint64_t owner = greediest_by_memory(clients);
@@ -162,7 +164,8 @@ static void evict_connection(struct client_connection *client)
     }
 }
 
-/* Evicts the least recently used guest. Skips up to EVICTION_SCAN_MAX guests that await a response. */
+/* Evicts the least recently used guest (unauthenticated connection). Skips up to EVICTION_SCAN_MAX guests that await a
+   response. */
 static void evict_guest(struct connections *clients)
 {
     struct client_connection *client = TAILQ_FIRST(&clients->guests);
@@ -172,9 +175,9 @@ static void evict_guest(struct connections *clients)
     evict_connection(client != NULL ? client : TAILQ_FIRST(&clients->guests));
 }
 
-/* Evicts a connection of the owner that has the most: an idle one among the least recently used, or else the least
-   recently used one. Returns false if there is no idle one, and that owner has at most one connection more than
-   `new_owner`. */
+/* Evicts a connection of the owner (user or client host) that has the most connections. Prefers an idle connection
+   among the least recently used. If none is idle, evicts the least recently used one, but only if that owner has at
+   least two connections more than `new_owner`. Returns false if nothing was evicted. */
 static bool evict_owned(struct connections *clients, uint64_t new_owner)
 {
     uint64_t greediest = shares_largest_owner(&clients->owners);
@@ -238,8 +241,8 @@ bool connection_has_large_input(const struct client_connection *client)
 
 uint64_t connection_budget(struct client_connection *client)
 {
-    /* Work is charged after it is done. Without this advance charge, a new connection would count as light until its
-       large body has been parsed. */
+    /* Charge for large input in advance. Work is normally charged after it is done, so the scheduler would treat a new
+       connection as lightly loaded until its large body had been parsed. */
     if (!flow_is_busy(&client->flow) && connection_has_large_input(client))
         client->flow.recent_work += FLOW_LIGHT_WORK_MAX + 1;
 

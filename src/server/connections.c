@@ -7,8 +7,8 @@
 #define SPARE_BYTES_MAX 4096u
 /* Once a connection was sent this much in a loop iteration, further output waits for the next iteration. */
 #define ITERATION_BYTES_MAX (1024u * 1024)
-/* The work budget for flushing in one loop iteration (base/work.h). Light flows are flushed even when it is
-   exhausted. */
+/* The work budget for flushing in one loop iteration (base/work.h). Connections that have caused little work recently
+   (light flows, scheduler.h) are flushed even when the budget is exhausted. */
 #define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
 /* The work that a resumed connection may do before it yields again (scheduler.h). */
 #define QUANTUM_WORK (WORK_STEP_MAX / 2)
@@ -53,8 +53,8 @@ static void free_connection(struct client_connection *client)
     mem_free(client);
 }
 
-/* Flushes if GATHERED_BYTES_MAX have accumulated. A flush frees dead connections, so the caller must not hold a pointer
-   to any. */
+/* Flushes if GATHERED_BYTES_MAX have accumulated. A flush frees closed connections, so the caller must not keep a
+   pointer to any connection. */
 static void flush_if_over_threshold(struct connections *clients)
 {
     if (clients->memory_bytes < clients->flushed_bytes) clients->flushed_bytes = clients->memory_bytes;
@@ -94,8 +94,9 @@ static void receive_http2(struct client_connection *client, struct bytes bytes)
     connection_pause(client, true);
 }
 
-/* Returns true if reading must pause. A request that waits for the scheduler isn't authenticated yet. If its body kept
-   arriving, it could be evicted as the largest guest. */
+/* Returns true if reading must pause: the parser's buffer is full, or a large request waits for the scheduler and isn't
+   authenticated yet. If the body of such a request kept arriving, its connection could be evicted as the largest
+   unauthenticated one. */
 static bool has_enough_http1_input(const struct client_connection *client)
 {
     bool is_unidentified = client->resume.number != 0 && client->flow.owner == 0;
@@ -201,7 +202,8 @@ static const struct net_stream_handler stream_handler = {.received = connections
                                                          .ended = connections_on_ended,
                                                          .closed = connections_on_closed};
 
-/* Returns the time between two sweeps. Progress notifications of watches may be due more often than other checks. */
+/* Returns the time between two sweeps (periodic checks of all connections). The sweep also sends the progress
+   notifications of watches, so their interval may shorten it. */
 static time_ns sweep_interval(const struct connections *clients)
 {
     time_ns interval = clients->stopped ? CLIENTS_STOP_INTERVAL : SWEEP_INTERVAL;
@@ -347,8 +349,8 @@ static void flush_client(struct client_connection *client)
         close_when_sent(client);
         return;
     }
-    /* If the kernel accepts all bytes immediately, there is no `drained` event. So resume a waiting method in this
-       flush. */
+    /* If the kernel accepts all bytes immediately, the network layer sends no `drained` event. So a streaming method
+       that waits for that event must be resumed in this flush. */
     if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
     if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
     resume_if_possible(client);
@@ -357,8 +359,8 @@ static void flush_client(struct client_connection *client)
     if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
 }
 
-/* Returns true if flushing the connection must wait for the next iteration: it has exceeded ITERATION_BYTES_MAX, or it
-   is busy and the flush budget is exhausted. */
+/* Returns true if flushing the connection must wait for the next iteration. That is the case if it was already sent
+   ITERATION_BYTES_MAX, or if the flush budget is exhausted and the connection has caused much work recently. */
 static bool must_defer_flush(const struct client_connection *client)
 {
     if (client->clients->flush_left == 0 && flow_is_busy(&client->flow)) return true;
@@ -477,8 +479,8 @@ void connections_free(struct connections *clients)
 
 /* ---- timeouts ---- */
 
-/* As in etcd, calls that require a leader are rejected after one election timeout without one, and streams are aborted
-   after three. */
+/* As in etcd, new calls that require a leader are rejected after one election timeout without a leader. Open streams
+   that require one are aborted after three election timeouts. */
 static void update_leader_absence(struct connections *clients, time_ns now)
 {
     const struct replog *replog = clients->api->replog;
@@ -518,7 +520,8 @@ static void sweep_client(struct client_connection *client, time_ns now)
     const struct connections *clients = client->clients;
     if (client->dead) return;
     client->flow.recent_work = 0;
-    /* If authentication was enabled after the last request, the client's host no longer counts as an owner. */
+    /* While authentication is off, a connection is charged to the client's host. If authentication was enabled since,
+       the connection must count as unauthenticated again. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
     connection_update_owner(client);
@@ -541,7 +544,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
         if (now >= client->active + clients->config->idle_timeout) connection_drop(client);
     } else if (client->receiving && now >= client->active + request_time_max(client)) {
         if (client->http1 == NULL)
-            connection_http1_open(client); /* the client sent the first bytes of HTTP/2's preface */
+            connection_http1_open(client); /* the client sent only part of the HTTP/2 preface; respond in HTTP/1.1 */
         connection_http1_reject(client, ERR_SLOW_CLIENT);
     } else if (is_idle_too_long(client, now)) {
         client->closing = true;

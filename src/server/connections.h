@@ -36,23 +36,24 @@
 
 struct connections;
 
-/* `api` and `identities` are borrowed. */
+/* The pointer arguments are borrowed. */
 struct connections *connections_new(const struct server_config *config, const struct server_ports *ports,
                                     struct api *api, struct authenticator *authenticator,
                                     awaited_requests_handler submit, void *user);
 void connections_free(struct connections *clients);
 
 enum error connections_start(struct connections *clients);
-/* Logs a line for each address, in etcd's form. */
+/* Logs a line for each client address that the node listens on, with the same text as etcd. */
 void connections_log_addresses(const struct connections *clients);
 
 /*
  * Starts the deferred requests that the node can now serve. Called when the API gets its replog, and again when the
  * node has caught up.
  *
- * Until then, requests wait as long as they would for a leader, and are then rejected (api_check_state). Catching up
- * usually takes one round trip, and etcd's clients don't retry a rejected write. While there is no replog, HTTP/2
- * connections don't even get the server preface, as in etcd, so their clients try other members or wait.
+ * Until then, requests are deferred for as long as they would wait for a leader, and are then rejected
+ * (api_check_state). Deferring is better than rejecting at once, because catching up usually takes one round trip, and
+ * etcd's clients don't retry a rejected write. While there is no replog, HTTP/2 connections don't even get the server
+ * preface, as in etcd, so their clients try other members or wait.
  */
 void connections_serve(struct connections *clients);
 

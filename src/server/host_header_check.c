@@ -88,15 +88,16 @@ bool host_check_allows(const struct client_connection *client, const struct http
     bool has_whitelist = config->host_whitelist != NULL && config->host_whitelist[0] != '\0';
     if (!has_whitelist && !client->is_on_loopback) return true;
 
-    /* If one listener accepts both protocols, a connection to an https:// address may be plaintext. */
+    /* If one listener accepts both TLS and plaintext, a connection to an https:// address may be plaintext. */
     bool has_tls = url->https && !server_config_shares_address(&config->listen);
     if (has_tls || strchr(url->host, '/') != NULL) return true;
 
     struct bytes host = without_port(http1_request_header(request, "host"));
     if (has_whitelist && is_in_whitelist(config->host_whitelist, host)) return true;
 
-    /* etcd doesn't apply the whitelist to its metrics listeners. Kubelet probes use the pod's IP address, which can't
-       be listed in advance. */
+    /* Exempt monitoring from the whitelist. As in etcd, the whitelist doesn't apply to metrics listeners. On other
+       listeners, health checks may use any IP address, because kubelet probes use the pod's address, which can't be
+       listed in advance. */
     if (has_whitelist && !client->only_checks) return api_is_check(request->path) && is_ip_address(host);
 
     return !client->is_on_loopback || host.size == 0 || is_ip_address(host) || is_localhost(host) ||

@@ -34,7 +34,8 @@ static bool is_audited(const struct http1_request *request)
     return is_rest || etcd_is_json_path(request->path) || api_wants_prefix_metrics(request);
 }
 
-/* `result` is for authenticator_identify. */
+/* Authenticates the request, and starts it if that needs no waiting. `result` is passed on to
+   authenticator_identify_http. */
 static void authenticate_and_begin(struct http_call *call, const struct http1_request *request,
                                    const struct kv_result *result)
 {
@@ -75,7 +76,7 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
 {
     struct connections *clients = call->client->clients;
     clients->requests_total++;
-    end_audit(call); /* of a preceding streamed response */
+    end_audit(call); /* closes the audit record of a preceding streamed response */
     call->began = connection_now(call->client);
     call->waits_for_node = api_should_wait(clients->api, request) && call->functions->hold(call, request);
     if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);

@@ -71,7 +71,8 @@ static bool read_count(const json_t *value, uint64_t *out)
     return spelling != NULL && json_integer_of_text(bytes_of_string(spelling), &negative, out) && !negative;
 }
 
-/* Reads an optional NumericDate (RFC 7519 §2). A fraction is rounded down, and then `rounding_s` is added. */
+/* Reads an optional NumericDate (RFC 7519 §2). If the number has a fractional part, it is rounded down, and then
+   `rounding_s` is added. */
 static bool jwt_read_time(const json_t *value, uint64_t rounding_s, uint64_t *out_s)
 {
     if (value == NULL || read_count(value, out_s)) return true;

@@ -3,7 +3,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* One in BUSY_SHARE postponed results goes to a busy flow, if one is waiting. */
+/* One in BUSY_SHARE delivered results is for a busy flow (a connection that has caused much work recently), if such a
+   flow is waiting. */
 #define BUSY_SHARE 4u
 
 struct postponed_result {

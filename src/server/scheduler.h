@@ -24,22 +24,25 @@
 
 /* The work budget of one loop iteration, about 8 ms. */
 #define ITERATION_WORK_MAX (8u * WORK_STEP_MAX)
-/* An additional budget that only light flows may use. */
+/* An additional budget per iteration, only for light flows: connections that have caused little work recently. */
 #define ITERATION_LIGHT_WORK_MAX (2u * WORK_STEP_MAX)
 /* The minimum budget for postponed results at the end of an iteration, even if the main budget is exhausted. */
 #define ITERATION_POSTPONED_WORK_MIN (2u * WORK_STEP_MAX)
-/* A flow that has caused more work than this in the current second is busy. */
+/* A flow (connection) that has caused more work than this in the current second counts as busy; otherwise it is
+   light. */
 #define FLOW_LIGHT_WORK_MAX WORK_STEP_MAX
-/* Parsing a large JSON body is indivisible, and may exceed all budgets. After a step of this size, only postponed
-   results are processed until the next iteration ends. So heartbeats wait for one such step, not for three. */
+/* An indivisible step, such as parsing a large JSON body, may exceed all budgets. After a step that costs more than
+   this, only postponed results are processed until the end of the next iteration. So Raft heartbeats are delayed by one
+   such step, not by several in a row. */
 #define FLOW_OVERRUN_WORK (4u * ITERATION_WORK_MAX)
 
 struct flow {
     TAILQ_ENTRY(flow) in_queue;
     STAILQ_HEAD(, postponed_result) postponed;
-    uint64_t recent_work; /* in the current second; the connection resets it */
-    uint64_t origin;      /* set by the connection; see struct caller */
-    /* The account that this connection and its memory are charged to (caller_owner). 0 for a guest (connections.h). */
+    uint64_t recent_work; /* work caused in the current second; reset by the periodic sweep of connections */
+    uint64_t origin;      /* identifies the client's host; see struct caller */
+    /* The user or client host that this connection and its memory are charged to (caller_owner). 0 until the connection
+       is authenticated (see "guest" in connections.h). */
     uint64_t owner;
     enum flow_queue { FLOW_IDLE, FLOW_IS_LIGHT, FLOW_IS_BUSY, FLOW_IS_NEXT } queue;
 };

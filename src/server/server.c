@@ -39,7 +39,8 @@
    connections. */
 #define REFRESH_INTERVAL (100 * TIME_NS_PER_MS)
 
-/* The minimum interval between log lines about denials. A line describes the last denial, and counts all of them. */
+/* The minimum interval between log lines about denied permissions. A line describes the last denial, and counts all
+   denials since the previous line. */
 #define REJECTIONS_LOG_INTERVAL TIME_NS_PER_S
 
 /* The request number of the node's own read barrier (request_startup_read). */
@@ -68,7 +69,7 @@ struct server {
     struct authenticator *authenticator;
     time_ns refreshed;         /* when the operating system stats were last read */
     time_ns rejections_logged; /* when denials were last logged */
-    uint64_t logins_logged;    /* host.logins_rejected at that time */
+    uint64_t logins_logged;    /* the value of host.logins_rejected at rejections_logged */
     struct api api;
     struct api_host host;
     struct largest_prefixes largest_prefixes;
@@ -81,7 +82,7 @@ struct server {
     bool rejects;             /* the grace period is over; remaining requests are rejected */
     bool announced;           /* the "ready" line was logged */
     bool announced_waiting;   /* handler->waits was called */
-    time_ns stuck_since;      /* the last time that catching up was possible */
+    time_ns stuck_since;      /* the last time at which the node could make progress toward catching up */
 };
 
 static time_ns now_of(const struct server *server)
@@ -91,8 +92,8 @@ static time_ns now_of(const struct server *server)
 
 /* ---- clients ---- */
 
-/* Returns the deadline to pass to the replog. Returns 0, which selects the default, if the client set no deadline or
-   one beyond the limit. */
+/* Returns the deadline to pass to the replog. Returns 0, which selects the default timeout, if the client set no
+   deadline, or if its deadline exceeds a configured maximum (api_timeout_is_limit). */
 static time_ns deadline_of(const struct server *server, time_ns wanted)
 {
     bool too_late = server->config.api_timeout_is_limit && wanted > now_of(server) + server->config.api_timeout;
@@ -144,7 +145,8 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         if (request->command != NULL) entry_unref(request->command); /* closing a call may submit a cleanup command */
         return ERR_SHUTTING_DOWN;
     }
-    if (server->host.is_witness && request->wait != API_READ) { /* health checks need reads */
+    /* A witness allows only read barriers, which its health checks need. */
+    if (server->host.is_witness && request->wait != API_READ) {
         if (request->command != NULL) entry_unref(request->command);
         return ERR_WITNESS;
     }
@@ -168,8 +170,9 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     return ERR_OK;
 }
 
-/* A node has caught up once its own linearizable read succeeds. A read that times out is retried. So when the node
-   starts serving, its users and permissions are at most one request timeout old, however long startup took. */
+/* Submits a linearizable read; the node counts as caught up once that read succeeds. A read that times out is retried.
+   So when the node starts serving, its copy of the users and permissions is at most one request timeout old, however
+   long startup took. */
 static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
@@ -307,7 +310,7 @@ static void server_set_timer(struct server *server, bool at_once)
 #define LEADER_WAIT_TIMEOUTS 5
 
 /* Reports once that the node is waiting for other members or for an operator. A rolling start or restart should
-   continue with the next host only after this report or the ready report. */
+   continue with the next host only after the node has reported either this or that it is ready. */
 static void announce_waiting(struct server *server)
 {
     const struct replog *replog = server->api.replog;
@@ -326,11 +329,12 @@ static void announce_ready(struct server *server)
 {
     if (server->announced || server->phase != SERVER_RUNNING || !server->api.caught_up) return;
     struct replog_status status = replog_status(server->api.replog);
-    /* Publishing its name is the last step of joining, and other members treat a named member as started. etcd isn't
-       ready before that, either. */
+    /* Wait until this member has published its name. That is the last step of joining, and other members treat a named
+       member as started. etcd also waits for it. */
     const struct configured_member *self = configuration_find(status.members, status.self);
     if (status.raft.leader == 0 || status.raft.recovering || self == NULL || self->node_id[0] == 0) return;
-    /* A new member receives the configuration when it joins, but its log entry only after all earlier entries. */
+    /* Wait until the configuration's log entry is durable and applied here. A new member learns the configuration when
+       it joins, but receives that entry only after all earlier entries. */
     raft_index index = status.members->index;
     if (status.raft.applied < index || status.raft.durable_index < index) return;
     server->announced = true;
@@ -599,7 +603,8 @@ void server_stop(struct server *server)
 void server_free(struct server *server)
 {
     if (server == NULL) return;
-    snapshot_store_stop(member_snapshots(server->member)); /* closing downloads below may unpin an old snapshot */
+    /* Stop it first, because closing the downloads below may unpin an old snapshot. */
+    snapshot_store_stop(member_snapshots(server->member));
     server->phase = SERVER_ENDED;
     connections_free(server->clients);
     authenticator_free(server->authenticator);

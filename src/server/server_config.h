@@ -1,6 +1,7 @@
 /*
- * server_config.h - the settings of one node, and the ports that it runs on. All parts of the node read them. src/node
- * sets them from a file, the environment and the command line, and the simulator from a seed.
+ * server_config.h - the settings of one node, and its ports: the interfaces to the disk, the network and the event
+ * loop. All parts of the node read them. src/node sets them from a file, the environment and the command line. The
+ * simulator sets them from a seed.
  */
 #ifndef CORACLE_SERVER_SERVER_CONFIG_H
 #define CORACLE_SERVER_SERVER_CONFIG_H
@@ -14,28 +15,29 @@
 #define OTHER_FILES_COUNT 128u
 
 struct server_config {
-    struct member_config member;      /* its request_timeout is api_timeout */
+    struct member_config member;      /* member.request_timeout is overwritten with api_timeout */
     struct member_urls listen;        /* where clients connect */
     struct member_urls listen_checks; /* addresses that serve only /metrics and the health checks */
     const char *host_whitelist;       /* allowed Host headers, separated by commas; borrowed; may be NULL */
     bool encrypts_members;            /* peer URLs may use https:// */
     bool certificates_name_users;     /* a certificate's common name is the name of its user */
-    time_ns api_timeout;              /* for requests without a deadline */
+    time_ns api_timeout;              /* the timeout of requests without a deadline */
     bool api_timeout_is_limit;        /* api_timeout also caps the deadlines of clients */
     uint64_t value_bytes_max;
     uint32_t txn_ops_max;
-    uint32_t streams_max;  /* limit for each HTTP/2 connection of a client */
+    uint32_t streams_max;  /* the maximum number of concurrent streams on a client's HTTP/2 connection */
     uint64_t quota_bytes;  /* store size that raises the NOSPACE alarm; 0 means no limit */
     bool quota_is_lowered; /* the configured quota was reduced to fit into memory */
     /* History retention by age and by revision count (kv/retention.h). The member's config has the memory budget. */
     time_ns history_age;
     store_revision history_revisions;
-    /* Used only for a new cluster. Afterwards the limits are replicated state, and not a setting of the node. */
+    /* These limits are used only when a new cluster is created. Afterwards they are part of the replicated state, and
+       this setting is ignored. */
     struct content_scrub_limits content_scrub;
     uint64_t snapshot_step_bytes; /* bytes of a snapshot that are written per loop iteration */
     uint32_t connections_max;
     uint64_t connection_memory_max; /* limit for all clients' buffers together */
-    time_ns idle_timeout;           /* for a client's connection without a request */
+    time_ns idle_timeout;           /* how long a client connection may stay open without a request */
     time_ns watch_progress_interval;
     bool has_console;       /* see struct api_host */
     bool serves_as_learner; /* see struct api_host */

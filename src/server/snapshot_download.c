@@ -28,8 +28,8 @@ struct snapshot_download {
     bool closed;
     /* Used by the job's `run`: */
     char *path;
-    uint64_t offset, size_bytes;    /* of the download */
-    struct etcd_db_writer *etcd_db; /* converts to etcd's format; NULL for the native format, padded with zeros */
+    uint64_t offset, size_bytes;    /* the bytes produced so far, and the total size of the download */
+    struct etcd_db_writer *etcd_db; /* converts the snapshot to etcd's format; NULL if the native format is sent */
     bool has_users;
     struct buffer data;   /* the next chunk to send */
     uint64_t file_offset; /* how far the file was read */
@@ -59,7 +59,8 @@ static enum error download_report_corruption(struct snapshot_download *download,
                         download->file_offset, what);
 }
 
-/* Sets the total size of a native download, given that `bytes` remain to be copied. */
+/* Sets the total size of a download in the native format, including zero padding, given that `bytes` remain to be
+   copied. */
 static void download_set_size(struct snapshot_download *download, uint64_t bytes)
 {
     bytes += download->offset + download->data.size;

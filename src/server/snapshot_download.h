@@ -1,7 +1,7 @@
 /*
  * snapshot_download.h - reads the current snapshot for clients that download it (struct api_snapshots).
  *
- * A download is sent in chunks, and omits the secret that signs auth tokens (kv/backup_chunks.h). The disk job that
+ * A download is sent in chunks, and omits the secret that signs auth tokens (kv/kv_snapshot.h). The disk job that
  * reads a chunk also verifies it, converts it to etcd's database format if requested, and adds it to the trailing
  * SHA-256. The snapshot file is pinned during the download.
  */

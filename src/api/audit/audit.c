@@ -11,12 +11,12 @@
 #include "base/random.h"
 #include "base/types.h"
 
-/* The memory limit for late proposals, which timed out but may still be applied. Above it, the oldest are logged with
-   the outcome "unknown". */
+/* The memory limit for tracking late proposals: those that timed out but may still be applied. Above the limit, the
+   oldest are logged with the outcome "unknown". */
 #define LATE_BYTES_MAX (16u * 1024 * 1024)
 
 /* Rate limits for logging rejections, as token buckets of bytes. Users are hashed onto one set of buckets, and the
-   hosts of unauthenticated clients onto another, so these can't exhaust a user's bucket. */
+   hosts of unauthenticated clients onto another, so that unauthenticated clients can't exhaust a user's bucket. */
 #define USER_BUDGETS 256u
 #define ANONYMOUS_BUDGETS 32u
 #define BUDGET_BYTES_MAX (256u * 1024)
@@ -68,7 +68,8 @@ static void forget_oldest(struct recent_writers *writers)
     mem_free(text);
 }
 
-/* `fields` are JSON fields, each starting with a comma, and are copied. Revisions must increase. */
+/* Records the writer of a revision. `fields` describes the writer as JSON fields, each starting with a comma, and is
+   copied. Revisions must be added in increasing order. */
 static void recent_writers_add(struct recent_writers *writers, store_revision revision, struct bytes fields)
 {
     if (writers->ring == NULL) writers->ring = mem_alloc(RECENT_WRITERS_COUNT_MAX * sizeof writers->ring[0]);
@@ -126,7 +127,7 @@ static void recent_writers_free(struct recent_writers *writers)
 enum call_state {
     CALL_BEGUN,
     CALL_RESPONDED,
-    CALL_LOGGED, /* it was rejected, or its proposals will be logged instead */
+    CALL_LOGGED, /* the call was rejected, or its proposals will be logged in its place */
 };
 
 struct audit_call {
@@ -136,8 +137,8 @@ struct audit_call {
     uint32_t budget;
     bool is_anonymous;  /* authentication is on, and the call has no user */
     bool is_truncated;  /* `subject` omits some of a transaction's keys */
-    const char *action; /* set if the call is logged although it proposes nothing; NULL for a read */
-    struct buffer who;  /* the fields from "user" to "method" */
+    const char *action; /* the action to log for a call that proposes nothing, such as "snapshot"; NULL for a read */
+    struct buffer who;  /* the JSON fields that describe the caller, from "user" to "method" */
     struct buffer subject;
 };
 /* Limits for the pool of reusable call structs. */
@@ -151,8 +152,8 @@ struct audited_proposal {
     struct entry_identity identity; /* set only for a late proposal */
     raft_term term;                 /* set only for a late proposal */
     uint32_t budget;
-    /* `text` holds the caller's fields, the command's fields and a transaction's keys. These are the end offsets of the
-       three. */
+    /* `text` has three consecutive parts: the JSON fields of the caller, those of the command, and a transaction's
+       keys. These are the offsets at which the parts end. */
     uint32_t who_end, command_end, size;
     uint8_t text[];
 };
@@ -168,16 +169,18 @@ struct audit {
     uint32_t spare_count;
     struct recent_writers writers;
 
-    struct hash_table proposals;         /* by request; late ones by sequence */
-    TAILQ_HEAD(, audited_proposal) late; /* the oldest first */
+    struct hash_table proposals;         /* indexed by request number; timed-out proposals by sequence number */
+    TAILQ_HEAD(, audited_proposal) late; /* proposals that timed out but may still be applied, oldest first */
     size_t late_bytes;
-    uint64_t forgotten_sequence; /* the highest sequence that was logged as unknown, but may still be applied */
+    /* The highest sequence number of a proposal that was logged as "unknown" but may still be applied. */
+    uint64_t forgotten_sequence;
 
     uint32_t budget_used_bytes[USER_BUDGETS + ANONYMOUS_BUDGETS];
     uint64_t left_out, left_out_logged;
     time_ns swept_at, warns_at;
     uint64_t missing_logged, gaps_logged;
-    member_id unaudited[MEMBERS_MAX]; /* members reported as auditing less than this one; 0 in a free slot */
+    /* The members reported as auditing fewer requests than this node; 0 in a free slot. */
+    member_id unaudited[MEMBERS_MAX];
 };
 
 /* ---- lines ---- */
@@ -252,7 +255,7 @@ static void continuation_next_line(void *user)
     continuation_begin(lines);
 }
 
-/* Logs all keys and ranges that the transaction names. Their size is bounded by that of the request. */
+/* Logs all keys and ranges that the transaction names. The output is bounded by the size of the request. */
 static void write_all_keys(struct audit *audit, struct bytes who, const struct txn *txn, bool is_minor)
 {
     struct continuation lines = {audit, who, is_minor, 0};
@@ -371,7 +374,8 @@ void audit_note_txn(struct audit_call *call, const struct txn *txn)
     if (call != NULL && call->subject.size == 0) call->is_truncated = !audit_append_txn(&call->subject, txn, NULL);
 }
 
-/* Logs the call with its subject. `reason` is NULL unless the call was rejected. */
+/* Writes the audit line of a call, including its subject (such as its key). `reason` is NULL unless the call was
+   rejected. */
 static void log_call(const struct audit_call *call, const char *action, const char *reason)
 {
     struct audit *audit = call->audit;
@@ -455,7 +459,8 @@ void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_e
 
 /* ---- proposals ---- */
 
-/* This member generates both numbers, so hash flooding is impossible and no seed is needed. */
+/* This node generates both the request and the sequence numbers, so clients can't cause hash flooding, and no seed is
+   needed. */
 static uint64_t audit_hash_of(const struct hash_link *link, uint64_t seed)
 {
     (void)seed;
@@ -569,7 +574,7 @@ static void audit_on_failed(void *user, const struct replog_response *response)
     }
 }
 
-/* Logs the late proposals whose entries this member will never apply. */
+/* Logs the timed-out proposals whose entries this member will never apply. */
 static void sweep_late(struct audit *audit, const struct replog *log)
 {
     for (struct audited_proposal *proposal = TAILQ_FIRST(&audit->late), *next; proposal != NULL; proposal = next) {
@@ -591,8 +596,8 @@ static void write_all_changes(struct audit *audit, struct bytes who, const struc
     write_ok(audit, false);
 }
 
-/* Completes and writes the line of an applied command. The line's first `who_end` bytes describe the caller. `who` is
-   for continuation lines, and must not point into the line. */
+/* Completes and writes the audit line of an applied command. The line's first `who_end` bytes describe the caller.
+   `who` describes the caller on continuation lines, and must not point into audit->line. */
 static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end, struct bytes who)
 {
     if (applied->change_count == 0) {

@@ -98,7 +98,8 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
         audit_append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
         path.size = root - 1;
-        /* Other routes ignore these parameters, so logging them could mislead. */
+        /* Log the "key" and "prefix" query parameters only for routes that use them. For other routes they could
+           mislead. */
     } else if (defaults_to_all_keys(request)) {
         audit_append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
         audit_append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
@@ -147,8 +148,8 @@ static void append_unpacked(struct buffer *out, const ProtobufCMessageDescriptor
     arena_free(&arena);
 }
 
-/* Uses the same parser and limits as the request's execution. Otherwise a client could hide the subject in a message
-   that only one of the two parsers accepts. */
+/* Uses the same parser and limits as the code that executes the request. Otherwise a client could hide a key from the
+   audit log, in a message that only one of the two parsers accepts. */
 void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     if (type == &etcdserverpb__range_request__descriptor) {
@@ -262,7 +263,7 @@ struct key_list {
     struct buffer *out;
     const char *name;
     const struct audit_line_breaker *breaker; /* may be NULL */
-    bool is_empty;                            /* on this line */
+    bool is_empty;                            /* the list has no item on the current line yet */
     bool is_truncated;
 };
 

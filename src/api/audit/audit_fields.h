@@ -15,14 +15,15 @@
 /* A key list is split once its line reaches this size. */
 #define AUDIT_LIST_BYTES_MAX 6000u
 
-/* Appends "NAME", or "NAME_base64" if the text isn't UTF-8. If the text was truncated, "NAME_bytes" has its full
-   size. */
+/* Appends the text as the JSON field "NAME", or as "NAME_base64" if it isn't UTF-8. If the text was truncated, also
+   appends "NAME_bytes" with its full size. */
 void audit_append_text(struct buffer *out, const char *name, struct bytes text);
 /* Appends "key", and "range_end" if there is one. */
 void audit_append_range(struct buffer *out, struct bytes key, struct bytes range_end);
 void audit_append_number(struct buffer *out, const char *name, uint64_t number);
 
-/* Appends "method" to `method`. For a REST request, appends the key or prefix of the URL to `subject`. */
+/* Appends the field "method", with the HTTP method and path, to the buffer `method`. For a REST request, appends the
+   key or prefix in the URL to `subject`. */
 void audit_append_http(struct buffer *method, struct buffer *subject, const struct http1_request *request);
 /* Appends the key, name or lease in the first field of an etcd request, if it has one. */
 void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message);
@@ -38,8 +39,9 @@ struct audit_line_breaker {
     void *user;
 };
 
-/* The following two append a list. If the line gets full, the list ends with "more", and continues on the breaker's
-   next line. If `breaker` is NULL, the rest is omitted, and they return false. */
+/* The next two functions append a list of keys. If the line gets full, they end the list with the field "more", and
+   continue it on a new line, which `breaker` starts. If `breaker` is NULL, they omit the rest of the list and return
+   false. */
 /* Appends "keys": the keys and ranges that the transaction names, whether it uses them or not. */
 bool audit_append_txn(struct buffer *out, const struct txn *txn, const struct audit_line_breaker *breaker);
 /* Appends "changes": the keys that were put or deleted after the revision. */

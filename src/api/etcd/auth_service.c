@@ -25,7 +25,7 @@ static void keep_password(struct etcd_call *call, struct bytes password)
     call->awaited_request.password = buffer_bytes(&call->password);
 }
 
-/* ---- changes ---- */
+/* ---- changing users and roles ---- */
 
 static bool read_permission(const Authpb__Permission *permission, struct permission *out)
 {
@@ -36,8 +36,8 @@ static bool read_permission(const Authpb__Permission *permission, struct permiss
     return (unsigned)permission->permtype <= PERMISSION_READ_WRITE;
 }
 
-/* Reads the change that the request asks for. Sets *password if the change has one, which must be hashed first. Returns
-   false if the permission is missing. */
+/* Reads the change to users or roles that the request asks for. Sets *password if the request has a password, which
+   must be hashed before proposing. Returns false if a request to grant a permission has no valid permission. */
 static bool auth_read_change(const ProtobufCMessage *message, struct users_change *out, struct bytes *password)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -101,7 +101,7 @@ static enum api_wait propose_users_change(struct etcd_call *call, const struct u
     return api_propose(&call->awaited_request, &command);
 }
 
-/* The request is in call->message. */
+/* Starts a change to users or roles. The request is in call->message. */
 static enum api_wait begin_change(struct etcd_call *call)
 {
     void *unpacked;
@@ -117,7 +117,8 @@ static enum api_wait begin_change(struct etcd_call *call)
     return API_HASH_PASSWORD;
 }
 
-/* The values of call->number for a change. */
+/* The values of call->number while changing users or roles: the change is in progress, or the caller awaits a second
+   authorization after a read barrier. */
 enum { CHANGES_USERS, CONFIRMS_CALLER };
 
 static enum error check_change(const struct etcd_call *call, bool finally)
@@ -131,7 +132,8 @@ static enum api_wait change_begin(struct etcd_call *call)
 {
     etcd_keep_message(call);
     call->number = check_change(call, false) == ERR_OK ? CHANGES_USERS : CONFIRMS_CALLER;
-    return call->number == CHANGES_USERS ? begin_change(call) : API_READ; /* this member's users may be stale */
+    /* A denial may come from a stale copy of the users, so check again after a read barrier. */
+    return call->number == CHANGES_USERS ? begin_change(call) : API_READ;
 }
 
 static void change_finish(struct etcd_call *call, const struct kv_result *result)
@@ -221,8 +223,8 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
  * Records the backup report that an AuthStatusRequest may carry (backup_status.h). Runs after the read barrier, and
  * again after the proposal, if any. Returns false if the call has failed or awaits a proposal.
  *
- * An archiver repeats its report, and needs a response even if the cluster can't write. A drill reports only once, so
- * its call succeeds only if the report is committed.
+ * An archiver repeats its report, and needs a response even if the cluster can't accept writes. A restore drill reports
+ * only once, so its call succeeds only if the report is committed.
  */
 static bool record_backup_report(struct etcd_call *call, enum error proposal_error)
 {
@@ -305,7 +307,8 @@ static void role_list_finish(struct etcd_call *call, const struct kv_result *res
     auth_list_names(call, &kv_users(call->api->kv)->roles);
 }
 
-/* A user may see itself and its own roles; root may see all. Otherwise fails the call and returns false. */
+/* Returns true if the caller may see the user or role `name`: a user may see itself and its own roles, and root may see
+   all. Otherwise fails the call and returns false. */
 static bool may_see(const struct api *api, struct etcd_call *call, struct bytes name, bool is_role)
 {
     struct users *users = kv_users(api->kv);

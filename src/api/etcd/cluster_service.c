@@ -6,7 +6,7 @@
 
 /* ---- members ---- */
 
-/* The results of these three functions are in the call's arena. */
+/* The next three functions allocate their results in the call's arena. */
 static char **url_texts(struct etcd_call *call, const struct member_urls *urls, size_t *count)
 {
     char **texts = arena_alloc(&call->arena, urls->count * sizeof texts[0]);
@@ -44,7 +44,8 @@ static Etcdserverpb__Member **member_messages(struct etcd_call *call, size_t *co
     return messages;
 }
 
-/* The responses of all methods but MemberAdd have the same fields. No header of this service has a revision. */
+/* Responds with the list of members. All methods but MemberAdd share this function, because their responses have the
+   same fields. The response headers of the Cluster service have no revision. */
 static void members_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
@@ -94,7 +95,7 @@ static bool comes_before(const struct member_url *a, const struct member_url *b)
     return a->https != b->https ? b->https : strcmp(left, right) < 0;
 }
 
-/* etcd sorts the URLs of a new member by their text, but not those of an update. */
+/* Sorts the URLs by their text. etcd does so for MemberAdd, but not for MemberUpdate. */
 static void sort_urls(struct member_urls *urls)
 {
     for (uint32_t i = 1; i < urls->count; i++) {

@@ -5,7 +5,7 @@
 #include "codec/protobuf_message.h"
 #include "kv/quota.h"
 
-/* The message buffer is reused for the next call up to this capacity. */
+/* The message buffer is kept for the next RPC if its capacity is at most this many bytes. */
 #define KEPT_BYTES 16384u
 
 struct etcd_header etcd_header_at(const struct api *api, store_revision revision)
@@ -52,8 +52,9 @@ bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *met
     enum error error = api_check_state(api, method->needs);
     if (error == ERR_OK) return false;
 
-    /* Only "no leader" tells a client that the request had no effect. But etcd's Go client permanently closes its
-       watches on that error, while it reconnects after any other UNAVAILABLE error. */
+    /* Only the error "no leader" tells a client that the request had no effect. But etcd's Go client permanently closes
+       its watches on that error, while it reconnects after any other UNAVAILABLE error. So bidirectional streams get a
+       different error. */
     if (error == ERR_DIVERGED) {
         *out = etcd_error_of(error);
     } else if (method->stream == NULL || method->one_request) {
@@ -151,7 +152,8 @@ static void trim_call_buffers(struct etcd_call *call)
 
 bool etcd_needs_auth_recheck(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
-    if (method->callers < ETCD_FOR_READERS_OF_ALL) return false; /* stale users can't affect the result */
+    /* A stale copy of the users can't cause a denial for these methods. */
+    if (method->callers < ETCD_FOR_READERS_OF_ALL) return false;
     struct caller quiet_caller = *caller;
     quiet_caller.quiet = true;
     return etcd_check_caller(api, method, &quiet_caller) == ERR_DENIED;
@@ -167,7 +169,8 @@ static enum api_wait begin_method(struct etcd_call *call)
     if (wait == API_DONE) {
         trim_call_buffers(call);
     } else {
-        arena_free(&call->arena); /* many calls may wait, and an unpacked request may be much larger than its message */
+        /* Saves memory: many calls may wait at once, and an unpacked request may be much larger than its encoding. */
+        arena_free(&call->arena);
     }
     return wait;
 }
@@ -217,7 +220,8 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
     call->next = API_DONE;
     bool good = result->error == ERR_OK || call->ignores_error ||
                 (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
-    /* A read returns the current state, so authorize it against the users in that same state. */
+    /* A read returns the current state of the store, so authorize it again, against the users and roles of that same
+       state. */
     bool reads = call->awaited_request.wait == API_READ || call->awaited_request.wait == API_LEASE_TIME;
     enum error rejected = good && reads ? etcd_check_caller(call->api, method, &call->awaited_request.caller) : ERR_OK;
     if (rejected != ERR_OK) {
@@ -241,7 +245,8 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
 
 size_t etcd_call_memory_bytes(const struct etcd_call *call)
 {
-    size_t arena_bytes = call->arena.chunks != NULL ? ARENA_CHUNK_BYTES : 0; /* trim_call_buffers keeps at most this */
+    /* trim_call_buffers keeps at most one chunk */
+    size_t arena_bytes = call->arena.chunks != NULL ? ARENA_CHUNK_BYTES : 0;
     return sizeof *call + call->message.capacity + call->password.capacity + call->problem.capacity + arena_bytes;
 }
 

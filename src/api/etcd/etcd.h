@@ -29,11 +29,12 @@ struct etcd_method {
     const char *json_path;                 /* the gateway's path: "/v3/kv/put"; or NULL */
     const struct etcd_stream_kind *stream; /* NULL for a unary method */
     bool one_request;                      /* with a `stream`: the client sends only one message */
-    bool one_response;                     /* with a `stream`: there is one response, so clients see a unary method */
-    const struct etcd_stream_kind *large;  /* without a `stream`: builds responses that are too large for one step */
-    bool finish_missing_lease;             /* ERR_LEASE_NOT_FOUND is passed to `finish` like a success */
-    bool for_witnesses;                    /* a witness serves it, too */
-    bool for_learners;                     /* a learner serves it, too */
+    bool one_response; /* with a `stream`: there is one response, so clients see the method as unary */
+    /* For a unary method: streams a response that is too large to build at once. */
+    const struct etcd_stream_kind *large;
+    bool finish_missing_lease; /* call `finish` for ERR_LEASE_NOT_FOUND, too, instead of failing the call */
+    bool for_witnesses;        /* a witness also serves this method */
+    bool for_learners;         /* a learner also serves this method */
     enum api_needs needs;
     enum etcd_callers callers;
     bool errors_unknown; /* report replog errors as UNKNOWN, as etcd's Lock and Election do */
@@ -70,16 +71,17 @@ struct etcd_call {
     struct buffer *out;                     /* receives the response; valid only in `begin` and `finish` */
     struct bytes received;                  /* the encoded request; valid only in `begin` */
     void *request;                          /* the unpacked request; valid only in `begin` */
-    struct awaited_request awaited_request; /* the one that the call waits for, or the last one */
+    struct awaited_request awaited_request; /* the operation that the call is waiting for, or last waited for */
     enum api_wait next;                     /* set by `finish` to wait again */
-    struct buffer message;                  /* the request, if `finish` needs it */
+    struct buffer message;                  /* a copy of the encoded request, if `finish` needs it */
     struct buffer password;                 /* awaited_request.password points into it */
     struct arena arena;                     /* for the unpacked request, and the structs of the response */
     int64_t number;                         /* for the method's own use */
-    /* Set by the server if the connection is backlogged. Large responses are then streamed, if possible. */
+    /* Set by the server if the connection has too much output queued. Large responses are then streamed, if
+       possible. */
     bool small_only;
     bool ignores_error;      /* call `finish` even if the awaited request failed */
-    bool awaits_recheck;     /* starts after a read barrier, to be authorized again */
+    bool awaits_recheck;     /* the caller was denied, and will be authorized again after a read barrier */
     bool too_large;          /* the response is too large to build in one step */
     enum grpc_status status; /* the message in `out` is valid only with GRPC_OK */
     const char *text;        /* the error's text; static, or in `problem` */
@@ -94,14 +96,14 @@ struct etcd_call {
 #define ETCD_INLINE_WORK_MAX (ETCD_INLINE_KEYS_MAX * WORK_KEY_VISIT)
 
 /*
- * Starts a call. Returns API_DONE if the status, text and response are ready. Returns API_STREAM if method->large must
- * respond to this message (etcd_stream_open). Otherwise returns what the call waits for. `message` is borrowed until
- * the function returns.
+ * Starts a unary call. Returns API_DONE if the status, text and response are ready. Returns API_STREAM if the response
+ * is too large to build at once; the server must then open a stream (etcd_stream_open) and pass it the same message.
+ * Otherwise returns what the call waits for. `message` is borrowed until the function returns.
  */
 enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct etcd_method *method,
                          struct bytes message, struct buffer *out);
-/* Continues a call with its awaited result. Returns the same values as etcd_begin; with API_STREAM, the request is in
-   call->message. Frees the call's command if it wasn't submitted. */
+/* Continues a call with the result that it waited for. Returns the same values as etcd_begin; with API_STREAM, the
+   request is in call->message. If the call's log entry was never submitted, frees it. */
 enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result, struct buffer *out);
 void etcd_call_free(struct etcd_call *call);
 size_t etcd_call_memory_bytes(const struct etcd_call *call);
@@ -112,13 +114,13 @@ size_t etcd_call_memory_bytes(const struct etcd_call *call);
 struct etcd_header etcd_header_now(const struct api *api);
 /* Returns the response header for the given revision. */
 struct etcd_header etcd_header_at(const struct api *api, store_revision revision);
-/* These append the header to the response. Then append the other fields with protobuf_pack, from a struct without a
-   header: protobuf merges concatenated messages. */
+/* These two functions append the header to the response. The caller then appends the other fields with protobuf_pack,
+   from a struct without a header. That works because protobuf merges concatenated messages. */
 void etcd_append_header_now(struct etcd_call *call);
 void etcd_append_header_at(struct etcd_call *call, store_revision revision);
-/* Returns true if a serializable read needs no read barrier. It needs one for a revision that this member hasn't
-   applied, which the client may have seen on another member. It also needs one on a diverged member, where the barrier
-   fails. */
+/* Returns true if a serializable read needs no read barrier. A barrier is needed for a revision that this member hasn't
+   applied, because the client may have seen that revision on another member. A diverged member always requires a
+   barrier, so that the read fails. */
 bool etcd_may_read_locally(const struct api *api, store_revision revision);
 enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error);
 /* Fails the call unless `error` is ERR_OK. Returns true if it failed the call. */
@@ -129,15 +131,15 @@ enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, co
 enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind, enum etcd_error error);
 /* Returns ERR_OK if the caller may use the method, or else an error from kv/users.h. */
 enum error etcd_check_caller(const struct api *api, const struct etcd_method *method, const struct caller *caller);
-/* Returns true if this member's possibly stale users deny the method to the caller. The call must then be authorized
-   again after a read barrier. */
+/* Returns true if the caller lacks permission for the method according to this node's copy of the users and roles. That
+   copy may be stale, so the call must then be authorized again after a read barrier. */
 bool etcd_needs_auth_recheck(const struct api *api, const struct etcd_method *method, const struct caller *caller);
 /* Returns true if this member is a learner. */
 bool etcd_is_learner(const struct api *api);
-/* Returns true if this member is a learner that isn't configured to serve clients. It then rejects most methods, as in
-   etcd. */
+/* Returns true if this member is a learner that isn't configured to serve clients. Such a learner rejects most methods,
+   as in etcd. */
 bool etcd_rejects_as_learner(const struct api *api);
-/* Unpacks the message into the arena. Returns false if the call failed. */
+/* Unpacks the message into call->arena. If the message is malformed or too large, fails the call and returns false. */
 bool etcd_unpack(struct etcd_call *call, struct bytes message, void **out);
 /* The `begin` of methods that wait for a read barrier and then respond in `finish`. Saves the request in
    call->message. */
@@ -149,13 +151,13 @@ void etcd_keep_message(struct etcd_call *call);
 
 /* ---- the wait queue of a lock or election (lock_election_service.c) ---- */
 
-/* Returns the record of the last waiter created before revision `created`, or NULL. Borrowed until the store
-   changes. */
+/* Returns the record of the last waiter created before revision `created`, or NULL. The record is borrowed until the
+   store changes. */
 const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created);
 /* Returns the first waiter's record, or NULL. Borrowed until the store changes. */
 const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);
 
-/* ---- the services; the table of each is at the end of its file ---- */
+/* ---- the services; each one's method table is at the end of its file ---- */
 
 struct etcd_service {
     const struct etcd_method *methods;

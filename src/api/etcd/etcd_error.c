@@ -48,7 +48,8 @@ static const enum etcd_error etcd_errors[] = {
     [ERR_TOO_MANY_LEASES] = ETCD_ERROR_TOO_MANY_LEASES,
     [ERR_QUOTA] = ETCD_ERROR_NO_SPACE,
     [ERR_NO_LEADER] = ETCD_ERROR_NO_LEADER,
-    [ERR_NOT_READY] = ETCD_ERROR_NO_LEADER, /* also tells the client that the request had no effect */
+    /* Like ERR_NO_LEADER, this tells the client that the request had no effect. */
+    [ERR_NOT_READY] = ETCD_ERROR_NO_LEADER,
     [ERR_LEADER_CHANGED] = ETCD_ERROR_LEADER_CHANGED,
     [ERR_DIVERGED] = ETCD_ERROR_CORRUPT,
     [ERR_CORRUPT_FILE] = ETCD_ERROR_CORRUPT,

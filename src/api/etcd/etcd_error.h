@@ -1,8 +1,8 @@
 /*
  * etcd_error.h - the errors of the etcd v3 API, with exactly the codes and texts that clients expect.
  *
- * etcd exits when its disk is full, so it has no error for that. DISK_FULL uses the closest text with the retryable
- * code UNAVAILABLE, because a member with free space will soon become the leader.
+ * etcd exits when its disk is full, so it has no error for that. DISK_FULL borrows the text of etcd's quota error. Its
+ * code is UNAVAILABLE, which clients retry, because a member with free space will soon become the leader.
  */
 #ifndef CORACLE_API_ETCD_ETCD_ERROR_H
 #define CORACLE_API_ETCD_ETCD_ERROR_H

@@ -2,9 +2,8 @@
  * health_service.c - the gRPC health checking service. The only known service name is "", which means the entire
  * server.
  *
- * As in etcd, a node without a leader reports SERVING, because requests wait for the next leader. Clients avoid servers
- * that are NOT_SERVING, so otherwise they would drop all nodes at each election, and requests would fail instead of
- * waiting.
+ * As in etcd, a node without a leader reports SERVING, because requests wait for the next leader. If it reported
+ * NOT_SERVING, clients would stop using all nodes at each election, and requests would fail instead of waiting.
  */
 #include "api/etcd/stream.h"
 #include "api/handlers.h"

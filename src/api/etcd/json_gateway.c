@@ -29,7 +29,8 @@ void etcd_json_reject(struct api_call *call, enum error error)
     reply_error(call, (enum grpc_status)error_grpc_code(error), bytes_of_string(error_text(error)));
 }
 
-/* Counts the call in the gRPC metrics, with one request and one response. The duration isn't known here. */
+/* Counts the call in the gRPC metrics, with one request and one response. The gateway doesn't measure the call's
+   duration. */
 static void gateway_count_call(struct api *api, const struct etcd_method *method, enum grpc_status status)
 {
     struct api_method_calls *calls = &api->host->calls[etcd_method_number(method)];
@@ -115,7 +116,7 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
 
 /* The response buffer is reused up to this capacity. It is small, because many streams are idle for a long time. */
 #define SPARE_BYTES_MAX 1024u
-/* The maximum number of requests in one body. They are all parsed in one step. */
+/* The maximum number of etcd requests in one HTTP body. It is needed because they are all parsed without yielding. */
 #define REQUESTS_MAX 10000u
 
 struct etcd_text_stream {
@@ -124,20 +125,20 @@ struct etcd_text_stream {
     const struct etcd_text_format *format;
     struct etcd_stream *stream;
     struct buffer response; /* the method's next message */
-    struct buffer requests; /* the rest of the body, from `at` on */
+    struct buffer requests; /* the HTTP request body; the part from `at` on hasn't been parsed yet */
     size_t at;
     uint32_t request_count;
     size_t kept_bytes; /* memory that the method holds */
     bool held;
     bool reading; /* read_requests is running */
-    bool begun;   /* a piece was sent */
-    bool wrote;   /* a piece was sent since the last tick */
+    bool begun;   /* part of the response was sent */
+    bool wrote;   /* part of the response was sent since the last tick */
     time_ns quiet_since;
     bool in_parts; /* one large message is being sent in parts */
     struct transcode_parts parts;
 };
 
-/* ---- the method's carrier ---- */
+/* ---- the transport that the streaming method writes to (struct api_carrier) ---- */
 
 static struct buffer *text_stream_on_begin(void *user)
 {
@@ -229,7 +230,8 @@ static void text_stream_on_report_memory(void *user, size_t bytes)
 
 /* ---- the client's requests ---- */
 
-/* Passes the body's objects to the method, one after the other. Malformed JSON ends the requests, as in etcd. */
+/* Passes the JSON objects of the request body to the method, one after the other. As in etcd, malformed JSON is treated
+   as the end of the body. */
 static void read_requests(struct etcd_text_stream *text)
 {
     if (text->reading || text->held) return;
@@ -315,7 +317,8 @@ enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_me
     struct etcd_text_stream *text = call->stream;
     if (method->one_request) {
         text_stream_read_request(text, body);
-    } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) { /* all requests are parsed in one step */
+        /* Limited because the entire body is parsed without yielding. */
+    } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) {
         etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: the JSON has too many values");
     } else {
         buffer_append(&text->requests, body.data, body.size);

@@ -11,32 +11,33 @@
 #include "api/etcd/etcd.h"
 #include "api/etcd/stream.h"
 
-/* Only for paths of the gateway (etcd_is_json_path). */
+/* Starts a gateway request. Its path must satisfy etcd_is_json_path. */
 enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request *request);
 
 /* Responds with the error's text from base/error.h, in the gateway's format. */
 void etcd_json_reject(struct api_call *call, enum error error);
 
 /*
- * Text streams run streaming methods over plain HTTP. A text stream is the method's carrier (etcd/stream.h): it formats
- * each response as text, and sends it through the carrier of the HTTP body.
+ * Text streams run streaming methods over plain HTTP. A text stream is the transport that the method writes to (struct
+ * api_carrier): it formats each response message as text, and appends the text to the HTTP response body.
  *
  * The request body has arrived completely, and contains all messages as concatenated JSON objects, or exactly one
  * object if the method takes one request. The end of the body half-closes the stream. An error before the first
- * response sets the HTTP status; a later one is appended as text.
+ * response sets the HTTP status; a later error is appended as text.
  */
 
 /* The output format of a text stream. */
 struct etcd_text_format {
     const char *content_type;
-    /* Appends the text for one message, which may be empty. Returns false with a message in `problem` on failure. Sets
-       *is_last to close the HTTP response before the method finishes. */
+    /* Appends the text for one response message; the text may be empty. On failure, returns false and describes the
+       error in `problem`. Sets *is_last to close the HTTP response before the method finishes. */
     bool (*write)(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
                   struct buffer *problem);
     /* Appends the error that terminates the response. */
     void (*write_error)(enum grpc_status status, struct bytes text, struct buffer *out);
-    /* Called after idle_interval without output. May request a response from the method (etcd_text_stream_request). If
-       that produces no output, idle_text is written. A NULL idle_text disables both. */
+    /* Called after idle_interval without output. It may send the method a request, to trigger a response
+       (etcd_text_stream_request). If that produces no output, idle_text is written. If idle_text is NULL, nothing
+       happens when the stream is idle. */
     void (*idle)(struct api_call *call);
     const char *idle_text;
     time_ns idle_interval;
@@ -44,7 +45,7 @@ struct etcd_text_format {
 
 /* The gateway's format: {"result":…} and {"error":…}, one in each line. */
 extern const struct etcd_text_format etcd_json_lines;
-/* For methods with one response: that response, or {"code","message"}. */
+/* The format for methods with one response: that response as JSON, or the error as {"code","message"}. */
 extern const struct etcd_text_format etcd_json_object;
 
 /* Starts the method. `body` is borrowed until the function returns. Responses go to call->carrier. */

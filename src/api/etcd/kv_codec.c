@@ -254,7 +254,7 @@ static enum etcd_error validate_put(const struct put_request *put)
 
 static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth);
 
-/* `ops_max` is for a nested transaction. */
+/* `ops_max` is the operation limit that applies if `op` is a nested transaction. */
 static enum etcd_error validate_op(const struct txn_op *op, size_t ops_max, uint32_t depth)
 {
     enum etcd_error error;
@@ -267,16 +267,16 @@ static enum etcd_error validate_op(const struct txn_op *op, size_t ops_max, uint
     case TXN_DELETE:
         return validate_key(op->delete.key);
     case TXN_NESTED:
-        /* Each level uses up one operation, so the depth limit only matters if --max-txn-ops is above etcd's
-           default. */
+        /* Each level of nesting reduces the operation limit by at least one, so the depth limit only matters if
+           --max-txn-ops is above etcd's default. */
         return depth + 1 < TXN_DEPTH_MAX ? validate_txn(&op->nested, ops_max, depth + 1) : ETCD_ERROR_TOO_MANY_OPS;
     default:
         return ETCD_ERROR_KEY_NOT_FOUND;
     }
 }
 
-/* A nested transaction's limit is its parent's limit minus the length of the parent's longest list. Errors are checked
-   in etcd's order, so that a request with several errors gets the same one as from etcd. */
+/* The operation limit of a nested transaction is its parent's limit minus the length of the parent's longest list. The
+   checks are in etcd's order, so that a request with several errors gets the same error as from etcd. */
 static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth)
 {
     size_t largest = MAX(txn->compare_count, MAX(txn->success_count, txn->failure_count));
@@ -401,9 +401,9 @@ enum etcd_error etcd_read_delete(struct bytes message, struct delete_request *ou
 /* ---- transactions ---- */
 
 /*
- * Rewrites a compare with an unknown target or operator, which the log format can't represent. In etcd, all values are
- * equal for an unknown target, and an unknown operator is always true. Versions are never negative, so a compare of
- * versions can give the same outcome.
+ * Rewrites a compare with an unknown target or operator, which the log format can't represent. In etcd, the operands
+ * count as equal if the target is unknown, and the compare is true if the operator is unknown. The replacement has the
+ * same outcome: it compares the key's version, which is never negative, with a constant.
  */
 static void replace_unknown(struct txn_compare *compare)
 {
@@ -411,7 +411,7 @@ static void replace_unknown(struct txn_compare *compare)
     bool result_known = (unsigned)compare->result <= COMPARE_NOT_EQUAL;
     if (target_known && result_known) return;
     bool holds = !result_known || compare->result == COMPARE_EQUAL;
-    /* A compare with the value of a missing key is never true, whatever the result. */
+    /* A compare with the value of a missing key is never true, whatever the operator. */
     bool exists = !result_known && compare->target == COMPARE_VALUE;
     compare->target = COMPARE_VERSION;
     compare->result = holds ? COMPARE_GREATER : COMPARE_LESS;
@@ -419,8 +419,8 @@ static void replace_unknown(struct txn_compare *compare)
     compare->value = (struct bytes){0};
 }
 
-/* The fields of a Compare. The operands have the order of enum compare_target, and the last one in the message
-   counts. */
+/* The field numbers of a Compare. The operand fields are numbered in the order of enum compare_target. If a message has
+   several operands, the last one counts. */
 enum { COMPARE_FIELD_RESULT = 1, COMPARE_FIELD_TARGET = 2, COMPARE_FIELD_KEY = 3, COMPARE_FIELD_RANGE_END = 64 };
 enum { FIRST_OPERAND = 4, VALUE_OPERAND = FIRST_OPERAND + COMPARE_VALUE, LAST_OPERAND = FIRST_OPERAND + COMPARE_LEASE };
 
@@ -468,7 +468,8 @@ static bool decode_op(struct etcd_txn_decoder *decoder, struct bytes message, st
     while (protobuf_next(&reader, &field)) {
         uint32_t number = protobuf_field_number(&field);
         if (protobuf_field_type(&field) != PROTOBUF_BYTES || number < TXN_RANGE || number > TXN_NESTED) continue;
-        if (out->kind == number) return false; /* protobuf would merge the two, but no encoder emits this */
+        /* The field is repeated; protobuf would merge the two, but no encoder emits this. */
+        if (out->kind == number) return false;
         out->kind = (enum txn_op_kind)number;
         request = field.bytes;
     }
@@ -481,7 +482,7 @@ static bool decode_op(struct etcd_txn_decoder *decoder, struct bytes message, st
     case TXN_DELETE:
         return decode_delete(request, &out->delete);
     case TXN_NESTED:
-        if (decoder->depth + 1 == TXN_DEPTH_MAX) return true; /* validate_op rejects it */
+        if (decoder->depth + 1 == TXN_DEPTH_MAX) return true; /* nested too deeply; validate_op rejects it */
         decoder->depth++;
         bool good = decode_txn(decoder, request, &out->nested);
         decoder->depth--;
@@ -510,7 +511,7 @@ static bool decode_txn(struct etcd_txn_decoder *decoder, struct bytes message, s
     }
     if (reader.failed) return false;
     uint32_t max = decoder->ops_max;
-    /* validate_txn rejects it */
+    /* Don't decode a transaction with too many operations. validate_txn rejects it. */
     if (out->compare_count > max || out->success_count > max || out->failure_count > max) return true;
     struct txn_compare *compare = out->compares = decode_allocate(decoder, out->compare_count, sizeof *compare);
     struct txn_op *success = out->success = decode_allocate(decoder, out->success_count, sizeof *success);
@@ -561,7 +562,8 @@ struct key_set {
     size_t count;
 };
 
-/* The keys from `first` up to, but not including, `end`. The spans of a set are sorted, and none contains another. */
+/* The keys that one delete covers: from `first` up to, but not including, `end`. In a span_set, the spans are sorted,
+   and none contains another. */
 struct delete_span {
     struct bytes first, end;
     bool one; /* only the key `first` */
@@ -668,7 +670,8 @@ static struct key_set key_set_union(struct arena *arena, const struct key_set *a
     return both;
 }
 
-/* Returns true if one of the keys is deleted, or is in `puts` but not in `excused` (which may be NULL). */
+/* Returns true if one of `keys` is covered by touched->deletes, or is in touched->puts but not in `excused`. `excused`
+   may be NULL. */
 static bool keys_conflict(const struct key_set *keys, const struct touched *touched, const struct key_set *excused)
 {
     for (size_t i = 0; i < keys->count; i++) {
@@ -686,7 +689,8 @@ static struct span_set own_deletes(struct arena *arena, const struct txn_op *ops
     for (uint32_t i = 0; i < count; i++) {
         if (ops[i].kind != TXN_DELETE) continue;
         const struct delete_request *delete = &ops[i].delete;
-        /* As in etcd, an end of "\0" doesn't mean 'all keys from this one on' here, so such a delete covers nothing. */
+        /* Like etcd's duplicate check, this one doesn't treat a range end of "\0" as 'all keys from this one on'. Such
+           a delete therefore conflicts with nothing. */
         if (delete->range_end.size > 0 && bytes_compare(delete->key, delete->range_end) >= 0) continue;
         struct delete_span *span = arena_alloc(arena, sizeof *span);
         *span =

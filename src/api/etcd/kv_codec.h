@@ -1,9 +1,9 @@
 /*
  * kv_codec.h - hand-written protobuf for the hot path: requests and responses of Range, Put, DeleteRange and Txn, and
- * watch events. test/fuzz/fuzz_kv_requests.c and fuzz_kv_responses.c compare it with protobuf-c.
+ * watch events. test/fuzz/fuzz_kv_requests.c and fuzz_kv_responses.c compare this codec with protobuf-c.
  *
  * The encoders write directly from the store's records, and compute all sizes first, so that no bytes are moved. Other
- * responses take only their header or a record from here, and use protobuf-c for the rest.
+ * responses use this codec only for their header or for a record, and protobuf-c for the rest.
  */
 #ifndef CORACLE_API_ETCD_KV_CODEC_H
 #define CORACLE_API_ETCD_KV_CODEC_H
@@ -51,11 +51,12 @@ void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t
 
 /*
  * The decoders fill the structs of store/store_request.h, and validate them as etcd does. The results point into the
- * message or the arena. Invalid protobuf gives ETCD_ERROR_MALFORMED. After an error, a range, put or delete has the
- * fields that could be decoded.
+ * message or the arena. Invalid protobuf gives ETCD_ERROR_MALFORMED. Even after an error, the decoders for a range, put
+ * or delete leave the fields that they could decode in *out.
  */
 
-/* The default of --max-txn-ops, as in etcd, and its maximum. The log format has 16 bits for the count. */
+/* The default of --max-txn-ops, which is the same as in etcd, and the flag's maximum. The log format has 16 bits for
+   the number of operations. */
 #define ETCD_TXN_OPS_MAX_DEFAULT 128u
 #define ETCD_TXN_OPS_MAX_HIGH UINT16_MAX
 
@@ -78,7 +79,8 @@ enum etcd_txn_keys {
     ETCD_TXN_KEYS_CHANGED_TWICE,
     ETCD_TXN_KEYS_TOO_MANY, /* too many keys in nested transactions to check within the work limit */
 };
-/* Takes O(n log n) for a list, and O(n) for each transaction nested in it. */
+/* Checks whether the transaction changes a key twice. Takes O(n log n) time for a list of n operations, plus O(n) for
+   each transaction nested in the list. */
 enum etcd_txn_keys etcd_txn_keys(const struct txn *txn, struct arena *arena);
 
 #endif

@@ -7,7 +7,8 @@
 #include "kv/quota.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The overhead allowed in a conditional write beyond one key and value: framing, and a mirror's checkpoint. */
+/* The bytes that a conditional write may have in addition to one key and value: for protobuf framing, and for the
+   checkpoint key that a mirror writes in the same transaction. */
 #define CONDITIONAL_WRITE_BYTES_AROUND 1024u
 
 /*
@@ -43,7 +44,7 @@ static enum api_wait reject_over_limits(struct etcd_call *call)
 }
 
 /* Enforces the transaction limits before proposing, because a committed transaction can't be rejected. Keys that other
-   clients add in the meantime aren't counted. */
+   clients add before the transaction is applied aren't counted. */
 static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
 {
     if (!api_txn_exceeds_limits(call->api, &call->awaited_request.caller, txn)) return false;
@@ -190,8 +191,8 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
 {
     struct api *api = call->api;
     audit_note_txn(call->awaited_request.caller.audit, txn);
-    /* etcd writes every transaction with nested transactions to its log, even a read-only one. So an alarm may reject
-       it. */
+    /* etcd proposes every transaction that has nested transactions, even a read-only one, so an active alarm may reject
+       it. Do the same. */
     if (has_nested(txn->success, txn->success_count) || has_nested(txn->failure, txn->failure_count)) {
         enum error alarm = alarms_check(kv_alarms(api->kv), &(struct command){.kind = COMMAND_TXN});
         if (alarm != ERR_OK) return etcd_fail(call, etcd_error_of(alarm));
@@ -264,7 +265,7 @@ static enum api_wait compact_begin(struct etcd_call *call)
     const Etcdserverpb__CompactionRequest *request = call->request;
     int64_t revision = request->revision;
     call->number = request->physical;
-    /* No such revision was ever readable. */
+    /* A revision below 1 was never readable, so it counts as already compacted. */
     if (revision <= 0) return etcd_fail_at_apply(call, COMMAND_COMPACT, ETCD_ERROR_COMPACTED);
     return api_propose(&call->awaited_request, &(struct command){COMMAND_COMPACT, .compact = revision});
 }

@@ -57,7 +57,7 @@ static enum api_wait lease_time_to_live_begin(struct etcd_call *call)
     return API_LEASE_TIME;
 }
 
-/* Adds the lease's keys. Returns false if they are too many or too large to send in one step. */
+/* Adds the lease's keys to the response. Returns false if they are too many or too large to send without streaming. */
 static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
     if (lease->key_count > ETCD_INLINE_KEYS_MAX) return false;
@@ -133,7 +133,7 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
     }
     etcd_append_header_now(call);
     protobuf_pack(&response.base, call->out);
-    work_add_key_visits(4 * count); /* most of it for the sort */
+    work_add_key_visits(4 * count); /* most of this cost is for the sort */
     mem_free(ids);
 }
 
@@ -149,8 +149,8 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
 
 struct renewal {
     uint64_t lease;
-    /* The store's revision when the request arrived. The response header uses it, so that it precedes any later
-       revoke. */
+    /* The store's revision when the request arrived. The response header carries this revision, so that it is below the
+       revision of any later revocation of the lease. */
     store_revision revision;
     int64_t ttl_s;
     bool done;
@@ -158,10 +158,11 @@ struct renewal {
 
 struct keep_alive {
     struct etcd_stream stream;
-    struct renewal renewals[RENEWALS_MAX]; /* a ring buffer; a renewal's tag is its number */
+    /* A ring buffer, indexed by the renewal's sequence number, which is also the tag of its awaited request. */
+    struct renewal renewals[RENEWALS_MAX];
     uint64_t first, next;
     bool half_closed;
-    bool full; /* the output limit is reached */
+    bool full; /* too much output is queued for the client */
     bool held;
 };
 

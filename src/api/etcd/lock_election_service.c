@@ -6,11 +6,12 @@
  *      name/7f09   created at 8    waits until its predecessor is deleted
  *      name/6b22   created at 9    waits, too
  *
- * A waiter's key is the name, a slash, and the ID of its lease in hexadecimal. So clients of that package and clients
- * of these services share one queue.
+ * A waiter's key is the name, a slash, and the ID of its lease in hexadecimal. The Go package uses the same keys, so
+ * its clients and the clients of these services share one queue.
  *
- * Other keys below the name, such as those of a lock "name/other", aren't waiters here, but the Go package waits for
- * them, too. Mutual exclusion still holds, because a waiter that is the oldest of all keys is also the oldest waiter.
+ * These services ignore other keys below the name, such as those of a lock "name/other", while the Go package waits for
+ * those keys, too. Mutual exclusion still holds, because a waiter that is the oldest of all keys is also the oldest
+ * waiter.
  */
 #include "api/api.h"
 
@@ -116,13 +117,15 @@ static struct entry *wait_queue_change(struct bytes key, store_revision created,
  *      (no lease given) GRANT ──▶ ENTER ──▶ WAIT ──▶ CONFIRM ──▶ DONE
  *                                   └── no predecessor ───────────▶
  *
- * A waiting call watches two keys: its predecessor's, so that a release wakes only one call, and its own, so that it
- * fails when its lease expires. After the wait, a read barrier confirms that its key still exists, because this member
- * may have applied the release late. A caller that has lost its permissions by then gets an error.
+ * A waiting call watches two keys. It watches its predecessor's key, so that releasing the lock wakes only one call. It
+ * also watches its own key, so that it fails when its lease expires. After the wait, a read barrier confirms that the
+ * call's key still exists, because this member may have applied the release late. A caller that has lost its
+ * permissions by then gets an error.
  *
- * A canceled call deletes its key, unless another call has taken the key over. That happens when a client retries on
- * another node with the same lease, before the first node notices the disconnect. So a call that finds its key already
- * present writes it again, and a call deletes the key only at the revision that it wrote.
+ * A canceled call deletes its key, unless another call has taken the key over. A takeover happens when a client retries
+ * on another node with the same lease, before the first node notices the disconnect. To make it detectable, a call that
+ * finds its key already present writes the key again, and a call deletes the key only if it is unchanged since that
+ * call's own write.
  */
 
 /* The TTL of the lease that is granted if the client supplies none, as in etcd. It is never renewed. */
@@ -133,11 +136,11 @@ enum waiter_step { GRANT, ENTER, WAIT, CONFIRM, DONE /* the response was sent */
 struct waiter {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
-    struct watcher *own, *before; /* NULL except in WAIT */
+    struct watcher *own, *before; /* watch this call's key and its predecessor's key; NULL except in WAIT */
     enum waiter_step step;
     bool campaigns;  /* false for a Lock */
-    bool owns_lease; /* no lease was given, so one was granted, or may have been */
-    bool is_unsure;  /* the put is in flight, or its outcome is unknown */
+    bool owns_lease; /* the client gave no lease, so this call has proposed to grant one */
+    bool is_unsure;  /* the put of this call's key is in flight, or its outcome is unknown */
     uint64_t lease;
     store_revision requested; /* the store's revision before the put was proposed */
     store_revision entered;   /* the revision at which this call wrote the key */
@@ -216,7 +219,7 @@ static bool waiter_validate(struct waiter *waiter)
     }
     const struct api *api = waiter->stream.api;
     struct caller caller = waiter->stream.caller;
-    caller.token_revision = 0; /* a token with an old auth revision can't start a call, but may continue one */
+    caller.token_revision = 0; /* an auth token with an old auth revision can't start a call, but may continue one */
     enum error rejected = wait_queue_check(api, &caller, buffer_bytes(&waiter->prefix));
     if (rejected == ERR_OK) rejected = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
     if (rejected != ERR_OK) fail_as_unknown(&waiter->stream, rejected);
@@ -307,7 +310,7 @@ static void waiter_on_enqueued(struct waiter *waiter, const struct kv_result *re
     const struct txn_response *txn = &result->outcome->response;
     waiter->is_unsure = false;
     waiter->entered = waiter->created = result->revision;
-    /* If the session already had a key, it keeps its position in the queue. */
+    /* If a key for this lease already existed, it keeps its position in the queue. */
     if (!txn->succeeded) waiter->created = store_record_create_revision(txn->responses[0].records[0]);
     buffer_free(&waiter->value); /* the call may wait for days from here on */
     waiter_count_memory(waiter);
@@ -383,7 +386,7 @@ static void queue_on_open(struct etcd_stream *stream)
 }
 
 /* Returns the command that deletes this call's key, or NULL if none is needed. If the outcome of the put is unknown,
-   the command deletes the key only if it was created after the request and written exactly once. */
+   the command deletes the key only if the key was created after the put was proposed, and was written exactly once. */
 static struct entry *command_to_leave(const struct waiter *waiter)
 {
     if (waiter->step == DONE) return NULL;
@@ -439,9 +442,10 @@ static const struct etcd_stream_kind etcd_campaign = {.bytes = sizeof(struct wai
 struct observation {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
-    struct watcher *watcher;  /* NULL until the election was read */
-    bool has_leader;          /* there is a leader, and the watcher is on its key */
-    store_revision last_sent; /* the revision of this leader's last sent proclamation, or 0 */
+    struct watcher *watcher; /* NULL until the election's keys have first been read */
+    bool has_leader;         /* there is a leader, and the watcher is on its key */
+    /* The revision of the current leader's last proclamation that was sent to the client, or 0. */
+    store_revision last_sent;
     struct buffer prefix;
 };
 
@@ -527,7 +531,7 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
         const struct store_record *record = watch_event(registry, delivery->events[i])->record;
         if (store_record_is_tombstone(record)) {
             observation->last_sent = 0;
-            read_current_leader(observation); /* this reads the later changes, too */
+            read_current_leader(observation); /* reads the current state, which includes the remaining events */
             return;
         }
         send_leader(observation, record, record->mod_revision);

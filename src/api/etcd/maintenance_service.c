@@ -25,7 +25,7 @@ static void append_alarm(struct buffer *out, struct alarm alarm)
     member.memberid = alarm.member;
     member.alarm = (Etcdserverpb__AlarmType)alarm.type;
 
-    /* Protobuf merges the repeated fields of concatenated messages. */
+    /* Each alarm is packed as a separate response. Protobuf merges the repeated fields of concatenated messages. */
     Etcdserverpb__AlarmResponse response = ETCDSERVERPB__ALARM_RESPONSE__INIT;
     response.n_alarms = 1;
     response.alarms = (Etcdserverpb__AlarmMember *[]){&member};
@@ -60,7 +60,7 @@ static void alarm_finish(struct etcd_call *call, const struct kv_result *result)
 
 /* ---- status ---- */
 
-/* The texts are in the call's arena. */
+/* Adds the error texts of a Status response. They are allocated in the call's arena. */
 static void add_errors(struct etcd_call *call, Etcdserverpb__StatusResponse *response)
 {
     struct alarms alarms = api_alarms(call->api);
@@ -171,7 +171,8 @@ static enum api_wait downgrade_begin(struct etcd_call *call)
 struct hash_call {
     struct etcd_stream stream;
     struct etcd_header header;
-    Etcdserverpb__HashKVResponse response; /* without its last two fields, it is a HashResponse */
+    /* Also serves as a HashResponse, if compact_revision and hash_revision are left at 0. */
+    Etcdserverpb__HashKVResponse response;
     struct kv_view view;
     struct store_cursor cursor;
     bool is_open;                                           /* the view and the cursor are open */
@@ -306,11 +307,11 @@ const struct etcd_stream_kind etcd_hash_kv = {.bytes = sizeof(struct hash_call),
  * TAKEN_BYTES_PER_SECOND_MIN.
  */
 
-/* The same size as etcd's. */
+/* The snapshot bytes per gRPC message, the same as in etcd. */
 #define PIECE_BYTES (32u * 1024)
 
 #define TAKEN_BYTES_PER_SECOND_MIN (128u * 1024)
-/* The grace period before the minimum rate applies. */
+/* The grace period before a download must reach TAKEN_BYTES_PER_SECOND_MIN. */
 #define SLOW_TIME_MAX (10 * TIME_NS_PER_S)
 
 struct snapshot_call {
@@ -320,7 +321,7 @@ struct snapshot_call {
     bool is_complete;    /* only the SHA-256 is left */
     bool client_reports; /* the client reports the backup once its file is durable (backup_status.h) */
     uint64_t sent_bytes;
-    time_ns began; /* 0 if the speed wasn't checked yet */
+    time_ns began; /* when measuring the download speed started; 0 before that */
 };
 
 static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked)
@@ -342,8 +343,8 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     etcd_stream_sent(&call->stream);
 }
 
-/* Records the backup for etcd's tools, which send no report. The call doesn't wait for the result, because a backup
-   must succeed even if the cluster can't write. */
+/* Records the backup in the registry on behalf of etcd's tools, which send no backup report. The download doesn't wait
+   for the result, because a backup must succeed even if the cluster can't accept writes. */
 static void record_backup(struct etcd_stream *stream)
 {
     if (!api_has_backup_registry(stream->api)) return;
@@ -414,7 +415,7 @@ static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
 {
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
     size_t waiting = etcd_stream_waiting_bytes(stream);
-    if (call->download == NULL || waiting == 0) return; /* the call waits for the disk */
+    if (call->download == NULL || waiting == 0) return; /* the download is waiting for the disk, not for the client */
     if (call->began == 0) call->began = now;
     uint64_t taken = call->sent_bytes > waiting ? call->sent_bytes - waiting : 0;
     time_ns time_max = SLOW_TIME_MAX + (time_ns)(taken / TAKEN_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;

@@ -2,7 +2,8 @@
  * range_stream.c - responses of unbounded size: RangeStream, and the Range and LeaseTimeToLive responses that are too
  * large to build in one step.
  *
- * Each reads one revision, which a view keeps readable (kv/kv.h), in steps of bounded time and memory:
+ * Each response is read at one revision, which a view (kv/kv.h) protects from compaction. The work is done in steps of
+ * bounded time and memory:
  *
  *      prepare: count, sort ──▶ measure the size for gRPC's length prefix ──▶ write, as fast as the client reads
  *
@@ -20,14 +21,14 @@
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The size of one write. It is half of the output limit, so that the next part is built while the client reads this
-   one. */
+/* A large response is sent in parts of about this size. The size is half of the limit for a stream's queued output, so
+   that the next part can be built while the client reads the previous one. */
 #define PART_BYTES (ETCD_STREAM_WAITING_BYTES_MAX / 2)
 #define BATCH_RECORDS 256u
-/* How many batches one step measures, and how many it scans for records to write. */
+/* The maximum number of record batches per step: while measuring the response, and while writing it. */
 #define MEASURED_BATCHES_PER_STEP 64u
 #define BATCHES_PER_STEP 16u
-/* gRPC's limit for a message, which applies to most clients and to etcd. */
+/* The maximum size of a gRPC message, in most clients and in etcd. */
 #define MESSAGE_BYTES_MAX INT32_MAX
 
 enum phase { PREPARING, MEASURING, WRITING };
@@ -35,10 +36,10 @@ enum tag { TAG_READ, TAG_LEASE, TAG_YIELD };
 
 struct range_call {
     struct etcd_stream stream;
-    struct buffer request; /* the range's views point into it */
+    struct buffer request; /* the encoded request; the keys in `range` point into it */
     struct range_request range;
     struct etcd_header header;
-    uint64_t lease; /* for LeaseTimeToLive: the records are those of this lease's keys */
+    uint64_t lease; /* for LeaseTimeToLive: the lease whose keys are listed */
     int64_t ttl_s, granted_ttl_s;
     struct kv_view view;
     struct range_scan scan;
@@ -116,7 +117,7 @@ static void range_call_finish(struct range_call *call, enum grpc_status status, 
     etcd_stream_finish(&call->stream, status, text);
 }
 
-/* Checks that the caller may still read these keys. A token with an old auth revision can't start a call, but may
+/* Checks that the caller may still read these keys. An auth token with an old auth revision can't start a call, but may
    continue one. */
 static enum error reauthorize_range(const struct range_call *call)
 {
@@ -160,8 +161,8 @@ static uint8_t *put_record(const struct range_call *call, uint8_t *at, const str
     return etcd_put_kv(at, 2, record, call->range.keys_only);
 }
 
-/* Selects the next batch: the records from *first up to call->at. Reads from the scan if none are buffered. Returns
-   their encoded size. */
+/* Selects the next batch of records: those from *first up to call->at. Reads more records from the scan if none are
+   buffered. Returns the encoded size of the batch. */
 static size_t select_next_records(struct range_call *call, const struct store *store, uint32_t *first)
 {
     if (call->at == call->record_count) {
@@ -180,7 +181,8 @@ static size_t select_next_records(struct range_call *call, const struct store *s
 
 /* ---- writing ---- */
 
-/* Returns the fields between the header and the records. A range has none, and leaves these at 0. */
+/* Returns the response fields that come between the header and the records. Only LeaseTimeToLive has such fields; for a
+   Range they are all 0, and encode as nothing. */
 static Etcdserverpb__LeaseTimeToLiveResponse head_of(const struct range_call *call)
 {
     Etcdserverpb__LeaseTimeToLiveResponse head = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
@@ -204,7 +206,7 @@ static void range_call_append_head(const struct range_call *call, struct buffer 
     protobuf_pack(&head.base, out);
 }
 
-/* Returns the fields after the records. A lease has none. */
+/* Returns the response fields that follow the records. Only a Range response has such fields. */
 static Etcdserverpb__RangeResponse tail_of(const struct range_call *call)
 {
     Etcdserverpb__RangeResponse tail = ETCDSERVERPB__RANGE_RESPONSE__INIT;
@@ -286,8 +288,8 @@ static void range_call_write(struct range_call *call, const struct store *store)
 
 /* ---- counting, sorting and measuring ---- */
 
-/* Even the first part waits for a `drained` event, because many calls of one connection may reach this point
-   together. */
+/* Starts the writing phase. Even the first records wait for a `drained` event. Otherwise many calls on one connection
+   could all queue their output at once. */
 static void range_call_begin_writing(struct range_call *call)
 {
     call->phase = WRITING;
@@ -401,7 +403,8 @@ static bool range_call_read_request(struct range_call *call, struct bytes messag
     return error == ETCD_ERROR_NONE;
 }
 
-/* The unary method has already passed the read barrier, if one was needed. */
+/* Starts streaming a large Range response. The unary Range method has already waited for the read barrier, if one was
+   needed. */
 static void range_stream_on_large_message(struct etcd_stream *stream, struct bytes message)
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);

@@ -42,7 +42,8 @@ bool etcd_stream_ends(const struct etcd_stream *stream)
 
 /* ---- events ---- */
 
-/* Returns false if the method has finished. Also fails the call if the caller is no longer authorized. */
+/* Returns true if the stream may continue. Returns false if it has finished, or if the caller is no longer authorized;
+   in that case, also fails the call. */
 static bool reauthorize_stream(struct etcd_stream *stream)
 {
     if (stream->finished) return false;
@@ -60,7 +61,7 @@ static void deliver_stream_message(struct etcd_stream *stream, struct bytes mess
         return;
     }
     struct etcd_call call = {.method =
-                                 stream->method}; /* temporary, since streams are many and their requests are rare */
+                                 stream->method}; /* a temporary for unpacking, so that idle streams keep no buffers */
     void *request;
     if (etcd_unpack(&call, message, &request)) {
         stream->received = message;

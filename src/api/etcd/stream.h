@@ -1,17 +1,18 @@
 /*
  * stream.h - streaming methods: those with several requests, several responses, or several awaited requests.
  *
- * Each method is a small state machine. It receives events, and acts through its carrier (api.h): a gRPC call
- * (server/connection_http2.c), or an HTTP response body (etcd/json_gateway.h). So one implementation serves both.
+ * Each method is a small state machine. It receives events, and acts through a transport called its carrier (struct
+ * api_carrier, api.h): a gRPC call (server/connection_http2.c), or an HTTP response body (etcd/json_gateway.h). So one
+ * implementation serves both protocols.
  *
  *      client ── etcd_stream_message, _half_closed ──▶ ┌────────┐ ──▶ etcd_stream_begin, _sent, _finish ──▶ client
  *             ── etcd_stream_drained ────────────────▶ │ method │
  *      replog ── etcd_stream_result ─────────────────▶ └────────┘ ──▶ etcd_stream_submit ─────────────────▶ replog
  *
  * Each method must apply backpressure. It stops sending once ETCD_STREAM_WAITING_BYTES_MAX are queued for the client,
- * and resumes on the `drained` event (etcd_stream_await_drain). If requests arrive faster than it responds, it pauses
- * them (etcd_stream_hold). Expensive work also starts with a `drained` event, because the connection delivers that
- * event to one call at a time, and only while the connection isn't full.
+ * and resumes on the `drained` event (etcd_stream_await_drain). If requests arrive faster than the method responds, it
+ * pauses their delivery (etcd_stream_hold). A method also waits for a `drained` event before it starts expensive work,
+ * because the connection delivers that event to one call at a time, and only while the connection isn't full.
  */
 #ifndef CORACLE_API_ETCD_STREAM_H
 #define CORACLE_API_ETCD_STREAM_H
@@ -36,8 +37,8 @@ struct etcd_stream_kind {
     void (*half_closed)(struct etcd_stream *stream);
     void (*result)(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);
     void (*drained)(struct etcd_stream *stream);
-    /* The connection's output limit is reached. A method that sends unprompted must pause, call
-       etcd_stream_await_drain, and resume on `drained`. */
+    /* The connection has too much output queued. A method that sends without being asked, such as Watch, must pause,
+       call etcd_stream_await_drain, and resume on `drained`. */
     void (*full)(struct etcd_stream *stream);
     /* Called about once a second. */
     void (*tick)(struct etcd_stream *stream, time_ns now);
@@ -55,27 +56,28 @@ struct etcd_stream {
     void *carrier_user;
     struct caller caller;  /* the user that called the method */
     bool has_request;      /* a message has arrived */
-    bool awaits_recheck;   /* `message` is delivered after a read barrier */
-    struct buffer message; /* the request that waits for that barrier */
-    struct bytes received; /* during `request`: the encoded message */
+    bool awaits_recheck;   /* the caller was denied, and will be authorized again after a read barrier */
+    struct buffer message; /* the request to deliver after that read barrier */
+    struct bytes received; /* the encoded message; valid only during the `request` handler */
     bool finished;         /* nothing more may be sent, and only `close` follows */
 };
 
-/* ---- for the carrier ---- */
+/* ---- for the transport (struct api_carrier) ---- */
 
-/* Opens a call of method->stream, or of method->large if the method is unary. The carrier is borrowed until
-   etcd_stream_free. It may be called before this function returns, but only after *out is set. */
+/* Opens a call of method->stream, or of method->large if the method is unary. `carrier`, the transport, is borrowed
+   until etcd_stream_free. Its functions may be called before this function returns, but only after *out is set. */
 void etcd_stream_open(struct api *api, const struct etcd_method *method, const struct caller *caller,
                       const struct api_carrier *carrier, void *carrier_user, struct etcd_stream **out);
-/* Frees the stream after the call has finished or was canceled. The carrier must then cancel all awaited requests,
-   including any that this function submits. `stream` may be NULL. */
+/* Frees the stream after the call has finished or was canceled. The transport must then cancel all of the stream's
+   awaited requests, including any that this function submits. `stream` may be NULL. */
 void etcd_stream_free(struct etcd_stream *stream);
 
 /* Returns true if the stream is finite or has already finished. */
 bool etcd_stream_ends(const struct etcd_stream *stream);
 
-/* These deliver events to the method, unless it has finished. A method with one_request only gets the first message.
-   The caller is authorized again (etcd_check_caller) before each message, result and `drained` event. */
+/* These functions deliver events to the method, unless it has finished. If the method has one_request set, it gets only
+   the first message. The client's permissions are checked again (etcd_check_caller) before each message, result and
+   `drained` event. */
 void etcd_stream_message(struct etcd_stream *stream, struct bytes message);
 void etcd_stream_half_closed(struct etcd_stream *stream);
 void etcd_stream_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);
@@ -89,7 +91,8 @@ void etcd_stream_tick(struct etcd_stream *stream, time_ns now);
    before any other function. */
 struct buffer *etcd_stream_begin(struct etcd_stream *stream);
 void etcd_stream_sent(struct etcd_stream *stream);
-/* See `announce` of struct api_carrier. */
+/* Starts a message of `size_bytes` that is too large to buffer, and is sent in several pieces. See
+   api_carrier.announce. */
 void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes);
 /* Reports the method's memory usage, excluding its own struct, for the connection's memory limit. Call it after
    significant changes. */
@@ -97,17 +100,18 @@ void etcd_stream_report_memory(struct etcd_stream *stream, size_t bytes);
 /* Completes the call with a status. The `close` event follows later. */
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text);
 void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
-/* Submits an awaited request, which gets exactly one result. Any number may be in flight. */
+/* Submits an asynchronous operation, such as a proposal or a read barrier. Each gets exactly one `result` event. Any
+   number may be in flight. */
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
 /* Only during `close`: proposes a cleanup command, and takes ownership of it. No result is delivered. */
 void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command);
 /* Returns the number of bytes queued for the client. */
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);
-/* Requests one `drained` event for when at most `bytes` are queued. The event is always asynchronous, even if the queue
-   is already that short. */
+/* Requests one `drained` event, to be delivered when at most `bytes` are queued for the client. The event is always
+   asynchronous, even if the queue is already that short. */
 void etcd_stream_await_drain(struct etcd_stream *stream, size_t bytes);
-/* Pauses or resumes the delivery of messages. Flow control stops a paused client. On resuming, buffered messages are
-   delivered before this function returns. */
+/* Pauses or resumes the delivery of the client's messages. During a pause, flow control stops the client from sending
+   more. On resuming, buffered messages are delivered before this function returns. */
 void etcd_stream_hold(struct etcd_stream *stream, bool held);
 
 /* ---- the methods ---- */

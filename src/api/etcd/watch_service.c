@@ -14,7 +14,7 @@
 
 /* The watch ID of a response that isn't about one particular watch. */
 #define ID_NONE (-1)
-/* The work of one delivery to a watcher, without copying the events (base/work.h). */
+/* The cost of one delivery to a watcher, in the units of base/work.h, excluding the cost of copying the events. */
 #define DELIVERY_WORK 300u
 /* The approximate memory of a watcher in the registry, excluding its key. */
 #define WATCHER_BYTES 128u
@@ -27,7 +27,7 @@ struct stream_watch {
     struct watcher *watcher;
     int64_t id;
     store_revision start_revision;
-    uint32_t share_bytes; /* charged to api->watch_shares */
+    uint32_t share_bytes; /* the memory charged to the client in api->watch_shares */
     bool fragments;       /* large responses may be split into fragments */
     bool notifies;        /* the client requested periodic progress notifications */
     bool sent_since_tick; /* events were sent since the last progress report was due */
@@ -39,17 +39,18 @@ struct watch_stream {
     struct hash_table watches; /* by id */
     uint32_t notifies_count;
     int64_t next_id;
-    /* The highest start_revision of all watches. If start_is_unsure is set, this is only an upper bound, because that
-       watch was removed. */
+    /* The highest start_revision of the stream's watches. If start_is_unsure is set, the watch with the highest one was
+       removed, and this value is only an upper bound. */
     store_revision start_revision_max;
     bool start_is_unsure;
     store_revision sent_revision; /* the highest revision in a response header so far */
-    uint64_t checked_users;       /* auth_state_of when the watches were last authorized */
-    time_ns notify_at;            /* 0 if not known yet */
-    bool full;                    /* the output limit is reached */
+    uint64_t checked_users;       /* the value of auth_state_of when the watches were last authorized */
+    time_ns notify_at;            /* when progress notifications are next due; 0 before the first tick */
+    bool full;                    /* too much output is queued for the client */
     bool held;
-    bool is_current;    /* the current request has already passed a read barrier */
-    struct buffer late; /* a denied request that awaits a read barrier; empty if there is none */
+    bool is_current; /* the current request has already passed a read barrier */
+    /* A denied create request, to be authorized again after a read barrier; empty if there is none. */
+    struct buffer late;
 };
 
 static struct watch_registry *watch_stream_hub_of(const struct watch_stream *stream)
@@ -147,7 +148,7 @@ static void watch_on_drained(struct etcd_stream *base)
 
 struct watch_reply {
     int64_t id;
-    store_revision revision; /* 0 means the current one */
+    store_revision revision; /* for the response header; 0 means the current revision */
     bool created;
     bool canceled;
     store_revision compact_revision;
@@ -180,11 +181,13 @@ static void watch_stream_respond(struct watch_stream *stream, const struct watch
     stop_if_full(stream);
 }
 
-/* Cancels a watch for an auth error. Clients match the reason, so it has the format of Go's gRPC errors. */
+/* Cancels a watch because of an auth error. Clients compare the cancel reason as a string, so it has the format of Go's
+   gRPC errors. */
 static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
 {
     enum etcd_error rejected = etcd_error_of(error);
-    /* The credentials weren't verified, since authentication was off here; force a reconnect. */
+    /* Authentication was off on this node when the stream opened, so its credentials were never verified. Close the
+       stream, so that the client reconnects. */
     if (error == ERR_NOT_READY) {
         etcd_stream_fail(&stream->stream, rejected);
         return;
@@ -233,8 +236,8 @@ static void reauthorize_watches(struct watch_stream *stream)
     uint64_t state = auth_state_of(kv_users(stream->stream.api->kv));
     if (state == stream->checked_users) return;
     stream->checked_users = state;
-    /* A token with an old auth revision can't create a watch, but may keep one. The user's current permissions
-       apply. */
+    /* An auth token with an old auth revision can't create a watch, but may keep an existing one. The user's current
+       permissions apply. */
     struct caller caller = stream->stream.caller;
     caller.token_revision = 0;
     struct hash_cursor cursor = {0};
@@ -315,7 +318,8 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
 {
     enum error rejected =
         check_read(stream, &stream->stream.caller, proto_bytes(request->key), proto_bytes(request->range_end));
-    if (rejected == ERR_DENIED && !stream->is_current) { /* this member's users may be stale */
+    /* A denial may come from a stale copy of the users, so check again after a read barrier. */
+    if (rejected == ERR_DENIED && !stream->is_current) {
         buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
         etcd_stream_report_memory(&stream->stream, stream->late.capacity);
         watch_stream_hold_or_release(stream);
@@ -376,7 +380,7 @@ static bool all_are_up_to_date(struct watch_stream *stream)
 }
 
 /* Sends a progress notification, which guarantees that all events up to its revision were sent. The store may be ahead
-   of that revision, because the pump runs at the end of the iteration. */
+   of that revision, because events are only sent at the end of the loop iteration (etcd_watch_pump). */
 static void respond_progress(struct watch_stream *stream, int64_t id)
 {
     watch_stream_respond(stream,
@@ -410,7 +414,7 @@ static void watch_on_request(struct etcd_stream *base, const void *unpacked)
 
 static void watch_on_result(struct etcd_stream *base, uint64_t tag, const struct kv_result *result)
 {
-    (void)tag, (void)result; /* if the barrier failed, authorize against the local state */
+    (void)tag, (void)result; /* if the read barrier failed, authorize against this node's copy of the users */
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct buffer message = stream->late;
     stream->late = (struct buffer){0};
@@ -476,15 +480,17 @@ static const struct etcd_stream_kind etcd_watch = {.bytes = sizeof(struct watch_
 
 /* ---- events ---- */
 
-/* Returns the size limit for the events of one message. A message above the global memory limit would get its
-   connection evicted on every retry. As text, events are up to three times as large. */
+/* Returns the size limit for the events of one message: a quarter of the memory limit for all connections, because
+   events are up to three times as large as JSON. A message above that memory limit would get its connection evicted on
+   every retry. */
 static uint64_t events_bytes_max(const struct api_host *host)
 {
     uint64_t memory = host->watch_memory_max / 4;
     return memory > 0 && memory < PROTOBUF_BYTES_MAX ? memory : PROTOBUF_BYTES_MAX;
 }
 
-/* Adds the delivery's events to the message, unless they are there already. Returns true if the message is complete. */
+/* Encodes the delivery's events into the shared message, unless that was already done for another watcher of the group.
+   Returns true if the message is complete. */
 static bool encode_delivery(const struct api *api, const struct watch_registry *registry,
                             const struct watch_delivery *delivery, struct etcd_watch_message *message)
 {
@@ -508,8 +514,8 @@ static bool encode_delivery(const struct api *api, const struct watch_registry *
     message->event_count += delivery->event_count;
     work_add_key_visits(delivery->event_count);
     if (!delivery->is_last) return false;
-    /* As in etcd, a live watcher gets the revision of its last event, and a watcher that is catching up gets the
-       current revision. */
+    /* Choose the header's revision as etcd does: that of the last event for a watcher that is up to date, and the
+       current revision for a watcher that is catching up. */
     const struct watch_event *last = watch_event(registry, delivery->events[delivery->event_count - 1]);
     bool is_live = watcher_is_synced(delivery->watcher);
     struct etcd_header header = is_live ? etcd_header_at(api, last->record->mod_revision) : etcd_header_now(api);

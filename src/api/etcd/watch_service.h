@@ -3,17 +3,17 @@
  * (store/watch_registry.h).
  *
  * Create, cancel and progress requests get an immediate response. Events are sent at the end of each loop iteration, by
- * the pump:
+ * etcd_watch_pump:
  *
  *      the iteration's changes ──▶ kv_watch_registry ──▶ etcd_watch_pump ──▶ etcd_stream_begin, _sent ──▶ client
  *
  * Events for several watchers of the same key or range are encoded once; only the watch ID differs. While more than
  * ETCD_STREAM_WAITING_BYTES_MAX are queued for a client, its stream gets no events, and its requests wait. No events
- * are buffered for it, because the registry tracks each watcher's position.
+ * are buffered for such a stream, because the registry tracks each watcher's position in the history.
  *
- * A watcher of a short key uses less than 300 bytes, including the registry's part, however far it lags.
- * watch_memory_max is divided among the owners of the streams (base/shares.h). New watchers above an owner's share are
- * rejected.
+ * A watcher of a short key uses less than 300 bytes, including its memory in the registry, however far it lags.
+ * watch_memory_max is divided among the clients (base/shares.h). If a client has used up its share, its new watchers
+ * are rejected.
  */
 #ifndef CORACLE_API_ETCD_WATCH_SERVICE_H
 #define CORACLE_API_ETCD_WATCH_SERVICE_H
@@ -26,16 +26,16 @@
 /* The owner of watchers in the registry: a Watch stream, or another method that waits for changes of keys. */
 struct etcd_watch_owner {
     struct watch_owner registry;
-    /* NULL for a Watch stream. Else the pump calls this function for each delivery (store/watch_registry.h). The
-       function may add and remove watchers. */
+    /* Called by etcd_watch_pump for each delivery of events (store/watch_registry.h), and may add and remove watchers.
+       NULL for a Watch stream, whose events etcd_watch_pump sends itself. */
     void (*deliver)(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                     const struct watch_delivery *delivery);
 };
 
 /*
- * Sends new events, and as many missed events to lagging watchers as the registry allows in this iteration. Call it
- * after stepping the replog and before flushing the connections. Returns true if it stopped at
- * ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX; then flush and call it again, now or in the next iteration.
+ * Sends new events to watchers. Also sends missed events to lagging watchers, as many as the registry allows in this
+ * loop iteration. Call this function after stepping the replog and before flushing the connections. Returns true if it
+ * stopped at ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX; then flush and call it again, now or in the next iteration.
  */
 bool etcd_watch_pump(struct api *api);
 /* Frees api->watch_message. */
@@ -49,9 +49,9 @@ struct etcd_watch_message {
     uint32_t group;
     uint32_t event_count; /* events that are in `events` so far */
     struct buffer header, events;
-    store_revision revision;      /* of the last event */
-    store_revision sent_revision; /* in the header */
-    bool is_too_large;            /* the events were dropped */
+    store_revision revision;      /* the revision of the last event */
+    store_revision sent_revision; /* the revision in the response header */
+    bool is_too_large;            /* the events exceeded the size limit, and were dropped */
 };
 
 /* Returns the estimated memory of all watchers. */

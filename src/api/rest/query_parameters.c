@@ -30,7 +30,8 @@ void rest_explain_name(const char *noun, struct bytes name, const char *const *n
     }
 }
 
-/* Only "exclude" may be repeated. For any other parameter, later values would be silently ignored. */
+/* Only the parameter "exclude" may be repeated. Repeating any other is an error, because its later values would be
+   silently ignored. */
 static bool may_repeat(size_t name, const char *const *names)
 {
     return strcmp(names[name], "exclude") == 0;
@@ -135,7 +136,8 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
     struct buffer why = {0};
     bool serializable = false;
     if (!rest_read_flag(query, "serializable", &serializable, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
-    /* The client may have seen a later revision on another member. On a diverged member, the barrier fails the read. */
+    /* Even a serializable read needs a read barrier for a revision that this member hasn't applied, because the client
+       may have seen it on another member. A diverged member always uses the barrier, so that the read fails. */
     bool is_local = serializable && call->past.revision <= store_current_revision(kv_store(api->kv)) &&
                     !replog_current(api->replog)->diverged;
     return is_local ? call->finish(call, &(struct kv_result){.error = ERR_OK}) : API_READ;
@@ -166,8 +168,8 @@ static void keep_newest_etag(struct bytes text, struct api_etag *tag)
 }
 
 /*
- * Parses the ETag list of a get. A foreign ETag matches nothing (RFC 9110 §13.1.2). Only the highest revision matters,
- * because no client can have one above the key's current revision.
+ * Parses the ETag list of a GET request. An ETag that this server didn't issue matches nothing (RFC 9110 §13.1.2). Only
+ * the highest revision in the list can match, because no client can have an ETag above the key's current revision.
  */
 static void parse_etag_list(struct bytes text, struct api_etag *tag)
 {

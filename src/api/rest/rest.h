@@ -9,7 +9,8 @@
 #include "base/work.h"
 #include "codec/json.h"
 
-/* A page ends at the client's limit, at this size, or after this much search work (base/work.h). */
+/* A page of results ends at the client's limit (at most REST_LIMIT_MAX items), at REST_PAGE_BYTES_MAX, or once the
+   search has cost REST_SEARCH_WORK_MAX (base/work.h). */
 #define REST_LIMIT_MAX 10000
 #define REST_PAGE_BYTES_MAX (1024u * 1024)
 #define REST_SEARCH_WORK_MAX (4u * WORK_STEP_MAX)
@@ -34,15 +35,15 @@ bool rest_parse_decimal(struct bytes text, int64_t max, int64_t *out);
 bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t *out, struct buffer *why);
 /* Reads "true" or "false". If the parameter is missing, *out is unchanged. */
 bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buffer *why);
-/* Reads "revision" or "at". */
+/* Reads the query parameter "revision" or "at", which selects the point in history to read. */
 bool rest_parse_read_point(const struct api_call *call, struct bytes query, struct api_read_point *out,
                            struct buffer *why);
 /* Resolves the requested time or revision. Call it after the read barrier. Errors: ERR_COMPACTED,
    ERR_FUTURE_REVISION. */
 enum error rest_resolve_read_point(const struct api *api, const struct api_read_point *past, store_revision *out,
                                    struct buffer *why);
-/* Starts a read at call->past. call->finish responds after a read barrier, or immediately if the query has
-   serializable=true and this member has the revision. */
+/* Starts a read at the revision or time in call->past. call->finish is called after a read barrier, or immediately if
+   the query has serializable=true and this member has applied the revision. */
 enum api_wait rest_begin_read(struct api_call *call, struct bytes query);
 /* Parses If-Match and If-None-Match. An ETag is the key's modification revision. A write may have one ETag per header,
    and a get any number. */
@@ -81,7 +82,7 @@ enum error rest_field_fill(const struct rest_fields *fields, enum rest_field pla
    Error: ERR_TOO_LARGE. */
 enum error rest_check_value(const struct api *api, size_t size, struct buffer *why);
 
-/* Appends {"k":…,"v":…,"revision":…}, or the same with the size of the value instead. */
+/* Appends {"k":…,"v":…,"revision":…}. If `without_value` is set, "v" is replaced by "v_bytes", the value's size. */
 void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out);
 
 /* ---- JSON request bodies; error messages are appended to `why` ---- */
@@ -98,14 +99,16 @@ enum error rest_body_reject(const char *name, const char *what, struct buffer *w
 /* Reads a nonnegative integer; 7.0 is accepted as 7. Error: ERR_BAD_REQUEST. */
 enum error rest_body_number(const json_t *value, const char *name, int64_t *out, struct buffer *why);
 
-/* A parsed object with a key or value. Its views are valid as long as the JSON object. */
+/* A parsed JSON object with a key or value. Its strings point into the JSON object, and are valid as long as that
+   is. */
 struct rest_item {
     struct rest_fields fields;
     struct bytes op; /* NULL data if missing */
     bool has_revision;
     store_revision revision;
 };
-/* `names` are rest_field_names, and possibly "op" and "revision". Error: ERR_BAD_REQUEST. */
+/* Parses a JSON object into *out. `names` lists the allowed fields: rest_field_names, and possibly "op" and "revision".
+   Error: ERR_BAD_REQUEST. */
 enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why);
 
 /* ---- writes that may need several awaited requests ---- */

@@ -6,8 +6,8 @@
  *       {"k":"a/1","revision":7,"time":"2026-12-25T14:01:03Z","op":"create","size":4,"lease":"7587"}],"next":"…"}
  *
  * A page ends at the client's limit, at REST_PAGE_BYTES_MAX, or when the search exceeds REST_SEARCH_WORK_MAX. In the
- * last case it may be short or empty. One revision may have many changes, so the next page starts at `revision`, after
- * `skip` of its changes.
+ * last case the page may be short or empty. One revision may have many changes, so the URL of the next page has two
+ * parameters: `revision`, where to start, and `skip`, how many of that revision's changes to omit.
  *
  * This file also resolves the `at` parameter of all reads to a revision, and serves GET /v1/audit.
  */
@@ -65,8 +65,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     struct timeline timeline;
     read_timeline(api, &timeline);
     int64_t reach = timeline_oldest_second(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
-    /* A clock that was set back may still be behind. A slightly later time may then really be in the past, so allow
-       less slack. */
+    /* Reject a time in the future, with some slack for clock skew. Allow less slack if a clock was set back: it may
+       still be behind, so a time that seems to be slightly in the future may really be in the past. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
         return rest_reject(why, ERR_FUTURE_REVISION,
                            "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
@@ -90,8 +90,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
                            calendar_format(reach, text));
     }
 
-    /* Release 0.4 didn't record clock steps. After its clock had jumped forward, all later changes got that
-       timestamp. */
+    /* Check that the next revision isn't dated in the future. Release 0.4 didn't record clock steps: after a leader's
+       clock had jumped forward, all later changes got that future timestamp. */
     *out = range.first;
     int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
     if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
@@ -114,7 +114,7 @@ enum error rest_resolve_read_point(const struct api *api, const struct api_read_
 /* ---- changes ---- */
 
 struct history_query {
-    struct buffer key; /* or the prefix */
+    struct buffer key; /* the key, or the prefix if is_prefix is set */
     bool is_prefix;
     int64_t limit, skip;
     struct api_read_point past;
@@ -180,8 +180,9 @@ static void history_append_next(struct history_query *listing, store_revision re
     buffer_append_byte(&listing->body, '"');
 }
 
-/* Stops at the version that is visible at the compacted revision, however old it is. Older versions may still be in
-   memory, but that differs between members. */
+/* Appends the versions of one key, newest first. Stops at the version that is visible at the compacted revision,
+   however old that version is. Still older versions may be in memory, but are omitted, because members free them at
+   different times. */
 static void history_append_versions(struct history_query *listing, store_revision revision)
 {
     const struct store *store = kv_store(listing->kv);

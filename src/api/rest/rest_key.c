@@ -78,7 +78,7 @@ static struct txn_compare rest_write_compare_with(const struct api_etag *tag, bo
     struct txn_compare compare = {.key = key, .target = COMPARE_MOD, .number = tag->revision};
     compare.result = match ? COMPARE_EQUAL : COMPARE_NOT_EQUAL;
     if (!tag->any) return compare;
-    compare.target = COMPARE_CREATE; /* 0 if there is no key */
+    compare.target = COMPARE_CREATE; /* the create revision is 0 if the key doesn't exist */
     compare.result = match ? COMPARE_NOT_EQUAL : COMPARE_EQUAL;
     return compare;
 }
@@ -209,9 +209,9 @@ static bool etag_matches(const struct api_etag *tag, const struct store_record *
 }
 
 /*
- * Writes the value directly into the output buffer, since its size is known in advance. The response is not cacheable:
- * a cached read isn't linearizable, and the raw and JSON forms have the same ETag, so a cache could confuse them even
- * with Vary.
+ * Responds with the key's value, which is written directly into the output buffer, since its size is known in advance.
+ * The response is marked as not cacheable, for two reasons. A cached read isn't linearizable. Also, the raw and JSON
+ * forms have the same ETag, so a cache could confuse them even with Vary.
  */
 static void reply_value(const struct api_call *call, const struct store_record *record)
 {

@@ -77,9 +77,9 @@ struct list_page {
     size_t begin; /* the page's offset in `body` */
     int64_t count;
     bool is_full;
-    struct bytes last; /* the last key or folder that was written; a view into the store */
+    struct bytes last; /* the last key or common prefix ("folder") that was written; points into the store */
     uint64_t search_work;
-    struct buffer stop; /* the next page's `after`, if the search ran out of work */
+    struct buffer stop; /* the `after` parameter of the next page, if the search reached REST_SEARCH_WORK_MAX */
 };
 
 static struct bytes folder_of(const struct list_query *list, struct bytes key)
@@ -87,8 +87,8 @@ static struct bytes folder_of(const struct list_query *list, struct bytes key)
     return usage_child_prefix(key, list->prefix.size, buffer_bytes(&list->separator));
 }
 
-/* Writes the first possible key after `last` to `first`. If `last` is in a folder, all keys of the folder are skipped.
-   Returns false if there is no possible key. */
+/* Sets `first` to the smallest possible key after `last`. If `last` belongs to a folder (a common prefix up to the
+   separator), all keys of that folder are skipped. Returns false if there is no such key. */
 static bool first_key_after(const struct list_query *list, struct bytes last, struct buffer *first)
 {
     struct bytes folder = folder_of(list, last);
@@ -109,7 +109,8 @@ static void append_folder(struct bytes folder, struct buffer *body)
     buffer_append_string(body, ",\"folder\":true}");
 }
 
-/* Makes the next page start at `key`, or at its folder. No key is skipped, because all earlier keys were read. */
+/* Makes the next page start at `key`, or at its folder (common prefix), by setting page->stop to a string just before
+   it. No key is skipped, because all earlier keys were read. */
 static void stop_before(struct list_page *page, const struct list_query *list, struct bytes key)
 {
     struct bytes folder = folder_of(list, key), next = folder.size > 0 ? folder : key;
@@ -122,15 +123,16 @@ static void stop_before(struct list_page *page, const struct list_query *list, s
     buffer_set(stop, page->last);
 }
 
-/* Appends items from [first, end) up to and including the first folder. Then advances `first` past the folder and
-   returns true. Returns false at the end of the range or of the page. */
+/* Appends the items in the range [first, end), up to and including the first folder (common prefix). Then advances
+   `first` past that folder and returns true. Returns false at the end of the range or of the page. */
 static bool append_items(const struct store *store, const struct list_query *list, store_revision revision,
                          struct buffer *first, struct bytes end, struct list_page *page)
 {
     struct range_span span = range_span_of(buffer_bytes(first), end);
     struct store_cursor cursor;
     store_cursor_open(&cursor, span.first, span.end, revision);
-    /* After the first key of a folder, the next keys are probably in the same folder. */
+    /* With a separator, read one key at a time. The keys that follow a folder's first key are probably in the same
+       folder, and would be skipped. */
     size_t batch = list->separator.size > 0 ? 1 : BATCH_RECORDS;
     bool meets_folder = false;
     while (!cursor.done && !page->is_full && !meets_folder && page->search_work < REST_SEARCH_WORK_MAX) {

@@ -143,8 +143,8 @@ static enum api_wait reply_members(const struct api_call *call)
     return api_reply_json(call, &body);
 }
 
-/* Rejects a membership change. Error messages contain member names, so unauthorized callers only get a permission
-   error. */
+/* Rejects a membership change. The error messages contain member names, so a caller who isn't root gets only a
+   permission error instead. */
 static enum api_wait rest_reject_member_change(struct api_call *call, enum error error, struct buffer *why)
 {
     enum error denied = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);

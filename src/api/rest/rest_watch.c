@@ -1,10 +1,11 @@
 /*
  * rest_watch.c - GET /v1/watch: streams changes as server-sent events (WHATWG HTML, 'Server-sent events').
  *
- * This is an etcd watch (etcd/watch_service.h) with a different output format. A client resumes by sending the last ID
- * that it received as Last-Event-ID, as a browser's EventSource does. An ID follows the last event of each revision. An
- * ID is also sent without an event at the start, and after IDLE_INTERVAL without events. If the missed events were
- * compacted, the stream closes with the event `compacted`, which has an ID to resume from.
+ * This is an etcd watch (etcd/watch_service.h) with a different output format. Event IDs are revisions. A client
+ * resumes by sending the last ID that it received as Last-Event-ID, as a browser's EventSource does. An ID follows the
+ * last event of each revision. An ID is also sent without an event at the start, and after IDLE_INTERVAL without
+ * events. If the missed events were compacted, the stream closes with the event `compacted`, which has an ID to resume
+ * from.
  *
  * An EventSource reconnects when a stream closes, but never after a status other than 200. So transient errors also
  * have status 200.
@@ -21,7 +22,7 @@
 #include "store/store_request.h"
 
 #define EVENT_STREAM "text/event-stream"
-/* Shorter than the usual idle timeouts of proxies. */
+/* An idle stream gets some output this often. The interval is shorter than the usual idle timeouts of proxies. */
 #define IDLE_INTERVAL (15 * TIME_NS_PER_S)
 
 /* ---- responses ---- */
@@ -48,7 +49,8 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     for (size_t i = 0; i < response->n_events; i++) {
         const Mvccpb__Event *event = response->events[i];
         sse_write_event(event, out);
-        /* A client resumes with the revision after its ID, so the ID must follow the revision's last event. */
+        /* A client resumes at the revision after the last event ID that it received. So a revision's ID must follow
+           that revision's last event. */
         bool ends = i + 1 == response->n_events || response->events[i + 1]->kv->mod_revision > event->kv->mod_revision;
         if (ends) write_id(event->kv->mod_revision, out);
         buffer_append_byte(out, '\n');
@@ -99,8 +101,8 @@ static void sse_send_request(struct api_call *call, const Etcdserverpb__WatchReq
     buffer_free(&packed);
 }
 
-/* Requests a progress notification, which becomes an ID. It lets the client resume later even if the watched keys
-   haven't changed for a long time. A lagging watcher gets no notification. */
+/* Requests a progress notification, which the client receives as an event ID. That ID lets the client resume later even
+   if the watched keys haven't changed for a long time. A lagging watcher gets no notification. */
 static void sse_request_progress(struct api_call *call)
 {
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
@@ -212,7 +214,7 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
 
 static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct kv_result *result)
 {
-    (void)result; /* if the barrier failed, authorize against the local state */
+    (void)result; /* if the read barrier failed, authorize against this node's copy of the users */
     struct watch_request request = {.key = call->key,
                                     .from = call->past.revision,
                                     .is_prefix = call->flags & IS_PREFIX,

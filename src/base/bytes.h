@@ -84,7 +84,7 @@ static inline void buffer_free(struct buffer *buffer)
 {
     if (buffer->data != NULL) buffer_free_memory(buffer); /* most buffers are empty */
 }
-/* Ensures capacity for `more` additional bytes. */
+/* Ensures that the buffer has capacity for `more` additional bytes. */
 void buffer_reserve(struct buffer *buffer, size_t more);
 void buffer_append(struct buffer *buffer, const void *data, size_t size);
 void buffer_append_string(struct buffer *buffer, const char *text);

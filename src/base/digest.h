@@ -34,7 +34,7 @@ void digest_get(const struct digest *digest, uint8_t *out, size_t out_bytes);
 
 /* ---- HMAC ---- */
 
-/* A reusable HMAC context. Creating one costs more than using it, so hot paths keep theirs. */
+/* A reusable HMAC context. Creating a context costs more than computing an HMAC, so hot paths reuse one. */
 struct hmac;
 
 /* The caller frees the result with hmac_free, which accepts NULL. */

@@ -28,7 +28,7 @@ struct hash_link {
 
 /* A zeroed struct is a valid, empty table. The struct may be moved. Callers may read `count`. */
 struct hash_table {
-    struct hash_link **buckets; /* its capacity is bucket_count, rounded up to a power of two */
+    struct hash_link **buckets; /* the array's capacity is bucket_count, rounded up to a power of two */
     size_t bucket_count;
     size_t count; /* number of entries */
 };
@@ -56,7 +56,7 @@ void hash_table_insert(struct hash_table *table, struct hash_link *link,
 void hash_table_remove(struct hash_table *table, struct hash_link *link, uint64_t hash);
 
 /* Merges buckets until there are at most two per entry (or the minimum number), and frees the memory of an empty table.
-   Takes time proportional to the number of removals since the last call. */
+   Takes time proportional to the number of entries removed since the table was last shrunk. */
 void hash_table_shrink(struct hash_table *table);
 
 /* Returns the next entry, or NULL after the last one. Between two calls, the caller may remove and free the entry that

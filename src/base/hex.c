@@ -21,8 +21,8 @@ void hex_encode_number(uint64_t number, char out[static HEX_NUMBER_DIGITS])
     memcpy(out, text, HEX_NUMBER_DIGITS);
 }
 
-/* OpenSSL's string decoder needs a NUL terminator, accepts uppercase, and leaves errors in the queue that TLS reads.
-   Use only its single-digit function. */
+/* OpenSSL's hex string decoder needs a NUL terminator, accepts uppercase, and leaves errors in the OpenSSL error queue,
+   which the TLS code reads. Decode one digit at a time instead. */
 bool hex_decode_number(struct bytes text, uint64_t *out)
 {
     if (text.size == 0 || text.size > HEX_NUMBER_DIGITS) return false;

@@ -1,5 +1,5 @@
 /*
- * key.h - the Ed25519 key pair (RFC 8032) with which a node authenticates. port/keys.h signs and verifies.
+ * key.h - the Ed25519 key pair (RFC 8032) with which a node authenticates. port/crypto.h signs and verifies.
  */
 #ifndef CORACLE_BASE_KEY_H
 #define CORACLE_BASE_KEY_H

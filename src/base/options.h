@@ -23,13 +23,13 @@ struct option_row {
     const char *name; /* without "--" */
     enum option_kind kind;
     void *value;             /* holds the default; set if the flag is given */
-    const char *placeholder; /* "PORT"; NULL for a switch */
+    const char *placeholder; /* the value's name in --help, such as "PORT"; NULL for a switch */
     const char *help;        /* one or two sentences; NULL if --help doesn't list the flag */
     uint64_t low, high;      /* range of a number or size; `high` = 0 means unlimited */
     const char *second_name; /* an alias, or NULL */
     const char *mistaken;    /* a common wrong name, or NULL; the error suggests `name` */
-    const char *implied;     /* value of a text flag given without one; NULL if required */
-    bool is_common;          /* shared by many commands; has its own help page */
+    const char *implied;     /* the value of a text flag that is given without "=value"; NULL if a value is required */
+    bool is_common;          /* the flag is shared by many subcommands, and listed on a separate help page */
 };
 
 /*
@@ -58,8 +58,8 @@ struct option_table {
     size_t row_count;
     size_t positional_min, positional_max; /* number of non-flag arguments */
     const char *environment;               /* help on environment variables, or NULL */
-    /* For a command that runs a child command. Receives the child's unparsed argument vector, or NULL if there is none.
-       The vector starts after "--", or at the first positional argument beyond positional_max. */
+    /* For a subcommand that runs a child process. Receives the child's unparsed argument vector, or NULL if none is
+       given. The vector starts after "--", or at the first positional argument beyond positional_max. */
     char ***command;
 };
 

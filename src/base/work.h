@@ -30,8 +30,9 @@
 /* nghttp2's cost per frame, and its worst-case cost per byte of a header block. */
 #define WORK_HTTP2_FRAME 100u
 #define WORK_HPACK_BYTE 16u
-/* Charged per frame for each open stream. nghttp2 looks up streams with a fixed hash function, so a client can choose
-   ids that collide. The worst case is several times this cost, but well-behaved clients are charged too. */
+/* Charged for each HTTP/2 frame, multiplied by the number of open streams. nghttp2 looks up streams with a fixed hash
+   function, so a client can choose stream ids that collide. The worst case costs several times this amount. The charge
+   is kept lower because well-behaved clients pay it too. */
 #define WORK_HTTP2_STREAM 4u
 /* jansson's cost of building and freeing a tree. */
 #define WORK_JSON_PARSE_BYTE 25u
@@ -40,7 +41,7 @@
 /* The budget of one step of time-sliced work: about a tenth of a loop iteration's budget. */
 #define WORK_STEP_MAX 1000000u
 
-/* The TLS model makes access a single load. */
+/* With the initial-exec model of thread-local storage, an access is a single load. */
 extern _Thread_local uint64_t work_counter __attribute__((tls_model("initial-exec")));
 
 static inline uint64_t work_done(void)

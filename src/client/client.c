@@ -29,7 +29,7 @@ struct endpoint_connection {
     struct net_stream *stream;
     uint32_t endpoint;
     bool connected, got_preface;
-    time_ns last_received_at; /* or when the connection attempt started */
+    time_ns last_received_at; /* if nothing has been received: when the connection attempt started */
     time_ns pinged_at;        /* 0 if no ping is outstanding */
 };
 
@@ -37,21 +37,23 @@ TAILQ_HEAD(call_list, client_call);
 
 struct client_call {
     struct client *client;
-    const struct client_handler *handler; /* NULL if the owner has canceled the call */
+    const struct client_handler *handler; /* NULL after client_cancel */
     void *user;
     TAILQ_ENTRY(client_call) in_all; /* client->timed or ->untimed */
     TAILQ_ENTRY(client_call) in_waiting;
-    const char *method; /* of a plain request; NULL for a gRPC call */
-    const char *path;   /* owned for a plain request, static for a gRPC call */
+    const char *method; /* the HTTP method of a REST request; NULL for a gRPC call */
+    const char *path;   /* owned for a REST request, static for a gRPC call */
     time_ns deadline;
-    uint32_t failures_max;                       /* fail when the client's consecutive failures reach this */
-    struct endpoint_connection *connection;      /* NULL while the call is waiting */
-    struct http2_stream *http2;                  /* NULL while the call is waiting */
+    /* The call fails when the client's count of consecutive endpoint failures reaches this value. */
+    uint32_t failures_max;
+    struct endpoint_connection *connection;      /* NULL while the call is waiting to be sent */
+    struct http2_stream *http2;                  /* NULL while the call is waiting to be sent */
     const struct client_endpoint *last_endpoint; /* NULL until the call is first sent */
-    struct buffer messages;                      /* length-prefixed copies for retries, until a response arrives */
+    /* length-prefixed copies of the request messages, kept for retries until a response arrives */
+    struct buffer messages;
     bool idempotent, has_leader;
     bool ended;
-    bool responded;        /* a message has arrived */
+    bool responded;        /* a response message has arrived */
     bool in_doubt;         /* an earlier attempt may have been executed */
     uint32_t token_number; /* generation of the auth token that was sent */
     unsigned new_tokens;   /* number of retries with a new auth token */
@@ -74,7 +76,7 @@ struct client {
     struct client_endpoints endpoints;
     struct endpoint_connection *current;
     LIST_HEAD(, endpoint_connection) draining; /* connections that get no new calls */
-    struct call_list timed;                    /* by deadline */
+    struct call_list timed;                    /* calls that have a timeout, sorted by deadline */
     struct call_list untimed;
     struct call_list waiting;
     struct buffer out;
@@ -92,7 +94,7 @@ struct client {
     char *user_name;             /* NULL if there is no user */
     struct buffer login;         /* the encoded Authenticate request; empty without a user */
     struct buffer token;         /* the auth token; may be empty */
-    struct buffer authorization; /* Authorization header for plain requests; may be empty */
+    struct buffer authorization; /* Authorization header for REST requests; may be empty */
     enum token_state token_state;
     uint32_t token_number;          /* generation of the current auth token */
     struct client_call *token_call; /* the Authenticate call in flight; other calls wait for it */
@@ -168,7 +170,7 @@ static void inherit_login_error(struct client_call *call)
     buffer_append(&call->text, login->text.data, login->text.size);
 }
 
-/* Returns true if a server may have read the call. */
+/* Returns true if the request was sent, so that a server may have received it. */
 static bool is_call_in_flight(const struct client_call *call)
 {
     return call->http2 != NULL && call->connection->got_preface;
@@ -275,7 +277,8 @@ static void fail_waiting_calls(struct client *client, const struct client_outcom
     struct client_call *call;
     TAILQ_FOREACH (call, &client->waiting, in_waiting) {
         if (at_once) expire_call_soon(call);
-        if (call->in_doubt) continue; /* its outcome stays unknown */
+        /* An earlier attempt may have been executed, so keep reporting an unknown outcome. */
+        if (call->in_doubt) continue;
         call->error = outcome->error;
         call->status = outcome->status;
         call->last_endpoint = outcome->endpoint;
@@ -298,7 +301,7 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
         return;
     }
 
-    /* During a password rotation, the cluster and the credential source briefly disagree. */
+    /* During a password rotation, the cluster and the credential source may briefly have different passwords. */
     bool may_be_rotating = outcome->error == ERR_BAD_PASSWORD && client->has_logged_in && client->password_can_change &&
                            !grace_is_over(client, &client->login_until);
     if (may_be_rotating) client->resume_at = loop_now(client->loop) + LOGIN_PAUSE;
@@ -372,8 +375,9 @@ static void unlink_connection(struct endpoint_connection *connection)
     }
 }
 
-/* Closes a connection. Its calls are retried on another connection, or fail. An endpoint that never sent its HTTP/2
-   preface counts as failed, even if no calls remain. A server that closes an idle connection doesn't. */
+/* Closes a connection. Its calls are retried on another connection, or fail. The endpoint counts as failed if it
+   never sent its HTTP/2 preface, even if no calls remain. Closing an idle, established connection doesn't count as a
+   failure. */
 static void client_close_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
@@ -412,7 +416,7 @@ static void record_attempt(struct client_call *call, enum error error, enum grpc
     buffer_set(&call->text, text);
 }
 
-/* Returns the outcome of an attempt. For a plain request, `message` receives the error message. */
+/* Returns the outcome of one attempt of a call. For a REST request, `message` receives the error message. */
 static struct client_outcome attempt_outcome(const struct endpoint_connection *connection,
                                              const struct http2_client_outcome *http2, struct buffer *message)
 {
@@ -445,7 +449,7 @@ static void client_call_closed(void *user, struct http2_stream *http2_call, cons
     struct buffer message = {0};
     struct client_outcome outcome = attempt_outcome(connection, http2, &message);
     bool again = error_may_retry(outcome.error) || (call->idempotent && outcome.status == GRPC_UNAVAILABLE);
-    /* Retrying the same witness is useless. */
+    /* A witness serves no clients, so don't retry if it is the only endpoint. */
     if (outcome.error == ERR_WITNESS && client->endpoints.count == 1) again = false;
     bool new_token = !call->responded && needs_new_token(call, outcome.text);
     if ((again || new_token) && !call->responded) {
@@ -500,7 +504,7 @@ static void client_stream_closed(void *user, enum net_close_reason reason)
     client_close_connection(connection);
 }
 
-/* client_process does the rest at the end of the loop iteration. */
+/* Only records the connection. client_process sends the waiting calls at the end of the loop iteration. */
 static void client_stream_connected(void *user)
 {
     struct endpoint_connection *connection = user;
@@ -572,9 +576,9 @@ static void send_call(struct client_call *call, struct endpoint_connection *conn
     if (call->ended) http2_finish(call->http2, NULL, 0);
 }
 
-/* Returns true if the call can be sent now. Calls normally wait for the server's HTTP/2 preface. A node that is still
-   waiting for its peers sends the preface only in response to a plain request, so a GET, which is harmless, is sent
-   first. */
+/* Returns true if the call can be sent now. Calls normally wait for the server's HTTP/2 preface. However, a node that
+   is still waiting for its peers sends the preface only after it receives a REST request. A GET changes nothing, so it
+   may be sent before the preface. */
 static bool may_send_call(const struct client_call *call, const struct endpoint_connection *connection)
 {
     const struct client *client = call->client;
@@ -618,7 +622,7 @@ static time_ns connection_deadline(const struct endpoint_connection *connection)
     const struct client *client = connection->client;
     if (client->paused) return TIME_NS_NEVER;
     if (!connection->got_preface) {
-        /* The server may have lost power since it accepted the connection. */
+        /* Time out even with a single endpoint: the server may have lost power since it accepted the connection. */
         time_ns timeout = CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT;
         return connection->last_received_at + (client->endpoints.count > 1 ? CLIENT_CONNECT_TIMEOUT : timeout);
     }

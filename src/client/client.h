@@ -42,7 +42,8 @@
    CLIENT_KEEPALIVE_TIMEOUT. etcd allows one ping every 5 s. */
 #define CLIENT_KEEPALIVE_TIME (6 * TIME_NS_PER_S)
 #define CLIENT_KEEPALIVE_TIMEOUT (3 * TIME_NS_PER_S)
-/* How long previously accepted credentials may be rejected before waiting calls fail. */
+/* If a server rejects credentials that have worked before, the client retries for this long before it fails the waiting
+   calls. */
 #define CLIENT_CREDENTIALS_GRACE (15 * TIME_NS_PER_S)
 
 struct client;
@@ -65,21 +66,22 @@ struct client_outcome {
 struct client_handler {
     /* A message has arrived. The view is valid until the callback returns. */
     void (*message)(void *user, struct bytes message);
-    /* The last callback of this call. The callback may open the next call. */
+    /* The final callback of an RPC. It may open a new RPC. */
     void (*closed)(void *user, const struct client_outcome *outcome);
 };
 
 struct client_request {
-    /* The HTTP method of a plain request, such as "GET" (static), or NULL for a gRPC call. A plain request sends its
-       one message, if any, as the body, and receives a successful response's body as its only message. */
+    /* The HTTP method of a REST request, such as "GET" (a static string), or NULL for a gRPC call. For a REST request,
+       the message passed to client_send becomes the body, and the body of a successful response is delivered as a
+       single message. */
     const char *method;
-    const char *path; /* static for gRPC ("/etcdserverpb.KV/Put"); copied for a plain request */
+    const char *path; /* static for gRPC ("/etcdserverpb.KV/Put"); copied for a REST request */
     const struct client_handler *handler;
     void *user;
     time_ns timeout; /* for the whole call, retries included; above 0; TIME_NS_NEVER if there is none */
     bool once;       /* fail once each endpoint has failed, instead of retrying */
     bool idempotent; /* safe to execute twice */
-    bool has_leader; /* a member without a leader fails the call instead of queuing it */
+    bool has_leader; /* if the member has no leader, it must fail the call instead of queuing it */
 };
 
 /* `net` and `loop` are borrowed. The endpoints (1 to CLIENT_ENDPOINTS_MAX) are copied. `first` is the one that is tried
@@ -98,19 +100,19 @@ void client_set_user(struct client *client, const char *name, const char *passwo
 /* A user and password, or an auth token. All pointers are borrowed. */
 struct client_credentials {
     const char *user, *password; /* both NULL if there is no user */
-    const char *password_file;   /* its first line is the password, which is reread for each login; may be NULL */
+    const char *password_file;   /* a file whose first line is the password; reread for each login; may be NULL */
     const char *token;           /* an auth token; NULL if there is none */
 };
 
-/* Lets the owner rotate credentials while the client runs. */
+/* Callbacks that let the application rotate credentials while the client runs. */
 struct client_credential_source {
     /* Called before each connection, so that the network's certificates can be reloaded. */
     void (*before_connect)(void *user);
-    /* Called before each use of the password. Returns the current one, which the client copies, or NULL if it can't
-       change. */
+    /* Called before each use of the password. Returns the current password, which the client copies, or NULL if the
+       password never changes. */
     const char *(*password)(void *user);
 };
-/* `source` is static. */
+/* `source` isn't copied, and must have static lifetime. */
 void client_set_credential_source(struct client *client, const struct client_credential_source *source, void *user);
 
 /* Appends the value of a Basic Authorization header (RFC 7617). */
@@ -124,8 +126,8 @@ struct bytes client_auth_token(const struct client *client);
 void client_renew_auth_token(struct client *client);
 
 /*
- * Does all pending work: connects, sends, and fails calls that have timed out. Call it at the end of each loop
- * iteration, and after opening calls outside the loop. Returns the deadline for the next call of this function, or
+ * Does all pending work: connects, sends, and fails RPCs that have timed out. Call it at the end of each loop
+ * iteration, and after opening RPCs outside the loop. Returns the time by which it must be called again, or
  * TIME_NS_NEVER.
  */
 time_ns client_process(struct client *client);

@@ -77,26 +77,26 @@ struct client_endpoints {
     struct client_endpoint list[CLIENT_ENDPOINTS_MAX];
     uint32_t count;
     uint32_t current;
-    uint32_t failures;                                       /* consecutive; the owner resets it on success */
-    enum client_failure last_failures[CLIENT_ENDPOINTS_MAX]; /* per endpoint; recorded by the owner */
+    uint32_t failures; /* consecutive failures; the caller resets this on success */
+    enum client_failure last_failures[CLIENT_ENDPOINTS_MAX]; /* per endpoint; recorded by the caller */
     char untrusted[CLIENT_ENDPOINTS_MAX][CLIENT_UNTRUSTED_BYTES];
-    bool responded; /* some endpoint has responded at least once; set by the owner */
+    bool responded; /* some endpoint has responded at least once; set by the caller */
 };
 
 /* `count` is 1 to CLIENT_ENDPOINTS_MAX. `first` is taken modulo `count`. */
 struct client_endpoints client_endpoints_of(const struct client_endpoint *list, uint32_t count, uint32_t first);
 void client_endpoints_next(struct client_endpoints *endpoints);
-/* Counts a failure of the current endpoint. Returns true if all endpoints have now failed in this round. The owner then
-   backs off or aborts. */
+/* Counts a failure of the current endpoint. Returns true if all endpoints have now failed in this round. The caller
+   then backs off or aborts. */
 bool client_endpoints_count_failure(struct client_endpoints *endpoints);
 /* Returns true if retrying is useless: certificate verification failed at every endpoint, and none has ever responded.
    A client that has connected before keeps retrying, since its certificate may be accepted again. */
 bool client_endpoints_never_trusted(const struct client_endpoints *endpoints);
-/* Returns true if a certificate is rejected at more than half of the endpoints. A member that is down must not hide
-   that a certificate has expired. */
+/* Returns true if certificate verification failed at more than half of the endpoints. A majority suffices, so that an
+   expired certificate is reported even while some member is down. */
 bool client_endpoints_are_mostly_untrusted(const struct client_endpoints *endpoints);
-/* Returns the backoff before the next round. It grows by CLIENT_RETRY_PAUSE every eight failed rounds, so it adds
-   little to a short outage. */
+/* Returns the delay before all endpoints are tried again. The delay grows by CLIENT_RETRY_PAUSE only every eight failed
+   rounds, so the client reconnects quickly after a short outage. */
 time_ns client_endpoints_backoff(const struct client_endpoints *endpoints);
 
 /* Classifies the failure of an endpoint whose stream closed before it responded. */

@@ -5,7 +5,7 @@
 #include "http/http2_client.h"
 
 #define MESSAGE_BYTES_MAX (64u * 1024 * 1024)
-/* Limits the output of one load_calls_out. The owner sends it before requesting more. */
+/* Limits the output of one load_calls_out. The load generator sends that output before it requests more. */
 #define OUT_BYTES_MAX (256u * 1024)
 
 struct load_calls {
@@ -182,7 +182,8 @@ void load_caller_handle_response(struct load_caller *caller, struct bytes messag
     on_response(user, caller, &response);
 }
 
-/* For a unary call, the status that follows a message is always OK. */
+/* A unary call is completed as soon as its response message arrives, because the status that follows a message is
+   always OK. */
 static void load_calls_on_message(void *user, struct http2_stream *call, struct bytes message)
 {
     struct load_calls *calls = user;

@@ -13,11 +13,11 @@
 
 struct load_calls; /* one connection */
 
-/* A logical client with at most one call in flight, embedded in a struct of the owner. A zeroed struct is a valid new
-   caller; zero it again to reuse it after its connection is freed. */
+/* One simulated client, with at most one RPC in flight. The load generator embeds it in its own struct. A zeroed struct
+   is a valid new caller. To reuse it after its connection is freed, zero it again. */
 struct load_caller {
     void *call;                /* the current call, or the stream that renews the lease */
-    enum client_method method; /* of that call */
+    enum client_method method; /* the method of `call` */
     uint64_t lease;            /* the caller's lease; 0 before it was granted */
 };
 
@@ -40,10 +40,10 @@ typedef void load_response_callback(void *user, struct load_caller *caller, cons
 void load_caller_handle_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
                                  void *user);
 
-/* `secured` is as in http2_client_new. `token` is a borrowed auth token, or NULL. */
+/* `secured` is true if the connection uses TLS. `token` is a borrowed auth token, or NULL. */
 struct load_calls *load_calls_new(const char *authority, bool secured, const char *token,
                                   load_response_callback *on_response, void *user);
-/* Calls in flight get no callback. */
+/* Frees the connection. RPCs in flight get no callback. */
 void load_calls_free(struct load_calls *calls);
 /* Returns false if the connection must be closed. */
 bool load_calls_feed(struct load_calls *calls, struct bytes bytes);
@@ -58,7 +58,7 @@ void load_call_get(struct load_calls *calls, struct load_caller *caller, struct 
    or else gets the key. */
 void load_call_update(struct load_calls *calls, struct load_caller *caller, struct bytes key, struct bytes value,
                       uint64_t expected_revision);
-/* Grants a lease on the first call. Later calls renew it, on a stream. */
+/* Grants a lease if the caller has none yet. Otherwise renews the caller's lease on a keep-alive stream. */
 void load_call_lease(struct load_calls *calls, struct load_caller *caller, uint64_t ttl_s);
 /* Adds a watcher for `key` to the caller's stream, starting at `from_revision` (0 means now). The callback runs for the
    watcher's creation and for each event. */

@@ -16,7 +16,7 @@ const struct client_method_row *client_method_row(enum client_method method)
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena)
 {
     ProtobufCMessage *unpacked;
-    /* No memory limit: the caller requested this response. */
+    /* Don't limit the decoded size: the client itself requested this response. */
     enum protobuf_verdict verdict = protobuf_unpack(type, message, SIZE_MAX, arena, &unpacked, NULL);
     return verdict == PROTOBUF_OK ? unpacked : NULL;
 }
@@ -33,5 +33,6 @@ int64_t client_watch_next(int64_t start_revision, const Etcdserverpb__WatchRespo
 {
     if (response->n_events > 0) return response->events[response->n_events - 1]->kv->mod_revision + 1;
     if (response->canceled || (response->created && start_revision != 0)) return start_revision;
-    return response->header->revision + 1; /* a new watch from now, or a progress notification */
+    /* A newly created watch without a start revision, or a progress notification. */
+    return response->header->revision + 1;
 }

@@ -15,7 +15,7 @@
 #include "proto/etcd/v3lock.pb-c.h"
 
 enum {
-    CALL_IDEMPOTENT = 1, /* safe to execute twice; a lease identifies a repeated lock or campaign */
+    CALL_IDEMPOTENT = 1, /* safe to execute twice; a repeated lock or campaign request is recognized by its lease */
     CALL_NEEDS_LEADER = 2,
     CALL_STREAM = 4, /* the client may send more than one message */
 };
@@ -106,8 +106,9 @@ ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct b
 Etcdserverpb__WatchRequest client_watch_request(Etcdserverpb__WatchCreateRequest *create);
 /*
  * Returns the revision from which to resume a watch whose stream closes after `response`, without missing or repeating
- * an event. `start_revision` is the watch's current start revision; 0 means now. Not for watches with `fragment`. The
- * header's revision won't do: it is the store's revision, which a lagging watch hasn't reached.
+ * an event. `start_revision` is the watch's current start revision; 0 means now. Watches with `fragment` aren't
+ * supported. The revision in the response header isn't always usable: it is the store's current revision, which a
+ * lagging watch hasn't reached.
  */
 int64_t client_watch_next(int64_t start_revision, const Etcdserverpb__WatchResponse *response);
 

@@ -23,7 +23,8 @@ static const struct {
     {"etcdserver: leader changed", ERR_LEADER_CHANGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: a witness serves no clients", ERR_WITNESS},
-    {"etcdserver: user name is empty", ERR_ANONYMOUS}, /* the caller's name, or that of a user being added */
+    /* Sent to an anonymous caller, and also when adding a user without a name. */
+    {"etcdserver: user name is empty", ERR_ANONYMOUS},
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},
     {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
@@ -41,7 +42,8 @@ static const struct {
 
 enum error client_call_error(enum grpc_status status, struct bytes text)
 {
-    /* This message is used for two errors; see api/etcd/error.h. */
+    /* This text is sent for both an exceeded quota and a full disk. The status tells them apart
+       (api/etcd/etcd_error.h). */
     if (status == GRPC_UNAVAILABLE && bytes_equal(text, bytes_of_string(NO_SPACE_TEXT))) return ERR_NO_SPACE;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (bytes_equal(text, bytes_of_string(texts[i].text))) return texts[i].error;

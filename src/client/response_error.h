@@ -2,7 +2,7 @@
  * response_error.h - maps errors in etcd API and REST responses to base/error.h, so that the same retry rules apply to
  * both.
  *
- * api/etcd/error.h is the inverse mapping. If a message means different things in etcd and Coracle, the more
+ * api/etcd/etcd_error.h is the inverse mapping. If a message means different things in etcd and Coracle, the more
  * conservative meaning is used.
  */
 #ifndef CORACLE_CLIENT_RESPONSE_ERROR_H

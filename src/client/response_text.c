@@ -142,7 +142,7 @@ static void json_fields(const ProtobufCMessage *message, bool hex_ids, struct bu
     }
 }
 
-/* Appends the header's fields, but not its name. */
+/* Appends the response header's fields inline, without an enclosing "header" object. */
 static void json_header(const Etcdserverpb__ResponseHeader *header, struct buffer *out)
 {
     size_t before = out->size;
@@ -220,7 +220,7 @@ void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct b
 
 enum field_form {
     FORM_LINE,     /* one line for each value */
-    FORM_POSITIVE, /* no line if it is 0 */
+    FORM_POSITIVE, /* no line if the value is 0 */
     FORM_LIST,     /* all values in one line, as [a b] */
     FORM_ROW,      /* all values in one line, as "a" "b" */
     FORM_PART,     /* a submessage; `text` prefixes the names of its fields */
@@ -312,7 +312,8 @@ static void fields_value(const ProtobufCFieldDescriptor *field, const uint8_t *a
 static void fields_line(const char *prefix, const char *text, const ProtobufCFieldDescriptor *field, const uint8_t *at,
                         bool hex_ids, struct buffer *out)
 {
-    const char *gap = field->type == PROTOBUF_C_TYPE_ENUM && strcmp(text, "PermType") == 0 ? "  " : " "; /* as etcd */
+    /* Etcdctl prints two spaces before a permission type. */
+    const char *gap = field->type == PROTOBUF_C_TYPE_ENUM && strcmp(text, "PermType") == 0 ? "  " : " ";
     buffer_append_format(out, "\"%s%s\" :%s", prefix, text, gap);
     fields_value(field, at, hex_ids, out);
     buffer_append_byte(out, '\n');

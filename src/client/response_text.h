@@ -2,8 +2,8 @@
  * response_text.h - formats etcd API responses exactly as etcdctl 3.7 does with -w json and -w fields, for scripts that
  * parse its output.
  *
- * This JSON differs from that of etcd's gateway (client_to_json): integers and enums are JSON numbers, each result in a
- * transaction is wrapped in "Response", and lease responses inline the header's fields.
+ * This JSON differs from that of etcd's gateway (codec/transcode.h): integers and enums are JSON numbers, each result
+ * in a transaction is wrapped in "Response", and lease responses inline the header's fields.
  */
 #ifndef CORACLE_CLIENT_RESPONSE_TEXT_H
 #define CORACLE_CLIENT_RESPONSE_TEXT_H

@@ -35,7 +35,7 @@ static bool decode_padded(struct bytes text, bool allows_unused_bits, uint8_t *o
     if (!decode_groups(text.data, groups * 4, out)) return false;
     if (rest == 0) return true;
 
-    /* OpenSSL always writes three bytes per group, which could overflow `out`. */
+    /* OpenSSL always writes three bytes per group, so decode the short last group into a temporary buffer. */
     uint8_t digits[4] = {'A', 'A', 'A', 'A'}, last[3];
     memcpy(digits, text.data + groups * 4, rest + 1);
     if (!decode_groups(digits, sizeof digits, last)) return false;

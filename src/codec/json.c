@@ -323,7 +323,7 @@ static json_t *parse_within_limits(struct bytes text, size_t flags, size_t value
 
     json_error_t error;
     work_add(text.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
-    flags |= JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL; /* no error above INT64_MAX */
+    flags |= JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL; /* else huge integers fail */
     json_t *rounded = json_loadb((const char *)text.data, text.size, flags, &error);
     if (rounded == NULL) {
         enum json_error_code code = json_error_code(&error);
@@ -386,7 +386,7 @@ bool json_get_flag(const json_t *object, const char *name)
     return json_is_true(json_object_get(object, name));
 }
 
-/* JSON allows DEL and the control characters U+0080 to U+009F in strings, but a terminal would obey them. */
+/* Writes a JSON string, also escaping DEL and U+0080 to U+009F, which a terminal would treat as control codes. */
 static void append_terminal_safe_string(struct buffer *out, struct bytes text)
 {
     struct buffer quoted = {0};

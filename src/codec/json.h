@@ -57,7 +57,7 @@ const char *json_get_text(const json_t *object, const char *name);
 int64_t json_get_integer(const json_t *object, const char *name);
 bool json_get_flag(const json_t *object, const char *name);
 
-/* Appends the value in one line, with all control characters escaped. `space` follows each comma and colon. */
+/* Appends the value in one line, with control characters escaped. The string `space` follows each comma and colon. */
 void json_append_value(struct buffer *out, const json_t *value, const char *space);
 
 /* ---- writing ---- */

@@ -15,7 +15,7 @@
 struct validator {
     size_t memory_bytes;
     size_t memory_bytes_max;
-    bool allows_zero_bytes; /* in strings */
+    bool allows_zero_bytes; /* strings may contain NUL bytes */
     struct buffer *problem;
 };
 
@@ -83,7 +83,7 @@ static enum protobuf_verdict check_protobuf_message(struct validator *validator,
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, protobuf_field_number(&read));
         if (field == NULL) {
-            /* A scalar takes at most ten bytes. A length-delimited field also takes its content. */
+            /* protobuf-c copies an unknown field: up to ten bytes of varint, plus any length-delimited content. */
             validator->memory_bytes += sizeof(ProtobufCMessageUnknownField) + arena_rounded_size(read.bytes.size + 16);
             continue;
         }

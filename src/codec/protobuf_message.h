@@ -23,9 +23,8 @@
 #define PROTOBUF_DEPTH_MAX 320u
 
 /*
- * The most memory that one message may unpack to, in addition to its own size. The largest request that etcd accepts
- * has 1.5 MiB. Unpacked, it needs 38 MiB if it consists of the smallest possible puts, and 3 MiB if their values have
- * 256 bytes.
+ * The memory limit for unpacking one message, in addition to its own size. etcd's largest request (1.5 MiB) unpacks to
+ * 38 MiB if it consists of the smallest possible puts, and to 3 MiB if their values have 256 bytes.
  */
 #define PROTOBUF_MEMORY_BYTES_MAX (64u << 20)
 
@@ -47,8 +46,8 @@ enum protobuf_verdict protobuf_check(const ProtobufCMessageDescriptor *type, str
 bool protobuf_is_well_formed(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *problem);
 
 /*
- * Checks and unpacks a message. *out is a struct of `type`. All of it is in `arena`, so it is freed when the arena is
- * reset, and never by protobuf-c's free. The result doesn't refer to `message`.
+ * Validates and unpacks a message into *out, a struct of `type` that doesn't refer to `message`. The struct is
+ * allocated in `arena` and freed with it; never pass it to protobuf-c's free function.
  */
 enum protobuf_verdict protobuf_unpack(const ProtobufCMessageDescriptor *type, struct bytes message,
                                       size_t memory_bytes_max, struct arena *arena, ProtobufCMessage **out,

@@ -13,7 +13,7 @@
 /* A submessage's length precedes its content, but is known only afterward. So headers (tag and length) are collected
    separately and merged in at the end. Each byte is then copied once, regardless of nesting depth. */
 struct submessage_header {
-    size_t offset; /* in `content` */
+    size_t offset; /* where the header belongs in `content` */
     uint32_t field_number;
     size_t size; /* of the submessage, including nested headers */
 };
@@ -201,7 +201,7 @@ static bool is_default_value(const ProtobufCFieldDescriptor *field, const struct
     return (is_truncated ? (uint32_t)read->value : read->value) == 0;
 }
 
-/* Writes what comes before a value: a comma within the open list, or else the field's name. */
+/* Writes what precedes a value: only a comma if the field's array is already open, otherwise also the field's name. */
 static void begin_json_value(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field)
 {
     if (object->list != NULL && object->list != field) buffer_append_byte(out, ']');

@@ -138,7 +138,7 @@ struct grpc_call {
     struct http1_request *head; /* of a plain request, without its body */
     size_t head_bytes;
     struct buffer body;
-    size_t expected_bytes; /* without content-length: body size requested so far */
+    size_t expected_bytes; /* for a body without content-length: the size that flow control has been asked to allow */
 };
 
 static void account_call_buffers(struct grpc_call *call)
@@ -198,7 +198,7 @@ static void finish_with_status(struct http2_stream *stream, int http_status, enu
     if (text.size > GRPC_TEXT_BYTES_MAX) text.size = GRPC_TEXT_BYTES_MAX;
     if (text.size > 0) {
         grpc_text_encode(text, &call->status_text);
-        work_add_key_visits(call->status_text.size); /* the text may quote a large header */
+        work_add_key_visits(call->status_text.size); /* charge for the text, which may quote a large header */
         account_call_buffers(call);
         call->trailers[count++] =
             (struct http2_field){bytes_of_string("grpc-message"), buffer_bytes(&call->status_text), false};

@@ -51,25 +51,25 @@ struct grpc_request {
     const struct http2_request *http;
 };
 
-/* The rules of struct http2_handler apply; `message` and `half_closed` also run inside grpc_resume. Only http_head
-   and `rejected` may be NULL. */
+/* The callback rules of struct http2_handler apply. In addition, `message` and `half_closed` may run inside
+   grpc_resume. Only `http_head` and `rejected` may be NULL. */
 struct grpc_handler {
-    /* A call has started. Set its user pointer here. The callback may respond immediately. */
+    /* An RPC has started. The callback sets the stream's user pointer, and may respond immediately. */
     void (*call)(void *user, struct http2_stream *stream, const struct grpc_request *request);
     /* A complete message, possibly empty, has arrived. The view is valid until the callback returns. */
     void (*message)(void *user, struct http2_stream *stream, struct bytes message);
-    /* The client has finished sending. Not called for a finished call. The owner may respond to a unary call as soon as
-       its message arrives, without waiting for this callback. */
+    /* The client has finished sending. Not called if the server has already finished the RPC. The server may respond to
+       a unary RPC as soon as its message arrives, without waiting for this callback. */
     void (*half_closed)(void *user, struct http2_stream *stream);
 
-    /* The headers of a plain request have arrived, and a body follows. The views are valid during the callback. */
+    /* The headers of a non-gRPC request have arrived, and a body follows. The views are valid during the callback. */
     void (*http_head)(void *user, const struct http1_request *request);
-    /* A plain request has arrived with its complete body. Respond with http2_respond, or with http2_begin, http2_send
-       and http2_finish. From now on, the stream's user pointer belongs to the owner. The views are valid until the
+    /* A non-gRPC request has arrived with its complete body. Respond with http2_respond, or with http2_begin,
+       http2_send and http2_finish. The handler may now set the stream's user pointer. The views are valid until the
        callback returns. `request->keep_alive` is true. */
     void (*http_request)(void *user, struct http2_stream *stream, const struct http1_request *request);
 
-    /* The send buffer of a call or plain request has drained to its low-water mark. */
+    /* The stream's send buffer has drained to its low-water mark. */
     void (*drained)(void *user, struct http2_stream *stream);
     /* The stream's last callback: the response was sent (NO_ERROR), the call was canceled, or the connection closed. */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
@@ -105,7 +105,7 @@ void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 
 /* Ends the call. `text` is the error message in UTF-8, which is percent-encoded here. `text` may be "" or NULL. */
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text);
-/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if this layer failed the call because of an invalid message, else ERR_OK. */
+/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if the RPC failed because of an invalid message frame, else ERR_OK. */
 enum error grpc_rejection(const struct http2_stream *stream);
 
 /*
@@ -134,9 +134,9 @@ void grpc_resume(struct http2_stream *stream);
 enum grpc_frame_result {
     GRPC_FRAME_MORE,       /* all input was consumed, and more is needed */
     GRPC_FRAME_MESSAGE,    /* *message is complete */
-    GRPC_FRAME_TOO_LARGE,  /* its size is in `length` */
+    GRPC_FRAME_TOO_LARGE,  /* the message's size is in grpc_frame.length */
     GRPC_FRAME_COMPRESSED, /* compressed messages aren't supported */
-    GRPC_FRAME_MALFORMED,  /* the first byte is neither 0 nor 1; it is in `flag` */
+    GRPC_FRAME_MALFORMED,  /* the first byte (grpc_frame.flag) is neither 0 nor 1 */
 };
 
 /* A zeroed struct is a valid initial state. */
@@ -150,8 +150,8 @@ struct grpc_frame {
 void grpc_frame_free(struct grpc_frame *frame);
 
 /*
- * Consumes bytes from the front of *input. The returned message is valid until the next call, or until the input is
- * freed. After an error, the struct can only be freed.
+ * Consumes bytes from the front of *input. *message is valid until grpc_frame_next is called again, or until the input
+ * is freed. After an error, `frame` can only be freed.
  */
 enum grpc_frame_result grpc_frame_next(struct grpc_frame *frame, struct bytes *input, size_t message_bytes_max,
                                        struct bytes *message);

@@ -19,9 +19,9 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
-/* Enough for a fully percent-encoded 64 KiB key in the path, plus the rest of the line. */
+/* The longest request line: enough for a fully percent-encoded 64 KiB store key, plus the rest of the line. */
 #define HTTP1_REQUEST_LINE_BYTES_MAX (208u * 1024)
-/* For headers and trailers combined. Enterprise auth tokens list all of a user's groups, and can reach tens of KiB. */
+/* The limit for headers plus trailers. Auth tokens that list all of a user's groups can reach tens of KiB. */
 #define HTTP1_HEADERS_BYTES_MAX (64u * 1024)
 #define HTTP1_HEADER_COUNT_MAX 100u
 #define HTTP1_AHEAD_BYTES_MAX (16u * 1024) /* pipelined input buffered while a request is in progress */
@@ -78,8 +78,8 @@ enum error http1_parser_next(struct http1_parser *parser, struct http1_request *
    true only once for each request. */
 bool http1_parser_wants_continue(struct http1_parser *parser);
 
-/* Returns true if the headers of a request are complete, and its body is still arriving. *out then has everything but
-   the body. The views live until the next call of any function here. Returns true only once for each request. */
+/* Returns true, once per request, if the headers are complete and the body is still arriving. *out is then the request
+   without its body. Its views are valid until the parser is used again. */
 bool http1_parser_head(struct http1_parser *parser, struct http1_request *out);
 
 /* Returns true if the connection is idle between requests: no byte of a next request is buffered. */
@@ -149,7 +149,7 @@ const char *http1_reason(int status);
 struct bytes http_skip(struct bytes text, size_t count);
 
 /* Works like strsep(3) on a view. Returns the part before the first separator, and leaves the part after it in *text.
-   If there is no separator, returns all of it and leaves NULL data. */
+   If there is no separator, returns the entire text and sets text->data to NULL. */
 struct bytes http_split(struct bytes *text, uint8_t separator);
 
 enum http1_method http_method_of(struct bytes name);

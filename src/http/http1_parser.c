@@ -24,26 +24,26 @@ struct incoming {
     struct buffer body;           /* without chunk framing */
     struct http1_header *headers; /* views into `head`, created once it is complete */
     struct http1_request request; /* without the body */
-    uint64_t missing_bytes;       /* of the body or the chunk */
+    uint64_t missing_bytes;       /* bytes still to come in the body or the current chunk */
     size_t header_bytes;          /* counted toward HTTP1_HEADERS_BYTES_MAX */
     uint32_t empty_line_count;    /* before the request line */
     bool version_1_0;
     bool expects_continue; /* the client waits for 100 Continue */
-    bool head_was_read;    /* by http1_parser_head */
+    bool head_was_read;    /* http1_parser_head has returned the headers */
 };
 
 struct http1_parser {
     size_t body_bytes_max;
     enum error error; /* sticky parse error, or ERR_OK */
     struct buffer input;
-    size_t parsed_bytes;   /* at the front of `input` */
+    size_t parsed_bytes;   /* bytes at the front of `input` that are already parsed */
     size_t searched_bytes; /* unparsed bytes known to contain no LF; avoids quadratic rescans */
     struct incoming incoming;
 };
 
 /* ---- characters (RFC 9110 §5.5, §5.6) ---- */
 
-/* A field name is a token like a method, but nghttp2's check of names is for HTTP/2, and rejects uppercase. */
+/* Checks for an RFC 9110 token. Uses nghttp2's method check, because its header name check rejects uppercase. */
 static bool is_http_token(struct bytes text)
 {
     return nghttp2_check_method(text.data, text.size);
@@ -186,7 +186,7 @@ static enum error read_field_line(struct http1_parser *parser, struct bytes *lin
     return is_http_token(name) && value.data != NULL && is_field_value(value) ? ERR_OK : ERR_BAD_REQUEST;
 }
 
-/* Returns how many headers have the name. *value is that of the last one. */
+/* Returns the number of headers with this name, and sets *value to the value of the last one. */
 static size_t count_headers(const struct http1_request *request, const char *name, struct bytes *value)
 {
     size_t count = 0;
@@ -294,7 +294,7 @@ static enum error read_body_data(struct http1_parser *parser, enum parse_stage n
     struct bytes data = unparsed(parser);
     if (data.size > incoming->missing_bytes) data.size = (size_t)incoming->missing_bytes;
 
-    /* The capacity doubles as data arrives, but never exceeds a Content-Length. */
+    /* The body buffer doubles as data arrives, but never grows beyond the Content-Length. */
     size_t length = body->size + (size_t)incoming->missing_bytes;
     if (incoming->parse_stage == LENGTH_BODY && data.size > body->capacity - body->size &&
         2 * body->capacity > length) {

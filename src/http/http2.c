@@ -12,15 +12,15 @@
 
 /* Compact a send buffer once its sent prefix reaches this size and half of the buffer. */
 #define COMPACT_BYTES_MIN (64u * 1024)
-/* nghttp2 silently drops a larger header block. This is above the largest grpc-message, percent-encoded. */
+/* nghttp2 silently drops outgoing header blocks above this size. It exceeds the largest encoded grpc-message. */
 #define SENT_HEADER_BYTES_MAX (1024u * 1024)
 
 /* ---- memory ---- */
 
-/* A call allocates a dozen small blocks, so many concurrent calls overflow malloc's thread cache. Free blocks are
-   therefore pooled by size until the next sweep. Sanitized builds disable the pool, which would hide use after free. */
+/* Each RPC allocates a dozen small blocks, so many concurrent RPCs overflow malloc's thread cache. Free blocks are
+   therefore pooled by size until http2_sweep. Sanitized builds disable the pool, which would hide use after free. */
 #define POOL_CLASS_BYTES 64u
-#define SEND_BUFFER_BYTES_MIN (HTTP2_POOL_CLASSES * POOL_CLASS_BYTES) /* so that it fits the largest class */
+#define SEND_BUFFER_BYTES_MIN (HTTP2_POOL_CLASSES * POOL_CLASS_BYTES) /* the largest pooled size */
 #ifdef CORACLE_SANITIZED
 #define POOLED_BYTES_MAX 0u
 #else
@@ -177,8 +177,8 @@ void http2_stream_set_low_water_mark(struct http2_stream *stream, size_t bytes)
     check_low_water_mark(stream);
 }
 
-/* Calls `drained` at most once per stream; a stream that sets a new low-water mark waits for the next round. Returns
-   true if it made a call. */
+/* Calls the `drained` callback at most once per stream. A stream that sets a new low-water mark must wait until this
+   function runs again. Returns true if any callback ran. */
 static bool deliver_drained(struct http2 *http2)
 {
     if (http2->full) return false;
@@ -243,8 +243,8 @@ bool http2_stream_finished(const struct http2_stream *stream)
     return stream->finished;
 }
 
-/* Defers the `closed` callback, since the caller may be the stream's owner. nghttp2 must no longer refer to the
-   stream. */
+/* Closes the stream, which nghttp2 must no longer refer to. The `closed` callback is deferred, because the stream's
+   handler may be the caller. */
 static void http2_close_stream(struct http2_stream *stream, uint32_t error)
 {
     struct http2 *http2 = stream->http2;
@@ -290,7 +290,7 @@ void http2_to_nv(const struct http2_field *fields, size_t count, nghttp2_nv *out
 {
     CHECK(count <= HTTP2_FIELDS_MAX);
     for (size_t i = 0; i < count; i++) {
-        /* Values that change would evict the constant ones from HPACK's table, and some of them are secrets. */
+        /* Keep variable values out of HPACK's table: they would evict constant ones, and some are secrets. */
         uint8_t flags = fields[i].constant ? NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE
                                            : NGHTTP2_NV_FLAG_NO_INDEX;
         out[i] = (nghttp2_nv){(uint8_t *)fields[i].name.data, (uint8_t *)fields[i].value.data, fields[i].name.size,
@@ -304,7 +304,7 @@ static ssize_t http2_on_read_data(nghttp2_session *session, int32_t id, uint8_t 
 {
     (void)session, (void)buffer, (void)source;
     const struct http2_stream *stream = http2_lookup(user, id);
-    if (stream == NULL) return NGHTTP2_ERR_DEFERRED; /* its RST_STREAM is queued */
+    if (stream == NULL) return NGHTTP2_ERR_DEFERRED; /* the stream's RST_STREAM is queued */
 
     size_t waiting_bytes = http2_stream_waiting_bytes(stream);
     *flags = NGHTTP2_DATA_FLAG_NO_COPY;
@@ -325,7 +325,7 @@ static int http2_on_send_data(nghttp2_session *session, nghttp2_frame *frame, co
 
     stream->out_sent += size;
     if (http2_stream_waiting_bytes(stream) == 0) {
-        free_send_buffer(stream); /* thousands of watch streams may be idle */
+        free_send_buffer(stream); /* free it now: thousands of watch streams may be idle */
     } else if (stream->out_sent >= stream->out.size / 2 && stream->out_sent >= COMPACT_BYTES_MIN) {
         buffer_consume(&stream->out, stream->out_sent);
         stream->out_sent = 0;
@@ -335,7 +335,7 @@ static int http2_on_send_data(nghttp2_session *session, nghttp2_frame *frame, co
     return http2->out->size < http2->out_bytes_max ? 0 : NGHTTP2_ERR_PAUSE;
 }
 
-/* Submits the waiting bytes, or else the end of the stream. */
+/* Submits the stream's buffered data to nghttp2. If there is none and the stream is finished, submits its end. */
 static void submit_body(struct http2_stream *stream)
 {
     static const nghttp2_data_provider provider = {.read_callback = http2_on_read_data};
@@ -433,7 +433,7 @@ bool http2_out(struct http2 *http2, struct buffer *out, size_t bytes_max, time_n
     http2->now = now;
     http2->out = out;
     http2->out_bytes_max = bytes_max;
-    /* Callbacks may submit more. Stop when a round has sent nothing although `drained` was called before it. */
+    /* Callbacks may queue more output, so loop until a pass sends nothing even after `drained` callbacks have run. */
     for (bool drained = false, again = true; again && http2->state != HTTP2_CLOSED;) {
         size_t before = out->size;
         send_frames(http2);
@@ -462,7 +462,7 @@ static size_t feed_frame(struct http2 *http2, const uint8_t *data, size_t size)
     uint8_t type = (uint8_t)http2->frame_head;
     work_add(WORK_HTTP2_FRAME + http2->stream_count * WORK_HTTP2_STREAM);
     if (type != NGHTTP2_DATA) work_add(size * WORK_HPACK_BYTE);
-    /* Until the server acknowledges that push is off, nghttp2 queues a reset for each promise, without a limit. */
+    /* Abort on PUSH_PROMISE. Until the server acknowledges that push is off, nghttp2 would queue unlimited resets. */
     if (type == NGHTTP2_PUSH_PROMISE && size == missing_bytes) http2_abort(http2, NGHTTP2_PROTOCOL_ERROR, "push");
     if (nghttp2_session_mem_recv(http2->session, data, size) < 0) http2_abandon(http2);
     return size;

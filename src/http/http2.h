@@ -49,12 +49,12 @@ struct http2_limits {
     size_t message_bytes_max;     /* the largest gRPC request */
     size_t http_body_bytes_max;   /* the largest body of a plain request */
     uint32_t streams_max;         /* SETTINGS_MAX_CONCURRENT_STREAMS */
-    uint32_t stream_window_bytes; /* what a client may send on a stream without a grant of extra window */
+    uint32_t stream_window_bytes; /* a stream's flow-control window, unless extra window is granted */
     uint32_t connection_window_bytes;
-    size_t granted_bytes_max;  /* all grants together; at least the size of the largest body */
-    size_t buffered_bytes_max; /* all incomplete request bodies together; at least granted_bytes_max */
-    size_t response_bytes_max; /* all send buffers together; see http2_is_full */
-    time_ns ping_interval_min; /* as grpc-go's keepalive MinTime */
+    size_t granted_bytes_max;  /* limit on the extra window granted to all streams; at least the largest body */
+    size_t buffered_bytes_max; /* limit on all incomplete request bodies; at least granted_bytes_max */
+    size_t response_bytes_max; /* limit on all send buffers together; see http2_is_full */
+    time_ns ping_interval_min; /* minimum interval between client pings (grpc-go's keepalive MinTime) */
     /* The time limit for receiving a header block, message or body, from its first byte. It grows by one second per
        HTTP_BYTES_PER_SECOND_MIN bytes received. */
     time_ns request_time_max;
@@ -77,8 +77,8 @@ struct http2_request {
 #define HTTP2_LENGTH_UNKNOWN UINT64_MAX
 
 /*
- * Callbacks run inside http2_feed, http2_out, http2_sweep and http2_free. They may call any function but these four.
- * Error codes are those of RFC 9113 §7 (nghttp2_error_code).
+ * Callbacks run inside http2_feed, http2_out, http2_sweep and http2_free, and must not call those four functions. Error
+ * codes are those of RFC 9113 §7 (nghttp2_error_code).
  */
 struct http2_handler {
     void (*request)(void *user, struct http2_stream *stream, const struct http2_request *request);
@@ -88,7 +88,7 @@ struct http2_handler {
     void (*end)(void *user, struct http2_stream *stream);
     /* See http2_stream_set_low_water_mark. */
     void (*drained)(void *user, struct http2_stream *stream);
-    /* The stream's last callback. `error` is that of the reset, CANCEL if the connection is freed, else NO_ERROR. */
+    /* The stream's last callback. `error` is the reset's code, CANCEL if the connection is freed, else NO_ERROR. */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
     /* A request was rejected, and gets no other callback. May be NULL. */
     void (*rejected)(void *user, enum error error);
@@ -134,7 +134,7 @@ size_t http2_memory_bytes(const struct http2 *http2);
 void *http2_stream_user(const struct http2_stream *stream);
 void http2_stream_set_user(struct http2_stream *stream, void *user);
 
-/* A header or trailer; `name` is in lower case. A constant one isn't copied, and must outlive the connection. */
+/* A header or trailer, with a lowercase name. If `constant` is set, it isn't copied and must outlive the connection. */
 struct http2_field {
     struct bytes name, value;
     bool constant;
@@ -169,7 +169,7 @@ void http2_reset(struct http2_stream *stream, uint32_t error);
 /* ---- backpressure on responses ---- */
 
 /* Becomes true when the send buffers exceed response_bytes_max, and false again at half of that. While it is true,
-   owners should send as little as possible, and `drained` isn't called. */
+   handlers should send as little as possible, and `drained` isn't called. */
 bool http2_is_full(const struct http2 *http2);
 /* Returns how often http2_is_full has become true. */
 uint64_t http2_full_count(const struct http2 *http2);
@@ -183,15 +183,14 @@ void http2_stream_set_low_water_mark(struct http2_stream *stream, size_t bytes);
 
 /* ---- flow control of request bodies ---- */
 
-/* Reports that the owner has processed `bytes` of the body, which returns that much flow-control credit to the
-   client. */
+/* Reports that the handler has processed `bytes` of the body. The client gets that much flow-control credit back. */
 void http2_stream_consume(struct http2_stream *stream, size_t bytes);
-/* Reports that the owner needs `missing_bytes` more before it can consume anything. If the window is too small, the
-   stream queues for a grant: extra window from the granted_bytes_max budget. Each call, even with 0, releases the
-   previous grant. */
+/* Reports that the handler needs `missing_bytes` more before it can consume anything. If the stream's window is too
+   small, the stream queues for a grant: extra window from the granted_bytes_max budget. The stream's previous grant is
+   always released, even if `missing_bytes` is 0. */
 void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
-/* Reports the size of the incomplete body that the owner buffers, which starts the request's timeout. Returns false,
-   and changes nothing, if that would exceed buffered_bytes_max; the owner must then fail the request. */
+/* Reports how much of an incomplete body the handler has buffered, which starts the request's timeout. Returns false,
+   and changes nothing, if that would exceed buffered_bytes_max; the handler must then fail the request. */
 bool http2_stream_set_buffered(struct http2_stream *stream, size_t bytes);
 
 #endif

@@ -9,7 +9,7 @@
 #define STREAM_WINDOW_BYTES (1024u * 1024)
 #define CONNECTION_WINDOW_BYTES (4u * 1024 * 1024)
 
-/* A stream's grpc_state. */
+/* The client's state for one request, stored in http2_stream.grpc_state. */
 struct http2_client_call {
     struct http2_stream *stream;
     bool plain; /* not a gRPC call */
@@ -109,7 +109,7 @@ static int client_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
     struct http2 *http2 = user;
     struct http2_stream *stream;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
-        /* nghttp2 closes the streams that the server has rejected, but would keep those that wait for a slot. */
+        /* nghttp2 closes the streams that the server has rejected, but not those still queued locally. */
         while ((stream = TAILQ_LAST(&http2->streams, http2_queue)) != NULL && stream->queued) {
             http2_reset(stream, NGHTTP2_REFUSED_STREAM);
         }

@@ -20,7 +20,7 @@ struct http2_client_outcome {
     bool unprocessed;        /* the server didn't process the call, so a retry is safe */
 };
 
-/* The rules of struct http2_handler apply. A stream is valid until its one call of `closed` returns. */
+/* The callback rules of struct http2_handler apply. A stream is valid until its `closed` callback returns. */
 struct http2_client_handler {
     void (*message)(void *user, struct http2_stream *stream, struct bytes message);
     void (*closed)(void *user, struct http2_stream *stream, const struct http2_client_outcome *outcome);
@@ -33,7 +33,7 @@ struct http2 *http2_client_new(const char *authority, bool secured, size_t messa
 /* Closes all calls as UNAVAILABLE; those that were still queued are `unprocessed`. Accepts NULL. */
 void http2_client_free(struct http2 *http2);
 
-/* Returns true if no call can be opened: after a GOAWAY, an error, or the last stream id. Open calls may continue. */
+/* Returns true if no stream can be opened, after a GOAWAY, an error, or the last stream id. Open ones may continue. */
 bool http2_client_is_draining(const struct http2 *http2);
 /* Returns true if the caller must close the socket. */
 bool http2_client_done(const struct http2 *http2);

@@ -19,36 +19,36 @@ TAILQ_HEAD(http2_queue, http2_stream);
 struct http2_stream {
     struct http2 *http2;
     void *user;
-    void *grpc_state;                        /* for grpc.c and http2_client.c; `user` belongs to the owner */
-    TAILQ_ENTRY(http2_stream) in_connection; /* `streams` or `closed` */
+    void *grpc_state;                        /* used by grpc.c and http2_client.c; `user` is the handler's */
+    TAILQ_ENTRY(http2_stream) in_connection; /* links it into http2.streams or http2.closed */
     int32_t id;
     uint32_t error; /* for the callback `closed` */
     bool hidden;    /* the handler was never notified of this stream */
     bool queued;    /* a request that nghttp2 hasn't sent yet */
     bool ended;     /* END_STREAM was received */
     bool begun;     /* our headers were submitted */
-    bool finished;  /* the owner can send nothing more */
+    bool finished;  /* the handler may send nothing more */
     bool sent;      /* END_STREAM was sent */
     bool closed;
 
     /* Sending. out[out_sent..out_committed) is waiting. */
     struct buffer out;
     size_t out_sent, out_committed;
-    size_t out_counted; /* its share of response_bytes */
+    size_t out_counted; /* the part of http2.response_bytes that counts `out` */
     const struct http2_field *trailers;
     uint8_t trailer_count;
     bool sending; /* nghttp2 has a DATA item for the stream, and will read from `out` */
     enum { MARK_NONE, MARK_SET, MARK_REACHED } mark_state;
     size_t low_water_mark;
-    TAILQ_ENTRY(http2_stream) in_drained; /* in MARK_REACHED */
+    TAILQ_ENTRY(http2_stream) in_drained; /* linked while mark_state is MARK_REACHED */
     time_ns progressed_at;
     uint32_t message_left; /* gRPC: missing bytes of a message that is sent in parts */
 
     /* Receiving, on the server. */
     enum { GRANT_NONE, GRANT_QUEUED, GRANT_GIVEN } grant_state;
     size_t grant_bytes, grant_left;
-    TAILQ_ENTRY(http2_stream) in_grants; /* in GRANT_QUEUED */
-    uint64_t body_left;                  /* according to content-length */
+    TAILQ_ENTRY(http2_stream) in_grants; /* linked while grant_state is GRANT_QUEUED */
+    uint64_t body_left;                  /* body bytes still expected, according to content-length */
     size_t unconsumed_bytes;
     size_t consumed_bytes; /* since the last WINDOW_UPDATE */
     size_t buffered_bytes;
@@ -87,7 +87,7 @@ struct http2 {
         HTTP2_CLOSED,   /* no input or output */
     } state;
 
-    size_t memory_bytes; /* without the send buffers */
+    size_t memory_bytes; /* allocated memory, excluding the send buffers */
     SLIST_HEAD(, http2_block) pool[HTTP2_POOL_CLASSES];
 
     struct http2_queue streams;
@@ -102,7 +102,7 @@ struct http2 {
 
     uint32_t frame_head; /* length and type of the frame that is arriving */
     size_t frame_offset;
-    struct buffer *out; /* during http2_out */
+    struct buffer *out; /* the output buffer; set only during http2_out */
     size_t out_bytes_max;
 
     /* Server only. */
@@ -131,10 +131,10 @@ void http2_report_rejected(const struct http2 *http2, enum error error);
 void *http2_alloc(struct http2 *http2, size_t size_bytes);
 void http2_release(struct http2 *http2, void *memory);
 void http2_trim_pool(struct http2 *http2);
-/* Releases the received fields from `count` on. */
+/* Releases all cached header fields except the first `count`. */
 void http2_trim_fields(struct http2 *http2, uint32_t count);
 
-/* The caller makes the result the user data of nghttp2's stream. */
+/* Creates a stream. The caller must set it as the user data of the corresponding nghttp2 stream. */
 struct http2_stream *http2_stream_new(struct http2 *http2, int32_t id);
 /* Returns NULL if the stream is closed. */
 struct http2_stream *http2_lookup(struct http2 *http2, int32_t id);

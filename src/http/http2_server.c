@@ -10,7 +10,7 @@
 #define FIELD_OVERHEAD_BYTES 32u                      /* RFC 9113 §6.5.2 */
 #define FIELD_COUNT_MAX (HTTP2_HEADER_COUNT_MAX + 4u) /* with the pseudo-headers */
 #define CACHED_LIST_BYTES_MAX 4096u
-/* The most acknowledgments, resets and window updates that a client may provoke without reading them. */
+/* The limit on queued acknowledgments, resets and window updates, for a client that causes but doesn't read them. */
 #define QUEUED_FRAMES_MAX(limits) (4u * (limits).streams_max + 1000u)
 
 static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't', 'd', 'o', 'w', 'n'};
@@ -68,7 +68,7 @@ static void rate_limit_charge(struct http2 *http2, int64_t bucket_tokens, const 
     if (http2->bucket_tokens < 0) http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, reason);
 }
 
-/* grpc-go's keepalive enforcement. Its clients recognize the reason, and ping less often. */
+/* Limits the ping rate as grpc-go's server does. gRPC clients recognize "too_many_pings", and ping less often. */
 static void limit_pings(struct http2 *http2)
 {
     if (http2->now < http2->ping_allowed_at && ++http2->ping_strikes > PING_STRIKES_MAX) {
@@ -128,7 +128,7 @@ static void update_window(struct http2_stream *stream)
 {
     nghttp2_session *session = stream->http2->session;
     if (stream->ended || stream->closed) return;
-    /* Negative if the client used the default window before it knew our SETTINGS. */
+    /* The window is negative if the client used the default window size before it received our SETTINGS. */
     int64_t window = (int64_t)nghttp2_session_get_stream_effective_local_window_size(session, stream->id) -
                      nghttp2_session_get_stream_effective_recv_data_length(session, stream->id);
     int64_t size = stream->http2->limits.stream_window_bytes, granted = (int64_t)stream->grant_left;
@@ -397,7 +397,7 @@ static int server_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
         break;
     case NGHTTP2_SETTINGS:
         http2->deadline = TIME_NS_NEVER;
-        /* The acknowledgment shrinks the windows of open streams from the default to our size. */
+        /* Once the client acknowledges our SETTINGS, open streams' windows shrink to stream_window_bytes. */
         if (frame->hd.flags & NGHTTP2_FLAG_ACK) {
             TAILQ_FOREACH (stream, &http2->streams, in_connection) update_window(stream);
         }
@@ -415,7 +415,8 @@ static int server_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
     return 0;
 }
 
-/* nghttp2 has rejected a frame. Only streams over the limit are charged here; others are charged when they close. */
+/* Called when nghttp2 rejects a frame. Only streams above the concurrency limit are charged to the rate limit here.
+   Other streams are charged when they close. */
 static int server_on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int error, void *user)
 {
     (void)session, (void)frame;
@@ -439,13 +440,13 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
     struct http2 *http2 = user;
     http2_on_frame_send(session, frame, user);
     if (frame->hd.type == NGHTTP2_GOAWAY && http2->shutdown == SHUTDOWN_NOTICE) {
-        /* Not earlier, or it would overtake the GOAWAY. */
+        /* Submit the shutdown PING only after the GOAWAY is sent, or the PING would overtake it. */
         nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, shutdown_ping);
     }
     struct http2_stream *stream = frame->hd.type <= NGHTTP2_HEADERS ? http2_lookup(http2, frame->hd.stream_id) : NULL;
     if (stream == NULL) return 0;
 
-    /* gRPC clients ping after each response, to estimate the bandwidth. */
+    /* Reset the ping limit, because gRPC clients ping after each response to estimate the bandwidth. */
     http2->ping_allowed_at = INT64_MIN;
     http2->ping_strikes = 0;
     if (frame->hd.type == NGHTTP2_DATA && (frame->hd.length >= TINY_DATA_BYTES || !stream->sending)) {
@@ -531,7 +532,7 @@ static void configure_server(nghttp2_session_callbacks *callbacks, nghttp2_optio
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, server_on_stream_close);
     nghttp2_option_set_no_auto_window_update(option, 1);
     nghttp2_option_set_no_http_messaging(option, 1);
-    /* One more than our limit, since nghttp2's own ends the session without a GOAWAY. */
+    /* Set nghttp2's limit above ours, because nghttp2 would end the session without sending a GOAWAY. */
     nghttp2_option_set_max_continuations(option, HTTP2_CONTINUATIONS_MAX + 1);
 }
 

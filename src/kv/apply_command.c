@@ -58,7 +58,8 @@ static void apply_put(struct store *store, const struct put_request *put, bool a
     uint64_t keys_before = store_key_count(store);
     struct response_sink sink = response_sink(awaited && put->want_previous);
     result->error = txn_apply_put(store, put, sink.arena, sink.response);
-    /* Derive the count from the store: it enters the apply hash, and only one member builds a response. */
+    /* The count is part of the apply hash, so all members must compute it alike. Derive it from the store, because only
+       the client's member builds a response. */
     result->count = result->error == ERR_OK && store_key_count(store) == keys_before;
     response_sink_finish(&sink, result);
 }
@@ -208,7 +209,8 @@ void apply_prefetch(const void *machine, const struct entry *const *entries, uns
     if (key_count > 1) store_prefetch(kv->store, keys, key_count);
 }
 
-/* One revoke deletes a limited number of keys (store/store_leases.h). If any remain, the leader proposes another. */
+/* One revoke command deletes a limited number of the lease's keys (store/store_leases.h). If keys remain, the leader
+   proposes another revoke. */
 bool apply_revoke_is_complete(const void *machine, uint64_t lease_id)
 {
     const struct kv *kv = machine;

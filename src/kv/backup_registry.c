@@ -52,7 +52,7 @@ static void backup_apply_writer_event(struct archive_record *record, const struc
     record->reported_s = event->time_s;
     if (event->size_bytes > 0) record->size_bytes = event->size_bytes;
 
-    /* An archiver that is still verifying may report new problems, but can't clear existing ones. */
+    /* An archiver that is still verifying its archive may report new problems, but can't clear existing ones. */
     if (event->kind == BACKUP_EVENT_VERIFYING) {
         if (event->problem.size > 0) backup_text_copy(record->problem, event->problem);
         if (event->error_count > record->error_count) record->error_count = event->error_count;

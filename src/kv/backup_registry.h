@@ -28,22 +28,24 @@
 #define BACKUP_REGISTRY_TARGETS_MAX 16u
 /* Names and problems are printable ASCII. The size includes the terminating zero. */
 #define BACKUP_TEXT_BYTES 256u
-/* The target for archivers of release 0.4, which send no name. It is dropped when a named archiver starts, because that
-   is probably the same archiver after an upgrade. If not, the old archiver's next report recreates it. */
+/* The target name recorded for archivers of release 0.4, which send no name. This record is dropped when a named
+   archiver starts, because that is probably the same archiver after an upgrade. If the 0.4 archiver is in fact still
+   running, its next report recreates the record. */
 #define BACKUP_UNNAMED_TARGET "unnamed"
-/* A SAFE event clears a standby archiver's problem if it hasn't been reported again for this long. */
+/* A problem reported by a standby archiver (one that isn't writing to the archive) is cleared by a SAFE event, once the
+   problem hasn't been reported for this many seconds. */
 #define BACKUP_STANDBY_PROBLEM_S 20u
 
 /* These values are part of the log format. */
 enum backup_event_kind {
-    BACKUP_EVENT_VERIFYING = 1, /* this and the next two come from the writer */
+    BACKUP_EVENT_VERIFYING = 1, /* VERIFYING, SAFE and UNRESTORABLE come from the archiver that writes to the archive */
     BACKUP_EVENT_SAFE,
     BACKUP_EVENT_UNRESTORABLE,
     BACKUP_EVENT_STANDBY, /* from a standby archiver; only its problem is recorded */
     BACKUP_EVENT_DRILL_PASSED,
     BACKUP_EVENT_DRILL_FAILED,
     BACKUP_EVENT_FORGET_TARGET,
-    BACKUP_EVENT_BACKUP_MADE, /* this and the next one have no target */
+    BACKUP_EVENT_BACKUP_MADE, /* BACKUP_MADE and FORGET_BACKUP name no archive */
     BACKUP_EVENT_FORGET_BACKUP,
 };
 
@@ -53,14 +55,14 @@ struct backup_event {
     struct bytes target, problem;
     uint64_t time_s;   /* above 0 */
     uint64_t safe_s;   /* SAFE: the newest point in time that can be restored */
-    uint64_t revision; /* SAFE, DRILL_PASSED */
+    uint64_t revision; /* set only for SAFE and DRILL_PASSED */
     uint64_t interval_s, size_bytes, error_count;
 };
 
 /* These values are part of the snapshot format. */
 enum archive_record_state {
-    ARCHIVE_ONLY_DRILLED, /* only a drill has reported this target, and no archiver */
-    ARCHIVE_UNVERIFIED,   /* no writer has verified the archive yet */
+    ARCHIVE_ONLY_DRILLED, /* only a restore drill has reported on this archive; no archiver has */
+    ARCHIVE_UNVERIFIED,   /* no archiver has verified the archive yet */
     ARCHIVE_SAFE,
     ARCHIVE_UNRESTORABLE,
 };
@@ -68,9 +70,10 @@ enum archive_record_state {
 struct archive_record {
     enum archive_record_state state;
     bool drill_failed;
-    uint32_t version;    /* identifies the writer's last event among those of all targets; 0 if there is none */
+    /* Sequence number of the writing archiver's last event, unique across all archives; 0 if there is none. */
+    uint32_t version;
     uint64_t first_s;    /* when an archiver first reported */
-    uint64_t reported_s; /* when the writer last reported, or else first_s */
+    uint64_t reported_s; /* when the writing archiver last reported; first_s if it never has */
     uint64_t safe_s;     /* valid only in ARCHIVE_SAFE, like safe_revision */
     uint64_t safe_revision, interval_s, size_bytes, error_count;
     uint64_t standby_s; /* when standby_problem was last reported */
@@ -83,7 +86,8 @@ struct archive_record {
 struct backup_registry {
     uint64_t backup_s; /* when a client last fetched a complete snapshot; 0 if never */
     uint32_t last_version;
-    bool has_overflowed; /* a target was rejected since the last one was forgotten */
+    /* A new archive was rejected because the registry was full; cleared when an archive is forgotten. */
+    bool has_overflowed;
     uint32_t count;
     struct archive_record records[BACKUP_REGISTRY_TARGETS_MAX]; /* the oldest first */
 };
@@ -98,7 +102,8 @@ void backup_registry_encode(const struct backup_registry *registry, struct buffe
 /* Replaces the registry. Returns ERR_CORRUPT_FILE if the payload is malformed. */
 enum error backup_registry_decode(struct backup_registry *registry, struct bytes payload);
 
-/* Appends the event without its kind and target, which the command stores in its argument and key. */
+/* Appends the event without its kind and target. The enclosing log command stores those in its argument and key
+   fields. */
 void backup_event_encode(const struct backup_event *event, struct buffer *out);
 /* The event's views point into `target` and `value`. Returns ERR_CORRUPT_FILE if the event is malformed. */
 enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes value, struct backup_event *out);

@@ -189,7 +189,7 @@ void txn_format_encode(const struct txn *txn, uint8_t *out)
 struct txn_decoder {
     struct reader reader;
     struct arena *arena;
-    size_t unclaimed_bytes; /* input bytes not yet accounted for by an array's minimum size */
+    size_t unclaimed_bytes; /* input size, minus the minimum encoded size of all arrays allocated so far */
     bool invalid;           /* a decoded value was out of range */
 };
 
@@ -476,8 +476,8 @@ struct entry *command_new_put(size_t key_bytes, size_t value_bytes, uint8_t **ke
 
 enum { HAS_KEY = 1, HAS_VALUE = 2, HAS_ARGUMENT = 4 };
 
-/* Returns true if the fields match a kind's layout: a key exactly if HAS_KEY is set, a value or an argument only if
-   `has` allows it, and no flags outside `flags`. */
+/* Returns true if the fields match the layout of a command kind. A key must be present if and only if `has` contains
+   HAS_KEY. A value requires HAS_VALUE, and an argument requires HAS_ARGUMENT. Only the bits in `flags` may be set. */
 static bool command_parts_match(const struct command_parts *parts, unsigned has, unsigned flags)
 {
     return (parts->flags & ~flags) == 0 && (parts->key.size > 0) == ((has & HAS_KEY) != 0) &&
@@ -596,7 +596,8 @@ enum error command_decode(const struct entry *entry, struct arena *arena, struct
     const uint8_t *at = payload.data;
     command->kind = (enum command_kind)at[KIND_OFFSET];
     if (command->kind == 0) return ERR_CORRUPT_FILE;
-    if (command_kind_name(command->kind) == NULL) return ERR_BAD_VERSION; /* its layout may differ */
+    /* An unknown kind may have a different layout. */
+    if (command_kind_name(command->kind) == NULL) return ERR_BAD_VERSION;
     uint32_t key_bytes = get_u32(at + KEY_BYTES_OFFSET);
     size_t rest = payload.size - COMMAND_HEADER_BYTES;
     if (get_u16(at + ZERO_OFFSET) != 0 || key_bytes > STORE_KEY_BYTES_MAX || key_bytes > rest) return ERR_CORRUPT_FILE;

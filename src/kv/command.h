@@ -68,8 +68,8 @@ enum command_kind {
 /* All views are borrowed. */
 struct command {
     enum command_kind kind;
-    /* The user whose permissions are checked when the command is applied, or 0 while authentication is disabled. In
-       that case a lease grant carries the ID of the client's host instead (caller_owner). */
+    /* The ID of the user whose permissions are checked when the command is applied. While authentication is disabled it
+       is 0, except in a lease grant, where it identifies the client's host (caller_owner). */
     uint64_t user;
     union {
         struct put_request put;
@@ -81,7 +81,7 @@ struct command {
         struct {
             uint64_t id;
             int64_t ttl_s;
-            bool key_bound; /* revoke it with its last key (store/store_leases.h) */
+            bool key_bound; /* revoke the lease when its last key is deleted (store/store_leases.h) */
         } grant;
         uint64_t revoke;         /* the lease's id */
         struct bytes checkpoint; /* items of COMMAND_CHECKPOINT_ITEM_BYTES, in the layout above */
@@ -99,9 +99,11 @@ const char *command_kind_name(enum command_kind kind);
 
 /* Returns true if the command may add keys or leases. */
 bool command_may_grow(const struct command *command);
-/* Returns the size of the encoded payload in bytes. It must not exceed ENTRY_PAYLOAD_BYTES_MAX for command_encode. */
+/* Returns the size of the encoded payload in bytes. command_encode requires that this size is at most
+   ENTRY_PAYLOAD_BYTES_MAX. */
 size_t command_bytes(const struct command *command);
-/* Returns a new entry, which the caller owns, with copies of keys and values. The log fills in the identity. */
+/* Returns a new log entry, which the caller owns, with copies of the keys and values. The replicated log fills in the
+   entry's identity field later. */
 struct entry *command_encode(const struct command *command);
 /* Allocates the entry for a put without flags, which the caller owns. The caller copies the key to *key, and the value
    to *value. */

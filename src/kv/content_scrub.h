@@ -26,7 +26,7 @@
 #include "base/types.h"
 #include "store/store.h"
 
-/* Replicated, because each of them changes the apply hash. */
+/* These limits are replicated state, because each of them changes the apply hash, which all members must agree on. */
 struct content_scrub_limits {
     uint32_t interval;  /* applied entries between two steps; 0 disables the scrub */
     uint32_t keys_max;  /* keys per step; at least 1 unless disabled */
@@ -44,12 +44,13 @@ struct content_scrub {
 void content_scrub_init(struct content_scrub *scrub, const struct content_scrub_limits *limits);
 void content_scrub_free(struct content_scrub *scrub);
 
-/* Returns true if a step must run after the entry at this index. */
+/* Returns true if a scrub step must run after the log entry at this index is applied. */
 static inline bool content_scrub_is_due(const struct content_scrub *scrub, raft_index applied)
 {
     return scrub->limits.interval > 0 && applied % scrub->limits.interval == 0;
 }
-/* Runs a step: returns a digest of the next keys, the store's totals and `window_digest`, and advances the cursor. */
+/* Runs one scrub step, and advances the cursor. Returns a digest of the next few keys, the store's totals, and
+   `window_digest`, which is the digest of the client sessions. */
 uint64_t content_scrub_step(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
 
 void content_scrub_encode(const struct content_scrub *scrub, struct buffer *out);

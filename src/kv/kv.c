@@ -139,5 +139,5 @@ void kv_view_close(struct kv *kv, const struct kv_view *view)
 {
     if (view->store_number != kv->store_number) return;
     store_unpin(kv->store, view->pin);
-    kv->compaction_pending = true; /* compaction can now free what the pin retained */
+    kv->compaction_pending = true; /* compaction can now free the versions that this view had pinned */
 }

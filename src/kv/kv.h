@@ -18,7 +18,8 @@
 #include "store/txn_evaluation.h"
 #include "store/watch_registry.h"
 
-/* The history budget of a new cluster, until all members have reported their own (retention.h). */
+/* The memory budget for history in a new cluster. It applies until all members have reported their configured budgets
+   (retention.h). */
 #define KV_HISTORY_BYTES_BUDGET (32ull * 1024 * 1024)
 
 /* The default limit on the cost of the entries applied between two ticks, in key visits. About 10 ms. */
@@ -29,14 +30,15 @@ struct kv_config {
     uint64_t quota_bytes;             /* see quota.h; 0 for no limit */
     time_ns history_age;              /* the leader compacts older history (retention.h); 0 if unset */
     store_revision history_revisions; /* the leader keeps only this many revisions; 0 if unset */
-    /* Must be the same on all members. Applies only until a snapshot is loaded, which has its own limits. */
+    /* The limits of the content scrub. They must be the same on all members. Loading a snapshot replaces them with the
+       limits stored in that snapshot. */
     struct content_scrub_limits content_scrub;
 };
 
 struct kv;
 
-/* Creates the state machine. The config is copied, and the logger borrowed. The store exists only after the result has
-   been passed to replog_new, and the result must outlive that replog. */
+/* Creates the state machine. The config is copied, and the logger is borrowed. The store is created only when the state
+   machine is passed to replog_new. The state machine must outlive that replog. */
 struct kv *kv_new(const struct kv_config *config, struct logger *logger);
 void kv_free(struct kv *kv);
 
@@ -64,7 +66,7 @@ struct kv_lease_request {
 struct kv_outcome {
     struct arena arena;
     struct txn_response response;
-    struct bytes text; /* in the arena; for responses that the host generates itself */
+    struct bytes text; /* allocated in `arena`; the body of a response that the server builds itself */
 };
 void kv_outcome_free(struct kv_outcome *outcome); /* may be NULL */
 
@@ -73,11 +75,11 @@ struct kv_result {
     enum error error;        /* ERR_OK with count 0 for a delete that found nothing */
     store_revision revision; /* the store's revision after the command, or at the read */
     uint64_t count;          /* delete, revoke: keys deleted; put: 1 if the key existed before */
-    raft_index index;        /* the index of a requested snapshot; `revision` is then the snapshot's */
-    int64_t ttl_s;           /* kv_lease_request: the remaining TTL */
-    int64_t granted_ttl_s;   /* kv_lease_request: the granted TTL */
-    /* Set for a transaction, or if the previous version was requested; otherwise NULL. To take ownership, the caller
-       sets this field to NULL. */
+    raft_index index; /* for a snapshot request: the snapshot's log index; `revision` is then the snapshot's revision */
+    int64_t ttl_s;    /* kv_lease_request: the remaining TTL */
+    int64_t granted_ttl_s; /* kv_lease_request: the granted TTL */
+    /* Set for a transaction, or if the client requested a key's previous version; otherwise NULL. To take ownership of
+       the outcome, the caller sets this field to NULL. */
     struct kv_outcome *outcome;
 };
 
@@ -96,16 +98,17 @@ struct kv_applied {
     const struct replog_entry *entry;
     const struct command *command; /* NULL for a membership change */
     enum error error;
-    uint64_t change_count;       /* keys put or deleted; if not 0, they form the store's newest revision */
+    uint64_t change_count; /* number of keys put or deleted; if not 0, these changes are the store's newest revision */
     bool is_current_incarnation; /* proposed since this process started */
-    bool lease_was_revoking;     /* this revoke continues an earlier one that left keys behind */
+    /* The command continues an earlier lease revoke that didn't delete all of the lease's keys. */
+    bool lease_was_revoking;
 };
 
-/* Both callbacks run within a step of the replicated log, and must not modify any state of it. */
+/* Both callbacks run within a step of the replicated log, and must not modify the log's state. */
 struct kv_observer {
     /* An entry that this member proposed was applied, whether or not a client is still waiting for it. */
     void (*applied)(void *user, const struct kv_applied *applied);
-    /* The replicated log failed a request. */
+    /* Called when the replicated log completes a request with an error. */
     void (*failed)(void *user, const struct replog_response *response);
     void *user;
 };
@@ -130,7 +133,8 @@ uint64_t kv_hash_seed(const struct kv *kv);
 struct kv_view {
     store_revision revision;
     uint32_t pin, store_number;
-    uint64_t compacted_bytes; /* the view retains nothing until store_compacted_bytes exceeds this */
+    /* Once store_compacted_bytes exceeds this value, the excess counts as retained by the view. */
+    uint64_t compacted_bytes;
 };
 /* Opens a view. The revision must be readable. */
 void kv_view_open(struct kv *kv, store_revision revision, struct kv_view *out);
@@ -153,7 +157,7 @@ enum error kv_admit(const struct kv *kv, const struct caller *caller, struct ent
 /* Returns the requester for an event (replog/replog.h): the caller's user ID, or REPLOG_ANONYMOUS if it is
    anonymous. */
 uint64_t kv_requester(const struct caller *caller);
-/* The inverse of kv_requester. Denials of the returned caller aren't logged. */
+/* The inverse of kv_requester. If the returned caller is denied a permission, the denial isn't logged. */
 struct caller kv_caller_of(uint64_t requester);
 /* Returns true while compacted versions are still being freed, one step per loop iteration. */
 bool kv_is_compacting(const struct kv *kv);

@@ -26,9 +26,9 @@
 enum lease_request_state {
     LEASE_DONE,          /* a free slot */
     LEASE_CONFIRMING,    /* waits for the read barrier that confirms this member's leadership */
-    LEASE_UNSENT,        /* no leader is known, or it rejected the request; retried soon */
+    LEASE_UNSENT,        /* no leader is known, or the recipient wasn't the leader; retried soon */
     LEASE_FORWARDED,     /* sent to the leader */
-    LEASE_UNTIL_APPLIED, /* the leader has replied; waits until this member has applied as much */
+    LEASE_UNTIL_APPLIED, /* the leader has replied; waits until this member reaches the leader's applied index */
     LEASE_UNTIL_RESET,   /* on the leader: waits until the lease's checkpoint is reset */
     LEASE_UNTIL_REVOKED, /* on the leader: the lease has expired; waits until it is revoked */
 };
@@ -38,17 +38,20 @@ struct lease_request {
     enum lease_request_state state;
     bool renew;       /* false for a time-to-live request */
     uint64_t request; /* the host's request ID, if the client is local */
-    uint64_t owner;   /* see replog_request; 0 for a forwarded request */
-    /* 0 for a local client. Otherwise the member that forwarded the request, whose context and incarnation are echoed
-       in the reply. */
+    uint64_t owner;   /* the user or host that the request is charged to (replog_request); 0 for a forwarded request */
+    /* `from` is 0 for a local client. Otherwise it is the member that forwarded the request, and the reply echoes
+       `context` and `incarnation`. */
     member_id from;
     uint64_t context;
     uint64_t incarnation;
     uint64_t lease;
-    uint64_t requester; /* see kv_requester; 0 if the forwarding member has already authorized it */
+    /* The requesting user (kv_requester); 0 if the forwarding member has already authorized the request. */
+    uint64_t requester;
     time_ns deadline;
-    raft_index index; /* UNTIL_APPLIED, UNTIL_RESET: the index to wait for; 0 if not proposed yet */
-    enum error error; /* UNTIL_APPLIED: the leader's result */
+    /* The log index that must be applied in LEASE_UNTIL_APPLIED or LEASE_UNTIL_RESET; 0 if the reset isn't proposed
+       yet. */
+    raft_index index;
+    enum error error; /* in LEASE_UNTIL_APPLIED: the result that the leader sent */
     int64_t ttl_s, granted_ttl_s;
 };
 
@@ -74,22 +77,22 @@ struct proposed_revoke {
 
 struct lessor {
     bool leads;     /* the lessor is running, so leases have deadlines */
-    raft_term term; /* the term in which it runs, or last ran */
+    raft_term term; /* the term in which the lessor runs, or last ran */
     time_ns since;
     struct lease_queue queue;
     struct proposed_revoke revokes[LESSOR_REVOKES_IN_FLIGHT_MAX]; /* a ring buffer */
     uint32_t revokes_first, revoke_count;
-    struct buffer resets;          /* checkpoints of 0, to be proposed at the end of the loop iteration */
-    raft_index batch_index;        /* log index of the last batch of checkpoints; 0 if none */
-    raft_index reset_index;        /* log index of the last batch of resets; 0 if none */
+    struct buffer resets;   /* checkpoints that restore a lease's full TTL; proposed at the end of the loop iteration */
+    raft_index batch_index; /* log index of the last batch of checkpoints; 0 if none */
+    raft_index reset_index; /* log index of the last batch of resets; 0 if none */
     raft_index checkpoint_applied; /* log index of the last checkpoint or reset that took effect */
     bool blocked;                  /* too many proposals are in flight; wait until more entries are applied */
     time_ns retry_at;              /* when to retry after a rejected proposal */
     uint64_t expired, renewed;     /* for metrics */
 };
 
-/* The number of samples. History may be kept longer than its configured age by up to 1/(RETENTION_SAMPLES - 2) of
-   it. */
+/* The number of (time, revision) samples used to measure the age of history. Because of the sampling, history may
+   exceed its configured age by up to 1/(RETENTION_SAMPLES - 2) of that age. */
 #define RETENTION_SAMPLES 64u
 
 /* `revision` was the current revision at the monotonic time `at`. */
@@ -104,8 +107,8 @@ struct kv_retention {
     uint32_t first, count;
     time_ns revisions_due;       /* when history_revisions is next enforced */
     raft_index compaction_index; /* log index of the last compaction that this member proposed */
-    raft_index budget_index;     /* log index of the last budget that this member proposed */
-    uint64_t early_count;        /* compactions that the budget forced before the retention period was over */
+    raft_index budget_index;     /* log index of the last history budget that this member proposed */
+    uint64_t early_count;        /* compactions that the history budget forced before the retention period was over */
     time_ns quiet_until;         /* suppresses the warning about early compactions until then */
 };
 
@@ -114,17 +117,18 @@ struct log_clock {
     time_ns own_offset; /* this member's wall clock minus its monotonic clock; 0 if unknown */
 
     bool has_log_offset;
-    time_ns log_offset; /* the same offset for the wall clock of the last applied COMMAND_CLOCK */
+    time_ns log_offset; /* the wall clock of the last applied COMMAND_CLOCK, minus this member's monotonic clock */
 
     /* The last COMMAND_CLOCK that this member proposed */
     raft_term proposed_term;
     int64_t proposed_second;
     time_ns proposed_offset;
 
-    /* For distinguishing fresh entries from a replayed backlog */
+    /* These fields distinguish newly proposed entries from a backlog of older ones. */
     member_id leader;
     time_ns last_contact; /* when this member was last active while following `leader` */
-    time_ns quiet_since;  /* time of the last COMMAND_CLOCK, or shortly after contact with the leader began */
+    /* When the last COMMAND_CLOCK was applied, or a time shortly after contact with the leader began. */
+    time_ns quiet_since;
 };
 
 struct kv {
@@ -161,10 +165,11 @@ struct kv {
     /* Compaction */
     struct kv_retention retention;
     uint64_t changes_seen;   /* the store's change count at the last loop iteration */
-    bool compaction_pending; /* there is memory left to free */
+    bool compaction_pending; /* compacted versions remain to be freed */
     bool compaction_held;    /* the watch registry pins compacted data */
 
-    /* The snapshot that is being written. The buffers hold the state at its index, minus what has been written. */
+    /* The snapshot that is being written. Each buffer holds the encoded state as of the snapshot's index, and shrinks
+       as its chunks are written. */
     struct store_snapshot_writer snapshot_writer;
     struct buffer snapshot_leases;
     struct buffer snapshot_scrub;
@@ -175,7 +180,7 @@ struct kv {
     struct buffer snapshot_secret;
     struct buffer snapshot_scratch;
 
-    /* The snapshot that is being loaded. The old state keeps serving until kv_load_commit. */
+    /* The snapshot that is being loaded. Requests are served from the old state until kv_load_commit. */
     struct store *load_store;
     struct store_loader *loader;
     struct content_scrub load_scrub;
@@ -209,14 +214,15 @@ void retention_flush(struct kv *kv, struct replog_effects *effects);
 
 /* ---- log_clock.c ---- */
 /* Leader only. Called before proposing a command that may change keys. Proposes a COMMAND_CLOCK if a new second has
-   begun, or the clock has changed. */
+   begun, or if the wall clock was stepped or restarted. */
 void log_clock_precede_change(struct kv *kv, struct replog_effects *effects);
-/* Called at the end of each loop iteration. The leader proposes a clock step immediately, so that it is recorded even
-   if no write follows. */
+/* Called at the end of each loop iteration. If the leader's wall clock has been stepped, proposes a COMMAND_CLOCK
+   immediately, so that the step is recorded even if no write follows. */
 void log_clock_flush(struct kv *kv, struct replog_effects *effects);
 /* Applies COMMAND_CLOCK. */
 void log_clock_apply(struct kv *kv, struct clock_reading reading);
-/* Discards the estimated offset, because a snapshot has skipped entries that may have stepped the clock. */
+/* Discards the estimate of the leader's wall clock. Called after loading a snapshot, because the skipped entries may
+   have recorded a clock step. */
 void log_clock_reset(struct kv *kv);
 
 /* ---- lessor.c ---- */
@@ -224,15 +230,17 @@ void log_clock_reset(struct kv *kv);
 bool lessor_is_deposed(const struct kv *kv, const struct raft_status *status);
 /* Starts the lessor if this member is the leader, and has applied an entry of its own term. */
 void lessor_try_start(struct kv *kv, const struct raft_status *status);
-/* Drops all deadlines. If this member is still the leader, lessor_try_start assigns new ones. */
+/* Drops the deadlines of all leases. If this member is still the leader, lessor_try_start assigns new deadlines. */
 void lessor_stop(struct kv *kv);
 /* Proposes the queued checkpoint resets, and sets *error to the result. Returns false if there are none. */
 bool lessor_propose_resets(struct kv *kv, enum error *error, struct replog_effects *effects);
-/* Proposes a bounded number of due revokes and checkpoints. Called at the end of each loop iteration. */
+/* Proposes a bounded number of the lease revokes and checkpoints that are due. Called at the end of each loop
+   iteration. */
 void lessor_flush(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */
 void lessor_after_apply(struct kv *kv);
-/* Called when these commands are applied; lessor_revoking before the lease is revoked, and lessor_revoked after it. */
+/* These hooks are called when a lease grant, revoke or checkpoint is applied. lessor_revoking runs before the store
+   revokes the lease, and lessor_revoked afterward. */
 void lessor_granted(struct kv *kv, uint64_t id);
 void lessor_revoking(struct kv *kv, uint64_t id);
 void lessor_revoked(struct kv *kv, uint64_t id);
@@ -241,9 +249,9 @@ void lessor_checkpointed(struct kv *kv, uint64_t id);
 bool lessor_has_expired(const struct kv *kv, const struct lease *lease);
 /* Extends the lease's deadline to its full TTL from now. The lease must not have expired. */
 void lessor_extend(struct kv *kv, struct lease *lease);
-/* Returns true if a checkpoint must be reset before a renewal may be acknowledged, and queues the reset if needed. The
-   renewal then waits until *index is applied. *index is 0 if the reset will only be proposed at the end of this loop
-   iteration. */
+/* Returns true if the lease's checkpointed TTL must be reset before a renewal may be acknowledged, and queues the reset
+   if needed. The renewal must then wait until the entry at *index is applied. *index is 0 if the reset hasn't been
+   proposed yet; that happens at the end of this loop iteration. */
 bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index);
 int64_t lessor_left_s(const struct kv *kv, const struct lease *lease);
 time_ns lessor_deadline(const struct kv *kv);
@@ -256,11 +264,11 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
 /* Receives the result of a read barrier. If `leads` is true, this member was the leader after the request arrived, and
    has applied everything that was committed by then. Otherwise the barrier failed, and the request is retried. */
 void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool leads, struct replog_effects *effects);
-/* Proposes the resets that renewals are waiting for. Called at the end of each loop iteration. */
+/* Proposes the checkpoint resets that lease renewals are waiting for. Called at the end of each loop iteration. */
 void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */
 void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects);
-/* Sends the requests to the leader again, if there is one, because earlier messages may be lost. */
+/* Resends pending lease requests to the leader, if one is known, because earlier messages may have been lost. */
 void lease_requests_resend(void *machine, struct replog_effects *effects);
 /* Starts or stops the lessor to match the Raft status. Must be called before anything that depends on lessor.leads. */
 void lease_requests_track_leadership(struct kv *kv, const struct raft_status *status, struct replog_effects *effects);

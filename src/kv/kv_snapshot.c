@@ -33,7 +33,7 @@ static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writ
     struct buffer *leases = &kv->snapshot_leases;
     size_t size = MIN(leases->size, LEASES_BYTES_MAX);
     if (size == 0) return false;
-    leases->size -= size; /* take them from the end: their order doesn't matter */
+    leases->size -= size; /* write leases from the end of the buffer, since their order doesn't matter */
     snapshot_write_chunk(writer, KV_CHUNK_LEASES, bytes_of(leases->data + leases->size, size), out);
     return true;
 }
@@ -85,7 +85,7 @@ void kv_snapshot_end(void *machine)
 {
     struct kv *kv = machine;
     store_snapshot_end(kv->store, &kv->snapshot_writer);
-    kv->compaction_pending = true; /* compaction can now free what the pin retained */
+    kv->compaction_pending = true; /* compaction can now free the versions that the snapshot had pinned */
     buffer_free(&kv->snapshot_scratch);
     buffer_free(&kv->snapshot_leases);
     buffer_free(&kv->snapshot_scrub);
@@ -109,7 +109,7 @@ void kv_load_begin(void *machine, const struct snapshot_header *header)
     kv->loader = store_loader_new(kv->load_store, header->position, header->floor);
 }
 
-/* An all-zero secret, as in a backup, means that there is none. */
+/* Loads the secret that signs auth tokens. An all-zero value, as found in a backup, means that there is no secret. */
 static enum error kv_load_secret(struct kv *kv, struct bytes secret)
 {
     bool is_set = false;

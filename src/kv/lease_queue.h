@@ -27,9 +27,9 @@ void lease_queue_reserve(struct lease_queue *queue, uint32_t count);
 void lease_queue_add_unordered(struct lease_queue *queue, struct lease *lease, time_ns due);
 void lease_queue_order(struct lease_queue *queue);
 
-/* Returns NULL if the queue is empty. Borrowed until the next change. */
+/* Returns the lease that is due first, or NULL if the queue is empty. The pointer is valid until the queue changes. */
 const struct lease_due *lease_queue_first(const struct lease_queue *queue);
-/* The lease must not be in the queue. O(log n), as are the next two. */
+/* The lease must not be in the queue yet. Adding, moving and removing a lease take O(log n). */
 void lease_queue_add(struct lease_queue *queue, struct lease *lease, time_ns due);
 /* The lease must be in the queue. */
 void lease_queue_move(struct lease_queue *queue, struct lease *lease, time_ns due);

@@ -139,7 +139,7 @@ static void lease_request_reject(struct kv *kv, struct lease_request *request, e
     lease_request_finish(kv, request, true, error, effects);
 }
 
-/* ---- the leader's part ---- */
+/* ---- serving requests on the leader ---- */
 
 static enum error lease_request_authorize(const struct kv *kv, const struct lease_request *request,
                                           const struct lease *lease)
@@ -373,7 +373,7 @@ static void lease_request_after_reset(struct kv *kv, struct lease_request *reque
 {
     struct lease *lease = store_lease_find(kv->store, request->lease);
     if (lease != NULL && kv->lessor.checkpoint_applied < request->index) {
-        /* The reset was discarded as a duplicate (see raise_incarnation in src/replog), so retry. */
+        /* The checkpoint reset was committed but discarded as a duplicate command, so retry the renewal. */
         lease->checkpointed = true;
         lease_request_dispatch(kv, request, effects);
         return;
@@ -406,8 +406,8 @@ void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects)
     }
 }
 
-/* Fails the requests whose deadline has passed. Forwarded requests are dropped without a reply, because their senders
-   have timed out too. */
+/* Fails the requests whose deadline has passed. Requests that another member forwarded are dropped without a reply,
+   because they have timed out on that member too. */
 static void lease_requests_time_out(struct kv *kv, struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;

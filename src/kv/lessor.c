@@ -10,7 +10,8 @@
 #define CHECKPOINT_PARTS 8
 #define CHECKPOINT_PARTS_RENEWED 2
 #define CHECKPOINT_PARTS_MAX 1024
-/* For an inherited lease, the checkpoint interval is at most 1/CHECKPOINT_PARTS_LED of the leader's tenure so far. */
+/* For a lease inherited from an earlier leader, the checkpoint interval is at most 1/CHECKPOINT_PARTS_LED of the time
+   that this member has been the leader. */
 #define CHECKPOINT_PARTS_LED 3
 
 _Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_ITERATION_VISITS_MAX,
@@ -57,7 +58,8 @@ static int64_t steady_interval_s(const struct lease *lease)
     return MAX(interval, lease->ttl_s / CHECKPOINT_PARTS_MAX);
 }
 
-/* Returns the checkpoint interval. It is shorter for inherited leases, because a new leader may soon be replaced. */
+/* Returns the lease's checkpoint interval. The interval is shorter for leases inherited from an earlier leader, because
+   a new leader may soon be replaced. */
 static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *lease)
 {
     int64_t steady = steady_interval_s(lease);
@@ -67,8 +69,8 @@ static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *le
     return steady != 0 && steady < interval ? steady : interval;
 }
 
-/* Returns the deadline without a new leader's grace period. Checkpoints must exclude it, or every leader change would
-   add another election timeout to the lease. */
+/* Returns the lease's deadline without the grace period that a new leader adds. Checkpoints must exclude the grace
+   period, or every leader change would extend the lease by another election timeout. */
 static time_ns lease_guaranteed_until(const struct kv *kv, const struct lease *lease)
 {
     return lease->inherited ? lease->deadline - kv->replog_config->raft.election_timeout : lease->deadline;
@@ -98,8 +100,8 @@ int64_t lessor_left_s(const struct kv *kv, const struct lease *lease)
 
 /* ---- leadership ---- */
 
-/* Assigns deadlines to all leases. `is_restart` is true if the lessor already ran in this term, so that checkpoints
-   that it proposed then may still be applied. */
+/* Assigns deadlines to all leases. `is_restart` is true if the lessor has already run in this term. Checkpoints
+   proposed during that earlier run may still be in flight. */
 static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
 {
     struct lessor *lessor = &kv->lessor;
@@ -172,7 +174,8 @@ void lessor_revoking(struct kv *kv, uint64_t id)
     if (lease != NULL && lease_queue_has(lease)) lease_queue_remove(&kv->lessor.queue, lease);
 }
 
-/* A lease with many keys may survive a revoke (store/store_leases.h). It is then due again immediately. */
+/* One revoke may not delete all keys of a large lease (store/store_leases.h). The lease is then queued for another
+   revoke immediately. */
 void lessor_revoked(struct kv *kv, uint64_t id)
 {
     struct lease *lease = store_lease_find(kv->store, id);
@@ -274,7 +277,7 @@ static bool lessor_propose_revoke(struct kv *kv, struct lease *lease, struct rep
 static void lessor_add_checkpoint(struct kv *kv, struct lease *lease, struct buffer *batch)
 {
     int64_t left = (lease_guaranteed_until(kv, lease) - kv->time->now + TIME_NS_PER_S - 1) / TIME_NS_PER_S;
-    if (left < 1) left = 1; /* 0 would be a reset */
+    if (left < 1) left = 1; /* a checkpoint of 0 would restore the full TTL */
     time_ns next = round_up_to_second(deadline_after(kv->time->now, checkpoint_interval_s(kv, lease)));
     if (left < lease_recorded_s(lease)) {
         buffer_append_u64(batch, lease->id);
@@ -350,7 +353,7 @@ time_ns lessor_deadline(const struct kv *kv)
 {
     const struct lessor *lessor = &kv->lessor;
     if (!lessor->leads || lessor->blocked || kv->time->disk_full) return TIME_NS_NEVER;
-    /* The CORRUPT alarm would reject revokes, so don't propose any until it is disarmed. */
+    /* While the CORRUPT alarm is raised, lease revokes would be rejected, so don't propose any. */
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return TIME_NS_NEVER;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
     if (first == NULL) return TIME_NS_NEVER;

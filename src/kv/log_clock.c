@@ -10,11 +10,13 @@
 
 /* The first release (base/release.h) that can decode CLOCK_STEPPED and CLOCK_RESTARTED. */
 #define CLOCK_CHANGES_RELEASE 5u
-/* A member that was inactive for longer may have been paused, so the entries in its socket buffers may be stale. */
+/* If this member was inactive for longer than this, its process may have been paused. Log entries waiting in its socket
+   buffers may then be stale. */
 #define CONTACT_GAP_MAX (2 * TIME_NS_PER_S)
-/* A backlog is applied in a burst, so an entry that follows a quiet period of this length is considered fresh. */
+/* A backlog of old entries is applied in a burst. An entry that arrives after a pause of this length is therefore
+   considered newly proposed. */
 #define QUIET_MIN (300 * TIME_NS_PER_MS)
-/* How long after the first contact with a leader a backlog may still start to arrive. */
+/* A backlog of old entries may start to arrive up to this long after the first contact with a leader. */
 #define BACKLOG_DELAY (700 * TIME_NS_PER_MS)
 /* The monotonic clocks of two hosts are assumed to drift apart by less than 1/DRIFT_DIVISOR. */
 #define DRIFT_DIVISOR 1000
@@ -25,7 +27,8 @@ static bool log_clock_is_proposer(const struct kv *kv)
     return status.role == RAFT_LEADER && status.term == kv->clock.proposed_term;
 }
 
-/* Reads the wall clock that has `offset`, and classifies the reading relative to the last clock in the log. */
+/* Computes the wall-clock time as the monotonic time plus `offset`. Classifies the reading as continuing, stepped or
+   restarted, relative to the last COMMAND_CLOCK in the log. */
 static struct clock_reading log_clock_read(const struct kv *kv, time_ns offset, bool has_log_offset, time_ns log_offset)
 {
     struct clock_reading reading = {.second = (kv->time->now + offset) / TIME_NS_PER_S};
@@ -49,7 +52,7 @@ static struct clock_reading log_clock_next_reading(const struct kv *kv)
         reading = log_clock_read(kv, clock->own_offset, true, clock->proposed_offset);
     } else {
         reading = log_clock_read(kv, clock->own_offset, clock->has_log_offset, clock->log_offset);
-        /* Release 0.4 may have left a marker in the future. */
+        /* Release 0.4 may have recorded a timestamp that is still in the future. */
         bool is_behind = reading.second + TIMELINE_TOLERANCE_S <= revision_times_last_second(&kv->times);
         if (reading.change == CLOCK_CONTINUES && is_behind) reading.change = CLOCK_RESTARTED;
     }
@@ -109,12 +112,12 @@ static void log_clock_estimate_offset(struct kv *kv, struct clock_reading readin
     time_ns quiet = kv->time->now - clock->quiet_since;
     if (quiet > 0) clock->quiet_since = kv->time->now;
     if (reading.second > INT64_MAX / TIME_NS_PER_S / 2) {
-        clock->has_log_offset = false; /* such offsets would overflow */
+        clock->has_log_offset = false; /* the offset in nanoseconds would overflow */
         return;
     }
 
-    /* Assume that the reading was taken in the middle of its second. Delays only make a sample smaller, so the largest
-       sample is the best estimate. */
+    /* The reading has a resolution of one second, so assume the middle of that second. A delayed entry can only lower
+       the measured offset, so the largest sample is the best estimate. */
     time_ns sample = reading.second * TIME_NS_PER_S + TIME_NS_PER_S / 2 - kv->time->now;
     if (reading.change != CLOCK_CONTINUES) clock->has_log_offset = false;
     if (quiet >= QUIET_MIN && kv->time->applied_term == replog_consensus(kv->replog).term) {

@@ -25,7 +25,7 @@ static int compare_bounds(const struct permissions_bound *a, const struct permis
     if (a->infinite || b->infinite) return (int)a->infinite - (int)b->infinite;
     size_t common = MIN(a->key.size, b->key.size);
     int order = common > 0 ? memcmp(a->key.data, b->key.data, common) : 0;
-    /* Each bound has at most one byte beyond its key. */
+    /* A bound is its key plus at most one zero byte (`after`), so this loop ends quickly. */
     for (size_t at = common; order == 0; at++) {
         if (at >= bound_size(a) || at >= bound_size(b)) return (int)(at < bound_size(a)) - (int)(at < bound_size(b));
         order = (int)bound_byte_at(a, at) - (int)bound_byte_at(b, at);
@@ -365,10 +365,10 @@ enum error users_check(struct users *users, const struct store *store, const str
     case COMMAND_COMPACT:
     case COMMAND_ALARM:
         return users_check_admin(users, caller);
-    case COMMAND_BACKUP_EVENT: /* any user who may take a backup may report one */
+    case COMMAND_BACKUP_EVENT: /* a user who may take a backup may also report backup events */
         return backup_event_forgets(&command->backup_event) ? users_check_admin(users, caller)
                                                             : users_check_read_all(users, caller);
-    case COMMAND_USERS: /* any login may propose the token-signing secret */
+    case COMMAND_USERS: /* any user's login may propose the secret that signs auth tokens */
         return command->users.kind == USERS_SECRET ? ERR_OK : users_check_admin(users, caller);
     case COMMAND_HISTORY_BUDGET:
     case COMMAND_CLOCK:

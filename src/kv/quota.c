@@ -30,7 +30,8 @@ uint64_t quota_history_limit(const struct kv *kv)
     return MIN(limit, budget);
 }
 
-/* Returns the key of an owner in kv->lease_shares. It is a 32-bit hash, so that it fits into struct lease. */
+/* Returns the 32-bit hash under which a user or client host is counted in kv->lease_shares. The full 64-bit ID wouldn't
+   fit into struct lease. */
 static uint32_t quota_lease_owner(uint64_t owner)
 {
     return owner != 0 ? (uint32_t)random_mix(owner) | 1 : 0;

@@ -20,19 +20,22 @@
 
 #include "kv/kv.h"
 
-/* Each share is 1/N of the quota. Without one for history, a full store would have to compact after every change. */
+/* Each share is 1/N of the quota. Without a share reserved for history, a full store would have to compact after every
+   change. */
 #define QUOTA_SHARE_OF_HISTORY 16u
 #define QUOTA_SHARE_OF_LEASES 8u
 #define QUOTA_SHARE_OF_ROOT 16u
 /* The accounted size of a lease without its keys. */
 #define QUOTA_LEASE_BYTES 128u
 
-/* Returns the maximum size of the history in bytes: its budget, or less if live data leaves less of the quota. */
+/* Returns the maximum size of the history in bytes. This is the history budget, reduced if live data leaves too little
+   of the storage quota free. */
 uint64_t quota_history_limit(const struct kv *kv);
 /* Charges a newly granted lease to the share of `owner` (caller_owner). */
 void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner);
 
-/* Checks a command against the caller's shares before it is proposed. Errors: ERR_TOO_MANY_LEASES, ERR_QUOTA. */
+/* Checks, before a command is proposed, that the caller stays within its share of the leases and of the storage quota.
+   Errors: ERR_TOO_MANY_LEASES, ERR_QUOTA. */
 enum error quota_admit(const struct kv *kv, const struct caller *caller, const struct command *command);
 /* Leader only. Proposes ALARM_NO_SPACE if the store exceeds the quota, unless some member has that alarm already or the
    alarm list is full. */

@@ -9,10 +9,11 @@
 
 /* The minimum interval between two warnings about early compactions. */
 #define EARLY_LOG_INTERVAL (60 * TIME_NS_PER_S)
-/* History that exceeds its limit is compacted to 1/N below the limit. This hysteresis keeps such compactions rare. */
+/* When history exceeds its size limit, compaction frees an extra 1/BUDGET_SHARE_FREED of that limit. This hysteresis
+   keeps such compactions rare. */
 #define BUDGET_SHARE_FREED 8u
-/* The number of history slots to free per loop iteration. One more is freed for each change since the last iteration,
-   up to COMPACT_FOR_CHANGES_MAX, so that compaction keeps up with a busy cluster. */
+/* The number of compacted history slots to free per loop iteration. One extra slot is freed for each key changed since
+   the last iteration, up to COMPACT_FOR_CHANGES_MAX, so that compaction keeps up with a busy cluster. */
 #define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 

@@ -22,11 +22,11 @@
 
 #include "base/types.h"
 
-/* Ten minutes of history are guaranteed. The default is 12, because a watcher may wait up to 11 minutes for a progress
-   notification, and must be able to resume from its last one. */
+/* Clients are guaranteed ten minutes of history. The default is 12 minutes, because a watcher may wait up to 11 minutes
+   for a progress notification, and must be able to resume from the previous notification. */
 #define RETENTION_AGE_DEFAULT (720 * TIME_NS_PER_S)
 #define RETENTION_BYTES_FREE (64ull * 1024 * 1024)
-/* The same interval as etcd's. */
+/* How often revision-based compaction runs. etcd uses the same interval. */
 #define RETENTION_REVISIONS_INTERVAL (300 * TIME_NS_PER_S)
 
 /* Appended to error messages about compacted revisions. */

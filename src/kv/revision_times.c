@@ -56,8 +56,8 @@ static size_t revision_times_count_below(const struct revision_times *times, sto
     return marker_lower_bound(times, 0, revision_times_count(times), MARKER_REVISION, revision);
 }
 
-/* Returns the first marker in [first, end) at or after the second, or `end`. The range must be within one segment.
-   O(log n). */
+/* Returns the index of the first marker in [first, end) whose timestamp is at least `second`, or `end` if there is
+   none. The range must be within one segment. O(log n). */
 static size_t revision_times_find_second(const struct revision_times *times, size_t first, size_t end, int64_t second)
 {
     return marker_lower_bound(times, first, end, MARKER_SECOND, second);
@@ -114,7 +114,8 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
         times_begin_segment(times, reading.change, reading.change == CLOCK_STEPPED ? reading.step_s : distance_s);
     }
 
-    /* If nothing has changed since the last marker, replace it, unless it is the first of its segment. */
+    /* If the revision hasn't changed since the last marker, replace that marker, unless it is the first of its
+       segment. */
     size_t count = revision_times_count(times);
     if (count > times->segments[times->segment_count - 1].first_marker + 1 &&
         marker_get(times, count - 1, MARKER_REVISION) == current) {
@@ -128,7 +129,7 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
 void revision_times_compact(struct revision_times *times, store_revision compacted)
 {
     size_t below = revision_times_count_below(times, compacted);
-    /* Keep the last of these markers: it has the timestamp of the compacted revision itself. */
+    /* Keep the newest marker below `compacted`, because it holds the timestamp of the compacted revision itself. */
     if (below > 1) times_drop_oldest(times, below - 1);
 }
 
@@ -198,7 +199,7 @@ enum error revision_times_decode(struct revision_times *times, struct bytes payl
 /* How far a segment's clock was behind the reference clock; negative if it was ahead. */
 struct clock_error {
     int64_t likely_s;
-    int64_t low_s, high_s; /* across a restart, only one bound is known */
+    int64_t low_s, high_s; /* bounds on the error; across a cluster restart, only one bound is known */
 };
 
 static bool clock_is_within(int64_t difference_s, int64_t limit_s)
@@ -223,7 +224,7 @@ static void timeline_find_deficits(const struct revision_times *times,
     }
 }
 
-/* Returns the error of the clock before a change, given the error of the clock after it. */
+/* Returns the wall clock's error before a step or restart, given its error afterward. */
 static struct clock_error clock_error_before(struct clock_error after, enum clock_change change, int64_t step_s,
                                              int64_t deficit_s)
 {
@@ -233,7 +234,7 @@ static struct clock_error clock_error_before(struct clock_error after, enum cloc
         return (struct clock_error){sum_s, after.low_s + step_s, after.high_s + step_s};
     }
 
-    /* The sum includes the unknown downtime, so it is an upper bound. */
+    /* Across a restart, sum_s includes the unknown downtime, so it is only an upper bound on the error. */
     if (sum_s <= -TIMELINE_TOLERANCE_S) {
         return (struct clock_error){sum_s, sum_s < -REVISION_TIMES_SLACK_S ? -CALENDAR_SECONDS_MAX : sum_s, sum_s};
     }
@@ -255,10 +256,10 @@ static void timeline_add_spans(struct timeline *timeline, uint32_t segment, stru
     }
 
     if (first_untrusted < end) {
-        /* Steps are rounded to seconds, hence the margins. */
+        /* Clock steps are rounded to whole seconds, so widen each bound by one second. */
         struct timeline_span span = {first_untrusted, end, MIN(error.low_s - 1, 0), MAX(error.high_s + 1, 0), 0};
-        /* A clock that was stepped back and later forward again was wrong in between, so its own readings can be ruled
-           out. */
+        /* A clock that was stepped back and later forward again was behind in between. The true times of these markers
+           must therefore be later than the recorded ones. */
         if (error.low_s > 0 && times->segments[segment].step_s < 0) {
             span.not_before = revision_times_second(times, first_untrusted) + error.low_s - 1;
         }
@@ -331,7 +332,8 @@ int64_t timeline_oldest_second(const struct timeline *timeline)
 struct revision_range timeline_revisions_at(const struct timeline *timeline, int64_t second)
 {
     const struct revision_times *times = timeline->times;
-    /* The newest revision that was certainly created before the second, and the newest that may have been. */
+    /* `certain` is the newest revision known to have been created before `second`. `possible` is the newest revision
+       that may have been. */
     store_revision certain = timeline_revision_before(timeline, 0), possible = timeline->current;
     store_revision first_shown = INT64_MAX;
     for (uint32_t i = 0; i < timeline->span_count; i++) {
@@ -345,8 +347,8 @@ struct revision_range timeline_revisions_at(const struct timeline *timeline, int
             second <= span->not_before ? first : revision_times_find_second(times, first, end, second - span->low_s);
         if (later < end) possible = MIN(possible, timeline_revision_before(timeline, later));
 
-        /* A clock that was stepped back showed this second twice. The reference clock may be the wrong one, so include
-           the first occurrence too. */
+        /* A clock that was stepped back showed this second twice. The step itself may have been the mistake, so also
+           include the revision from the first occurrence. */
         size_t shown = revision_times_find_second(times, first, end, second);
         if (span->low_s < 0 && shown > first && shown < end) first_shown = timeline_revision_before(timeline, shown);
     }

@@ -39,7 +39,7 @@
 /* How a reading of a clock relates to the previous one. The numbers are part of the snapshot format. */
 enum clock_change {
     CLOCK_CONTINUES = 0,
-    CLOCK_STEPPED = 1,   /* by a known amount: the clock was set, or a new leader's clock differs */
+    CLOCK_STEPPED = 1,   /* the clock jumped by a known amount: it was set, or a new leader's clock differs */
     CLOCK_RESTARTED = 2, /* the elapsed time is unknown, as after a restart of all members */
 };
 
@@ -67,17 +67,17 @@ struct revision_times {
 /* Returns true if a CLOCK_CONTINUES reading of this second would add a marker. Here and below, `compacted` and
    `current` are the store's revisions. */
 bool revision_times_accept(const struct revision_times *times, int64_t second, store_revision compacted);
-/* Records that the revisions after `current` are created at this reading. Readings other than CLOCK_CONTINUES are
-   always accepted. */
+/* Records the reading as the timestamp of the revisions after `current`. A CLOCK_CONTINUES reading is ignored unless
+   revision_times_accept returns true for it. */
 void revision_times_record(struct revision_times *times, struct clock_reading reading, store_revision compacted,
                            store_revision current);
 /* Drops the markers that only describe revisions below `compacted`. */
 void revision_times_compact(struct revision_times *times, store_revision compacted);
-/* Drops the markers of revisions above `current`, which exist only in a snapshot that has lost keys. Also drops a
-   trailing segment without markers. */
+/* Drops the markers of revisions above `current`. Such markers occur only in a snapshot that has lost keys. Also drops
+   a trailing segment without markers. */
 void revision_times_truncate(struct revision_times *times, store_revision current);
 
-/* Appends the records, which may be split into chunks between any two. */
+/* Appends the 16-byte records of KV_CHUNK_TIMES. The output may be split into chunks at any record boundary. */
 void revision_times_encode(const struct revision_times *times, struct buffer *out);
 /* Appends the records of a chunk. Returns ERR_CORRUPT_FILE if they are out of order, or too many. */
 enum error revision_times_decode(struct revision_times *times, struct bytes payload);
@@ -101,18 +101,19 @@ int64_t revision_times_last_second(const struct revision_times *times);
 
 /* Clocks that differ by less than this are treated as equal. */
 #define TIMELINE_TOLERANCE_S 4
-/* A step of up to REVISION_TIMES_SLACK_S usually corrects drift or a VM pause. It makes only this final part of the
-   preceding segment untrusted. */
+/* A clock step of up to REVISION_TIMES_SLACK_S usually corrects drift or a VM pause. After such a step, only the
+   timestamps from this many seconds before it are untrusted. */
 #define TIMELINE_SMALL_STEP_WINDOW_S 600
 
 /* A run of markers with the same clock error. */
 struct timeline_span {
     size_t first_marker, end_marker;
-    int64_t low_s, high_s; /* bounds on the correction of their seconds; both 0 if they are trusted */
-    int64_t not_before;    /* a lower bound on the true time of their changes, or 0 */
+    /* Bounds on the correction to add to the markers' timestamps; both 0 if the timestamps are trusted. */
+    int64_t low_s, high_s;
+    int64_t not_before; /* a lower bound on the true time of the span's revisions; 0 if unknown */
 };
 
-/* Borrows `times`, and is valid until that changes. */
+/* A timeline borrows `times`, and is valid until `times` is modified. */
 struct timeline {
     const struct revision_times *times;
     store_revision compacted, current;
@@ -121,7 +122,7 @@ struct timeline {
     bool went_back; /* some span's clock was ahead of the reference clock */
 };
 
-/* The revisions that a time may correspond to. They are equal if the time is unambiguous. */
+/* The range of revisions that a point in time may correspond to. `first` equals `last` if the time is unambiguous. */
 struct revision_range {
     store_revision first, last;
 };
@@ -133,10 +134,11 @@ void timeline_init(struct timeline *timeline, const struct revision_times *times
 
 /* Returns the second in which the revision was created, or REVISION_TIMES_UNKNOWN if it has no trusted marker. */
 int64_t timeline_second_of(const struct timeline *timeline, store_revision revision);
-/* Returns the oldest second whose state can be read: 0 if the markers go back to the empty store, or
-   REVISION_TIMES_UNKNOWN if there is no such second yet. */
+/* Returns the oldest second at which the store can be read. Returns 0 if timestamps go back to the empty store, and
+   REVISION_TIMES_UNKNOWN if no second is readable yet. */
 int64_t timeline_oldest_second(const struct timeline *timeline);
-/* Returns the possible revisions at this second. Before timeline_oldest_second, the true revision may be even older. */
+/* Returns the range of revisions that may have been current at `second`. If `second` is before timeline_oldest_second,
+   the true revision may be older than this range. */
 struct revision_range timeline_revisions_at(const struct timeline *timeline, int64_t second);
 
 #endif

@@ -51,7 +51,7 @@ enum users_change_kind {
     ROLE_DELETE = 9,
     ROLE_GRANT = 10,
     ROLE_REVOKE = 11,
-    USERS_SECRET = 12, /* has no effect if there is a secret already */
+    USERS_SECRET = 12, /* sets the secret that signs auth tokens; ignored if one is already set */
 };
 
 /* All views are borrowed. */
@@ -108,14 +108,14 @@ struct role {
 struct denial {
     uint64_t count; /* denials since the last log message */
     uint64_t user;
-    bool needs_root; /* the root role was required; otherwise the next fields describe what was */
+    bool needs_root; /* the root role was required; if false, the fields below give the missing permission */
     enum permission_type needed;
     struct buffer key, range_end;
 };
 
 struct users {
     bool enabled;
-    uint64_t revision;    /* counts the changes; starts at 1 */
+    uint64_t revision;    /* incremented by each change to users or roles; starts at 1 */
     struct buffer secret; /* signs auth tokens; empty if there is none */
     struct users_names users, roles;
     struct user **by_id;
@@ -137,7 +137,7 @@ void users_free(struct users *users); /* may be NULL */
  */
 enum error users_change(struct users *users, const struct users_change *change);
 
-/* These functions return NULL if there is none. The result is borrowed until the next change. */
+/* These functions return NULL if the user or role doesn't exist. The result is valid until users or roles change. */
 const struct user *users_find(const struct users *users, struct bytes name);
 const struct user *users_find_id(const struct users *users, uint64_t id);
 const struct role *users_find_role(const struct users *users, struct bytes name);
@@ -159,14 +159,15 @@ struct caller {
     uint64_t user;      /* the user's ID */
     uint64_t origin;    /* an ID of the client's host; 0 if unknown */
     enum error problem; /* if not ERR_OK: why authentication failed */
-    /* For a JSON Web Token: users.revision when it was issued. If that has changed since, requests for keys are
-       rejected. 0 for all other credentials. */
+    /* For a JSON Web Token: the value of users.revision when the token was issued. If users or roles have changed
+       since, requests that access store keys are rejected. 0 for all other credentials. */
     uint64_t token_revision;
     bool quiet; /* don't record this caller's denials for logging */
-    /* The request's credentials weren't verified, because authentication was disabled in this member's possibly stale
-       state. If it is in fact enabled, the request fails with ERR_NOT_READY, so that it is retried. */
+    /* The request's credentials weren't verified, because authentication was disabled on this member when the request
+       arrived. If authentication turns out to be enabled, the request fails with ERR_NOT_READY, so that the client
+       retries. */
     bool unchecked;
-    /* The call's audit record (api/audit/audit.h), or NULL. Borrowed for the duration of the call. */
+    /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */
     struct audit_call *audit;
 };
 
@@ -184,8 +185,8 @@ static inline uint64_t caller_owner(const struct caller *caller)
  * permission.
  */
 enum error users_identify(const struct users *users, const struct caller *caller);
-/* Adapts the error of a check that saw only the user ID: ERR_ANONYMOUS becomes ERR_NOT_READY if caller->unchecked is
-   set. */
+/* Converts ERR_ANONYMOUS to ERR_NOT_READY if the caller's credentials weren't verified (caller->unchecked). Returns
+   other errors unchanged. */
 enum error users_error_for(const struct caller *caller, enum error error);
 enum error users_check_admin(struct users *users, const struct caller *caller);
 enum error users_check_read(struct users *users, const struct caller *caller, struct bytes key, struct bytes range_end);
@@ -193,7 +194,8 @@ enum error users_check_read(struct users *users, const struct caller *caller, st
 enum error users_check_read_all(struct users *users, const struct caller *caller);
 enum error users_check_write(struct users *users, const struct caller *caller, struct bytes key,
                              struct bytes range_end);
-/* Check the permission for all keys of the lease. If `lease` is NULL, they only identify the caller. */
+/* These functions check the caller's permission for all keys attached to the lease. If `lease` is NULL, they only check
+   that the caller is a valid user. */
 enum error users_check_lease_write(struct users *users, const struct caller *caller, const struct lease *lease);
 enum error users_check_lease_read(struct users *users, const struct caller *caller, const struct lease *lease);
 

@@ -72,7 +72,7 @@ static uint64_t recent_hash_count(const struct password_job *job)
     return (uint64_t)*job->of_user + *job->of_origin;
 }
 
-/* Returns the job with the fewest recent hashes. Ties go to the oldest job. */
+/* Returns the job whose user and client host have had the fewest recent password hashes. Ties go to the oldest job. */
 static struct password_job *highest_priority_job(struct os_passwords *passwords)
 {
     struct password_job *next = TAILQ_FIRST(&passwords->waiting), *job;
@@ -175,7 +175,7 @@ static void complete_password_job(struct os_passwords *passwords, struct passwor
 static void *password_thread_main(void *user)
 {
     struct os_passwords *passwords = user;
-    setpriority(PRIO_PROCESS, 0, PRIORITY); /* on Linux, of this thread only; a failure doesn't matter */
+    setpriority(PRIO_PROCESS, 0, PRIORITY); /* on Linux this affects only the calling thread; errors are ignored */
     pthread_mutex_lock(&passwords->mutex);
     while (!passwords->stopping) {
         struct password_job *job = highest_priority_job(passwords);
@@ -195,8 +195,8 @@ static void *password_thread_main(void *user)
     return NULL;
 }
 
-/* Completes all queued jobs with the same, now verified, password. There may be several, since clients retry when a
-   login is slow. */
+/* Completes all queued jobs that check the same password against the same hash as the job that has just succeeded. Such
+   duplicates occur because clients retry when a login is slow. */
 static void complete_identical_jobs(struct os_passwords *passwords, const struct password_job *right)
 {
     pthread_mutex_lock(&passwords->mutex);
@@ -258,7 +258,8 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     if (hash.size > 0) memcpy(job->hash, hash.data, hash.size);
     job->compares = hash.size > 0;
     job->of_user =
-        hash_counter_of(passwords, name_hash(job->hash)); /* users have different hashes; unknown names share one */
+        /* The stored password hash identifies the user; all unknown users share one counter. */
+        hash_counter_of(passwords, name_hash(job->hash));
     job->of_origin = hash_counter_of(passwords, question->origin);
     if (is_cacheable(job)) compute_cache_digest(passwords, job);
     bool is_known = is_cacheable(job) && is_password_cached(passwords, job);

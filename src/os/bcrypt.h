@@ -20,7 +20,7 @@
 /* The queue limit. Beyond it, the job with the lowest priority fails with ERR_OVERLOADED. */
 #define PASSWORDS_WAITING_MAX 1024u
 #define PASSWORDS_REMEMBERED 1024u
-/* bcrypt's cost, the binary logarithm of its rounds. Each step doubles the time. */
+/* The range of bcrypt's cost, the base-2 logarithm of its rounds. Raising the cost by one doubles the hashing time. */
 #define PASSWORDS_COST_MIN 4u
 #define PASSWORDS_COST_MAX 31u
 
@@ -28,9 +28,9 @@ struct os_passwords;
 
 /* Starts the threads. Returns NULL if they can't be created. `loop` is borrowed. */
 struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost);
-/* Returns the port, which lives until os_passwords_free. */
+/* Returns the password hashing interface, which is valid until os_passwords_free. */
 struct passwords *os_passwords_port(struct os_passwords *passwords);
-/* Waits for the passwords that are being hashed. `done` isn't called any more. */
+/* Waits for the hashes in progress, and frees the hasher. No more `done` callbacks run. */
 void os_passwords_free(struct os_passwords *passwords);
 
 #endif

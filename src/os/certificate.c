@@ -141,7 +141,8 @@ static bool parse_asn1_time(const ASN1_TIME *time, int64_t *out)
     return true;
 }
 
-/* The signature of a self-signed certificate is ignored, since no trust derives from it. */
+/* Returns true if the key or the signature is too weak. The signature of a self-signed certificate is ignored, since no
+   trust derives from it. */
 static bool is_weak(X509 *x509, bool is_self_signed)
 {
     int signature_bits = 0;
@@ -251,7 +252,7 @@ static void free_pem_block(struct pem_block *block)
 {
     OPENSSL_free(block->name);
     OPENSSL_free(block->header);
-    OPENSSL_clear_free(block->data, (size_t)block->size); /* it may contain a key */
+    OPENSSL_clear_free(block->data, (size_t)block->size); /* the block may contain a private key */
 }
 
 static enum error add_certificate(const struct pem_block *block, const char *path, struct certificate_file *file,
@@ -384,7 +385,8 @@ static enum error read_pem_file(const char *path, struct buffer *out, bool *is_p
     struct stat status;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) return certificate_errno_error(text, path, "read", errno);
-    buffer_reserve(out, CERTIFICATE_FILE_BYTES_MAX + 1); /* growing it would leave copies of a key in freed memory */
+    /* Growing the buffer later would leave copies of a private key in freed memory. */
+    buffer_reserve(out, CERTIFICATE_FILE_BYTES_MAX + 1);
     ssize_t got;
     do {
         got = read(fd, out->data + out->size, CERTIFICATE_FILE_BYTES_MAX + 1 - out->size);

@@ -38,7 +38,7 @@ struct certificate {
     struct x509_st *x509;
     char *subject, *issuer; /* for example "CN=node-1,O=Example" */
     char *common_name;      /* the common name of the subject; "" if there is none, or if it has control characters */
-    char **hosts;           /* the DNS names and IP addresses that it covers */
+    char **hosts;           /* the DNS names and IP addresses that the certificate is valid for */
     size_t host_count;
     unsigned uses;          /* a mask of enum certificate_use */
     int64_t begin_s, end_s; /* the validity period, in Unix time */
@@ -92,13 +92,13 @@ struct certificate_request {
     const char *organization; /* NULL if there is none */
     const char *const *hosts; /* DNS names, also "*.example.com", and IP addresses */
     size_t host_count;
-    unsigned uses;           /* either CERTIFICATE_CA alone, or one or both of the other two */
+    unsigned uses;           /* CERTIFICATE_CA alone, or CERTIFICATE_SERVER, CERTIFICATE_CLIENT or both */
     int64_t now_s;           /* Unix time */
     uint64_t days;           /* validity period; capped at the CA's expiry */
-    struct evp_pkey_st *key; /* borrowed; NULL generates a key; must be private for self-signing */
+    struct evp_pkey_st *key; /* the key to certify, borrowed; NULL generates one; self-signing needs a private key */
 };
 
-/* Returns true if a request may contain this host. */
+/* Returns true if the host is a valid DNS name or IP address for a certificate. */
 bool certificate_host_is_valid(const char *host);
 
 /* Creates a certificate signed by `ca`, or a self-signed one if that is NULL. Returns ERR_CONFIG if the request or the

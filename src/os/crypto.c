@@ -114,7 +114,8 @@ struct private_key os_key_derive(struct bytes text)
         OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_SALT, salt, sizeof salt),
         OSSL_PARAM_construct_uint(OSSL_KDF_PARAM_ITER, &rounds),
         OSSL_PARAM_construct_utf8_string(OSSL_KDF_PARAM_DIGEST, digest, 0),
-        OSSL_PARAM_construct_int(OSSL_KDF_PARAM_PKCS5, &(int){1}), /* SP 800-132 would require a longer salt */
+        /* Disable the checks of NIST SP 800-132, which would require a longer salt. */
+        OSSL_PARAM_construct_int(OSSL_KDF_PARAM_PKCS5, &(int){1}),
         OSSL_PARAM_END,
     };
 

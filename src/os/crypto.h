@@ -1,5 +1,5 @@
 /*
- * crypto.h - Ed25519 signatures (port/keys.h), key generation and authenticated encryption, using OpenSSL. Signatures
+ * crypto.h - Ed25519 signatures (port/crypto.h), key generation and authenticated encryption, using OpenSSL. Signatures
  * and PBKDF2 always use the built-in provider, regardless of openssl.cnf.
  */
 #ifndef CORACLE_OS_CRYPTO_H
@@ -10,7 +10,7 @@
 
 extern const struct keys os_keys;
 
-/* Returns a new key from the kernel's random number generator. */
+/* Returns a new Ed25519 private key from the kernel's random number generator. */
 struct private_key os_key_generate(void);
 
 /* Generates a random 128-bit secret as NUL-terminated hex. */

@@ -103,7 +103,7 @@ static bool submit_aio_read(struct read_ahead *ahead, int fd, uint64_t offset, s
     return true;
 }
 
-/* Waits for the first block. Reads may complete out of order. */
+/* Waits until the first block in the ring has been read. Reads may complete out of order. */
 static void wait_for_first_block(struct read_ahead *ahead)
 {
     CHECK(ahead->count > 0);
@@ -251,8 +251,8 @@ static int open_retrying(const char *path, int flags)
     return fd;
 }
 
-/* Opens a file, waiting for a free descriptor if `waits_for_files` is set. A node must not exit because some process
-   has too many files open. */
+/* Opens a file. If descriptors have run out and `waits_for_files` is set, waits for a free one, so that the node
+   doesn't exit because of a temporary shortage. */
 static int open_waiting_for_fds(struct disk *port, const char *path, int flags)
 {
     struct os_disk *disk = CONTAINER_OF(port, struct os_disk, port);
@@ -307,7 +307,7 @@ static enum error posix_open(struct disk *disk, const char *path, unsigned flags
     return ERR_OK;
 }
 
-/* Data that was read ahead may be stale, or belong to a file that is being closed. */
+/* Discards prefetched data, which would be stale after a file is truncated or closed. */
 static void drop_read_ahead(struct disk *disk)
 {
     struct read_ahead *ahead = CONTAINER_OF(disk, struct os_disk, port)->ahead;
@@ -360,8 +360,8 @@ static void begin_read_ahead(struct disk *disk, struct disk_file *file, uint64_t
     if (os_disk->ahead != NULL) read_ahead_begin(os_disk->ahead, file->direct_fd, offset, size);
 }
 
-/* Returns true if the entire range was read ahead. After a short result, which may not mean EOF, the caller reads the
-   range again. */
+/* Copies the range from the read-ahead buffers, and returns true if all of it was there. Otherwise the caller reads the
+   range synchronously, because a short prefetch doesn't prove EOF. */
 static bool use_read_ahead(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
                            size_t *got)
 {
@@ -724,8 +724,9 @@ static uint64_t posix_identity(struct disk *disk, const char *path)
 
 /* ---- detecting file-level backups ---- */
 
-/* After another process lists the directory, assume for COPY_TIME that it is copying the files. Continual listings
-   suggest monitoring rather than a backup, so the assumption expires after COPY_TIME_MAX. */
+/* After another process lists the data directory, assume for COPY_TIME that it is copying the files. Repeated
+   listings extend that period, but at most to COPY_TIME_MAX, because continual listings suggest monitoring rather
+   than a backup. */
 #define COPY_TIME (10 * 60 * TIME_NS_PER_S)
 #define COPY_TIME_MAX (3 * COPY_TIME)
 
@@ -738,7 +739,8 @@ static bool was_listed(int listings)
     while ((size = read(listings, events, sizeof events)) > 0) {
         for (const char *at = events; at < events + size;) {
             const struct inotify_event *event = (const void *)at;
-            listed |= (event->mask & (IN_ISDIR | IN_Q_OVERFLOW)) != 0; /* without IN_ISDIR, a file was read */
+            /* An event without IN_ISDIR is a file read, not a directory listing. */
+            listed |= (event->mask & (IN_ISDIR | IN_Q_OVERFLOW)) != 0;
             at += sizeof *event + event->len;
         }
     }

@@ -19,13 +19,14 @@ struct read_ahead;
 
 struct os_disk {
     struct disk port;
-    struct read_ahead *ahead;        /* for sequential uncached reads; NULL before the first one */
-    struct logger *logger;           /* borrowed; for warnings; may be NULL */
-    _Atomic bool waits_for_files;    /* on EMFILE or ENFILE, open waits instead of failing; needs `logger` */
-    bool avoid_direct;               /* never use O_DIRECT, as if no file system supported it */
-    bool avoid_read_ahead;           /* saves memory; also for callers that close the file after each read */
-    int listings;                    /* inotify descriptor that reports directory listings, or -1 */
-    time_ns listed_at, copied_since; /* the last listing, and the start of the suspected copy */
+    struct read_ahead *ahead;     /* for sequential uncached reads; NULL before the first one */
+    struct logger *logger;        /* borrowed; for warnings; may be NULL */
+    _Atomic bool waits_for_files; /* on EMFILE or ENFILE, open waits instead of failing; needs `logger` */
+    bool avoid_direct;            /* never use O_DIRECT, as if no file system supported it */
+    bool avoid_read_ahead;        /* disables read-ahead, to save memory or if files are closed after each read */
+    int listings;                 /* inotify descriptor that reports directory listings, or -1 */
+    /* When another process last listed the directory, and when it presumably began copying. */
+    time_ns listed_at, copied_since;
 };
 
 /* Only one thread at a time may use the disk. */

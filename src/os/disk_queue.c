@@ -115,8 +115,8 @@ struct os_disk_queue {
     uv_async_t finished_async;
     struct background_write *background; /* NULL if io_uring is unavailable */
     struct disk_job *writing;            /* the job whose background write is in flight */
-    struct disk_jobs deferred;           /* jobs for the writer, deferred during a background write */
-    size_t writer_job_count;             /* jobs passed to the writer whose `done` hasn't run yet */
+    struct disk_jobs deferred;           /* jobs for the writer thread, deferred while an io_uring write is in flight */
+    size_t writer_job_count;             /* jobs passed to the writer thread whose `done` callback hasn't run yet */
     pthread_t writer;
 
     pthread_mutex_t mutex; /* protects all that follows */
@@ -124,7 +124,7 @@ struct os_disk_queue {
     struct disk_jobs urgent;
     struct disk_jobs ordinary;
     struct disk_jobs finished;
-    bool writer_waits; /* avoids a system call when submitting to a busy writer */
+    bool writer_waits; /* the writer thread is idle; if it is busy, submitting a job needn't signal it */
     bool stopping;
     const char *log_directory, *snapshot_directory; /* NULL unless free space is monitored */
     time_ns measure_at;
@@ -186,7 +186,7 @@ static void *disk_writer_main(void *user)
         pthread_mutex_unlock(&queue->mutex);
         job->run(job, &queue->disk->port);
         pthread_mutex_lock(&queue->mutex);
-        /* The core thread takes all finished jobs at once, so only the first one must wake it. */
+        /* The core thread collects all finished jobs at once, so wake it only for the first job in the list. */
         bool wake = STAILQ_EMPTY(&queue->finished);
         STAILQ_INSERT_TAIL(&queue->finished, job, in_queue);
         if (!wake) continue;
@@ -236,8 +236,8 @@ static void submit_to_writer(struct os_disk_queue *queue)
     if (wake) pthread_cond_signal(&queue->submitted);
 }
 
-/* Returns false if the job must go to the writer thread. That includes any time the writer has other jobs, so that
-   background writes never reorder jobs. */
+/* Starts the job as an io_uring write. Returns false if the job must go to the writer thread instead. That is always
+   the case while the thread has other jobs, so that jobs are never reordered. */
 static bool begin_background_write(struct os_disk_queue *queue, struct disk_job *job)
 {
     const struct disk_write *write = job->write;
@@ -329,7 +329,8 @@ void os_disk_queue_free(struct os_disk_queue *queue)
     pthread_cond_signal(&queue->submitted);
     CHECK(pthread_join(queue->writer, NULL) == 0);
 
-    /* Jobs that a `done` submits now run on this thread, in the same order as on the writer. */
+    /* The writer thread has exited. Run any jobs that `done` callbacks still submit on this thread, in the usual
+       order. */
     for (;;) {
         if (complete_finished_jobs(queue)) continue;
         struct disk_job *job = pop_disk_job(&queue->urgent);

@@ -21,13 +21,13 @@ struct os_disk_queue;
    until os_disk_queue_free returns. */
 struct os_disk_queue *os_disk_queue_new(struct os_loop *loop, struct os_disk *disk);
 
-/* Returns the port, which lives as long as the queue. Jobs are submitted on the core thread. */
+/* Returns the interface for submitting jobs, which is valid as long as the queue. Use it only on the core thread. */
 struct disk_queue *os_disk_queue_port(struct os_disk_queue *queue);
 
-/* From now on the writer measures the free space of both directories every two seconds, also while it has no jobs. The
+/* Makes the writer thread measure the free space of both directories every two seconds, even while it is idle. The
    paths are borrowed until os_disk_queue_free has returned. */
 void os_disk_queue_watch_space(struct os_disk_queue *queue, const char *log_directory, const char *snapshot_directory);
-/* Returns the last measurement. Never blocks on the disk, so the result is stale if the disk hangs. */
+/* Returns the last measurement of free space. Never blocks on the disk, so the result is stale if the disk hangs. */
 struct disk_space os_disk_queue_space(struct os_disk_queue *queue);
 
 /*

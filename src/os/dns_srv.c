@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 
-/* The target comes after priority, weight and port. */
+/* The offset of the target host in an SRV record, after priority, weight and port. */
 #define TARGET_OFFSET 6u
 
 bool os_srv_parse(struct bytes message, struct os_srv *out, size_t max, size_t *count)

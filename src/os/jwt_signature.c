@@ -20,7 +20,7 @@ enum family { FAMILY_HMAC, FAMILY_RSA, FAMILY_RSA_PSS, FAMILY_EC, FAMILY_ED25519
 static const struct algorithm {
     const char *name;
     enum family family;
-    const char *digest;  /* NULL if the key determines it */
+    const char *digest;  /* NULL for EdDSA, which has a built-in digest */
     size_t number_bytes; /* size of r and of s in an ECDSA signature */
 } algorithms[] = {
     {"HS256", FAMILY_HMAC, "SHA256", 0},    {"HS384", FAMILY_HMAC, "SHA384", 0},

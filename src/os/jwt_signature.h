@@ -17,7 +17,7 @@ struct os_signer;
  */
 struct os_signer *os_signer_new(const char *algorithm, const char *private_file, const char *public_file,
                                 time_ns token_ttl, char text[static ERROR_TEXT_BYTES]);
-/* Returns the port, which lives until os_signer_free. */
+/* Returns the signing interface, which is valid until os_signer_free. */
 struct signer *os_signer_port(struct os_signer *signer);
 void os_signer_free(struct os_signer *signer); /* may be NULL */
 

@@ -78,7 +78,7 @@ static uint64_t read_memory_v1(const char *directory)
     return read_cgroup_limit(directory, "memory.limit_in_bytes");
 }
 
-/* cgroup v1 and v2 use the same file names here. */
+/* Returns how many more threads a cgroup allows. cgroup v1 and v2 use the same file names for this limit. */
 static uint64_t read_threads_left(const char *directory)
 {
     uint64_t limit = read_cgroup_limit(directory, "pids.max");
@@ -159,7 +159,8 @@ uint64_t os_threads_left_at(const char *membership, const char *root)
     return lowest_cgroup_limit(membership, root, "pids", read_threads_left, read_threads_left);
 }
 
-/* RLIMIT_NPROC counts all threads of the user, but only those of this process are known here. Root has no such limit. */
+/* Returns how many more threads RLIMIT_NPROC allows. This is an upper bound: the limit covers all of the user's
+   threads, but only this process's are counted. The limit doesn't apply to root. */
 static uint64_t threads_left_to_user(void)
 {
     struct rlimit limit;
@@ -206,7 +207,7 @@ static uint64_t remaining_of(uint64_t limit, uint64_t used)
     return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - min_u64(limit, used);
 }
 
-/* `usage` is OS_NO_LIMIT if it is unknown. */
+/* Returns a cgroup's free memory, counting its page cache as free. `usage` is OS_NO_LIMIT if it is unknown. */
 static uint64_t free_in_group(uint64_t limit, uint64_t usage, uint64_t cache)
 {
     return remaining_of(limit, usage == OS_NO_LIMIT ? 0 : remaining_of(usage, cache));
@@ -273,7 +274,8 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
 
 void os_lower_priority(void)
 {
-    /* ioprio_set(2): the lowest level of the best-effort class. The idle class could starve. */
+    /* Use the lowest I/O priority of the best-effort class (ioprio_set(2)). In the idle class, the process could
+       starve. */
     enum { NICE = 10, WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
     if (getpriority(PRIO_PROCESS, 0) < NICE) setpriority(PRIO_PROCESS, 0, NICE);
     syscall(SYS_ioprio_set, WHO_PROCESS, 0, LOWEST_BEST_EFFORT);
@@ -306,7 +308,7 @@ static uint64_t count_open_files(void)
     uint64_t count = 0;
     while (readdir(directory) != NULL) count++;
     closedir(directory);
-    /* without ".", ".." and the descriptor of this directory */
+    /* Don't count ".", ".." and the descriptor that was used to list the directory. */
     return count >= 3 ? count - 3 : 0;
 }
 
@@ -346,8 +348,8 @@ struct os_usage os_usage(void)
 #define HUGE_PAGE_BYTES ((uintptr_t)2 * 1024 * 1024)
 #define PAUSE_NS 200000
 
-/* By default, malloc raises its thresholds when it frees a large buffer. Setting any of them disables that, so set both
-   to the values that malloc would reach. */
+/* By default, malloc raises its mmap and trim thresholds when it frees a large buffer. Tuning malloc with mallopt
+   disables that, so set both thresholds to the values that malloc would reach. */
 #define MMAP_THRESHOLD_BYTES (4 * 1024 * 1024)
 #define TRIM_THRESHOLD_BYTES (2 * MMAP_THRESHOLD_BYTES)
 #define TOP_PAD_BYTES_DEFAULT (128 * 1024)
@@ -355,7 +357,7 @@ struct os_usage os_usage(void)
 
 void os_prefer_huge_pages(char **arguments)
 {
-    /* The dynamic loader removes the variable for setuid and other privileged binaries, which would then re-execute
+    /* The dynamic loader removes GLIBC_TUNABLES for setuid and other privileged binaries, so those would re-execute
        forever. */
     if (getauxval(AT_SECURE) != 0 || getenv(TUNABLES) != NULL) return;
     char program[PATH_MAX];
@@ -412,7 +414,7 @@ struct heap_prefault *heap_prefault_begin(void)
     mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
     mallopt(M_TOP_PAD, STEP_BYTES);
     struct heap_prefault *prefault = mem_alloc_zero(sizeof *prefault);
-    prefault->from = heap_end() + STEP_BYTES; /* a small heap doesn't need this */
+    prefault->from = heap_end() + STEP_BYTES; /* skip the first STEP_BYTES, since a small heap needs no prefaulting */
     prefault->started = os_thread_start("heap", prefault_thread_main, prefault, &prefault->thread);
     return prefault;
 }

@@ -32,10 +32,11 @@ uint64_t os_threads_left_at(const char *membership, const char *root);
 struct os_free_memory {
     uint64_t machine_bytes, machine_free_bytes; /* MemTotal and MemAvailable */
     uint64_t cgroup_bytes, cgroup_free_bytes;
-    uint64_t process_free_bytes; /* until RLIMIT_DATA or RLIMIT_AS is reached */
+    uint64_t process_free_bytes; /* how much the process can allocate before reaching RLIMIT_DATA or RLIMIT_AS */
 };
 struct os_free_memory os_free_memory(void);
-/* Returns cgroup_free_bytes. The parameters are those of os_memory_limit_at. */
+/* Returns the free memory within the process's cgroup limits, or OS_NO_LIMIT. The parameters are those of
+   os_memory_limit_at. */
 uint64_t os_cgroup_free_memory_at(const char *membership, const char *root);
 
 /* Limits further heap growth to `heap_bytes` (RLIMIT_DATA) and file sizes to `file_bytes` (RLIMIT_FSIZE). Never raises
@@ -49,7 +50,7 @@ void os_lower_priority(void);
 struct os_usage {
     uint64_t resident_bytes, virtual_bytes;
     uint64_t open_files;
-    uint64_t threads_left; /* by cgroups and RLIMIT_NPROC; OS_NO_LIMIT if neither sets a limit */
+    uint64_t threads_left; /* additional threads allowed by cgroups and RLIMIT_NPROC; OS_NO_LIMIT if unlimited */
     uint64_t machine;      /* hash of the boot id: the same for all processes and containers on a host */
     time_ns cpu_time;      /* user and system time of all threads since the start */
 };

@@ -54,8 +54,8 @@ static void append_log_time(struct buffer *line, time_ns at, bool with_micros)
                          nanos / (with_micros ? 1000 : 1000000));
 }
 
-/* Appends a byte, escaping control characters, which could manipulate a terminal or forge a log line. That includes C1
-   controls (U+0080 to U+009F): 0xc2 and this byte in UTF-8, or this byte alone in other encodings. */
+/* Appends a byte, escaping control characters, which could manipulate a terminal or forge a log line. The C1 controls
+   (0x80 to 0x9f) are escaped too, both in UTF-8, where they follow 0xc2, and as single bytes. */
 static void append_escaped_byte(struct buffer *line, unsigned char byte)
 {
     uint8_t before = line->size > 0 ? line->data[line->size - 1] : 0;
@@ -251,7 +251,7 @@ static bool is_writable_now(int fd)
     return count != 0;
 }
 
-/* Appends the last members of a JSON object, and ends it. */
+/* Appends the log fields and the repeat count to a JSON object, and closes it. */
 static void append_json_rest(struct buffer *line, const char *fields, uint64_t repeated)
 {
     append_json_fields(line, fields);

@@ -13,7 +13,7 @@ struct os_loop {
     struct loop port;
     uv_loop_t uv;
     uv_timer_t timer;
-    uv_async_t keep_alive; /* without any handle, libuv would not wait */
+    uv_async_t keep_alive; /* a dummy handle: without an active handle, libuv's poll wouldn't block */
     uv_signal_t signals[3];
 
     const struct loop_handler *handler;
@@ -258,7 +258,7 @@ void os_loop_run(struct os_loop *loop)
     CHECK(!loop->running);
     loop->running = true;
     if (loop->signalled != NULL && !loop->handles_signals) start_signal_handlers(loop);
-    /* libuv's clock isn't updated outside of a run. */
+    /* Refresh libuv's cached time, which isn't updated while the loop isn't running. */
     uv_update_time(&loop->uv);
     os_loop_note_event(loop);
     run_tasks(loop);

@@ -32,7 +32,8 @@ struct os_loop;
  */
 struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), void *user);
 
-/* Returns the port, which lives as long as the loop. A handler can be replaced, or removed with NULL. */
+/* Returns the event loop interface (port/loop.h), which is valid as long as the loop. Its handler can be replaced, or
+   removed by attaching NULL. */
 struct loop *os_loop_port(struct os_loop *loop);
 
 /*
@@ -47,7 +48,8 @@ void os_loop_run(struct os_loop *loop);
  */
 void os_loop_free(struct os_loop *loop);
 
-/* Calls `arrived` on the loop for each signal with this number, until os_signal_free. Free it before the loop. */
+/* Calls `arrived` on the loop for each signal with this number, until os_signal_free. Free the os_signal before the
+   loop. */
 struct os_signal;
 struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*arrived)(void *user, int signal_number),
                                 void *user);

@@ -16,8 +16,8 @@
 #include "os/tls_handshakes.h"
 
 #define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
-#define READS_TO_END 256             /* limit for draining a broken stream; exceeds any socket buffer */
-#define QUEUE_KEPT_BYTES (64 * 1024) /* an empty queue that has grown larger than this is freed */
+#define READS_TO_END 256             /* maximum reads when draining a broken stream; enough for any socket buffer */
+#define QUEUE_KEPT_BYTES (64 * 1024) /* a send queue larger than this is freed once it is empty */
 
 /*
  * The states of a stream:
@@ -49,7 +49,7 @@ struct connect_attempt {
 
 struct net_stream {
     struct os_net *net;
-    struct net *port;                         /* the port through which it was dialed or accepted */
+    struct net *port; /* the network interface (port/net.h) that dialed or accepted the stream */
     const struct net_stream_handler *handler; /* NULL before net_attach, and after the user has closed the stream */
     void *user;
     LIST_ENTRY(net_stream) in_net; /* in net->streams, until GONE */
@@ -60,9 +60,9 @@ struct net_stream {
     bool poll_exists; /* from uv_poll_init until libuv has released it */
     bool resolving;
     bool paused;
-    bool partitioned;     /* its port was partitioned; its task will reset it */
+    bool partitioned;     /* a simulated partition began; the stream's deferred task will reset it */
     bool closing;         /* the user has closed the stream; queued bytes are still sent */
-    bool broken;          /* a send failed, or the socket has an error: `received` may still come, then `closed` */
+    bool broken;          /* a send failed or the socket has an error; unread data is delivered, then `closed` */
     bool reset;           /* a send consumed the socket's error, so recv would report a clean EOF */
     bool peer_ended;      /* EOF was received */
     uint64_t deadline_ms; /* for closing, or for the current connect attempt; 0 if none */
@@ -102,8 +102,8 @@ struct os_net {
     struct listeners *sockets;
     LIST_HEAD(, net_listener) listeners;
     size_t stream_count;
-    size_t references;         /* the user, libuv's handles, and streams */
-    uv_timer_t deadline_timer; /* for the stream with the first deadline */
+    size_t references;         /* held by the creator, by libuv's handles, and by each stream */
+    uv_timer_t deadline_timer; /* fires at the earliest deadline of any stream */
     uint8_t received[NET_RECEIVE_BYTES];
 };
 
@@ -198,7 +198,8 @@ static void stream_teardown(struct net_stream *stream)
     if (stream->connect_attempt != NULL && stream->connect_attempt->handshake != NULL)
         handshake_cancel(stream->connect_attempt->handshake);
     close_socket(stream);
-    /* During a handshake there is no poll handle whose closing would free the stream. */
+    /* Closing the poll handle normally frees the stream. If there is no poll handle, as during a TLS handshake, a
+       deferred task frees it. */
     if (!stream->poll_exists && !stream->resolving) os_loop_defer(stream->net->loop, &stream->task);
 }
 
@@ -234,7 +235,8 @@ static void update_stream_poll(struct net_stream *stream)
     case OPEN:
         if (stream->broken) break;
         if (reads && !stream->closing && stream->connection.operations->pending(&stream->connection)) {
-            os_loop_defer(stream->net->loop, &stream->task); /* the socket doesn't report decrypted data */
+            /* TLS has buffered input, which polling the socket wouldn't report */
+            os_loop_defer(stream->net->loop, &stream->task);
         }
         events = (reads ? UV_READABLE : 0) | (queued_bytes(stream) > 0 ? UV_WRITABLE : 0);
         break;
@@ -270,7 +272,7 @@ static void expire_stream_deadlines(uv_timer_t *timer)
         if (stream->deadline_ms == 0) continue;
         if (stream->deadline_ms <= now_ms && stream->state == CONNECTING && !stream->closing) {
             stream->deadline_ms = 0;
-            /* If the socket is closed, stream_poll_closed tries the next address. */
+            /* Closing the socket makes stream_poll_closed try the next address. */
             if (!connect_has_result(stream)) close_socket(stream);
         } else if (stream->deadline_ms <= now_ms) {
             stream_reset(stream);
@@ -733,7 +735,7 @@ static void stream_ready(uv_poll_t *poll, int status, int events)
 {
     struct net_stream *stream = poll->data;
     os_loop_note_event(stream->net->loop);
-    /* The next use of the socket returns its error. libuv has stopped watching the socket. */
+    /* After a poll error, libuv stops watching the socket. The next recv or send returns the actual error. */
     if (status < 0) stream->watched = 0;
     if (stream->state == CONNECTING) {
         connect_ready(stream);
@@ -867,7 +869,7 @@ struct os_net *os_net_new(struct os_loop *loop, struct logger *logger)
     net->plain = (struct os_port){.port.operations = &operations, .net = net};
     net->loop = loop;
     net->logger = logger;
-    net->references = 2; /* the user and the timer */
+    net->references = 2; /* held by the caller and by the timer */
     net->sockets = listeners_new(loop, logger);
     CHECK(uv_timer_init(os_loop_uv(loop), &net->deadline_timer) == 0);
     net->deadline_timer.data = net;

@@ -39,15 +39,15 @@ struct os_net;
 /* `loop` and `logger` are borrowed. Free the network with os_net_free, before the loop. */
 struct os_net *os_net_new(struct os_loop *loop, struct logger *logger);
 
-/* Returns the port, which lives until os_net_free. */
+/* Returns the plaintext network interface (port/net.h), which is valid until os_net_free. */
 struct net *os_net_port(struct os_net *net);
 
-/* Returns another port, which lives until os_net_free. Its listeners and streams are secured with `security`, for
-   example by os/tls.h. `security` is borrowed until the loop is freed. */
+/* Returns an additional network interface whose listeners and streams are secured with `security`, such as that of
+   os/tls.h. The interface is valid until os_net_free. `security` is borrowed until the loop is freed. */
 struct net *os_net_secured_port(struct os_net *net, struct connection_security *security);
 
-/* Simulates or heals a network partition of one port. Its streams are reset, and get `closed` later. While it is
-   partitioned, outbound connections fail and inbound ones are reset. Other ports aren't affected. */
+/* Simulates or heals a network partition for `port`. Its open streams are reset, and their `closed` callbacks run
+   later. During the partition, outbound connections fail and inbound ones are reset. Other ports aren't affected. */
 void os_net_set_partitioned(struct net *port, bool partitioned);
 
 /* Returns the number of open streams, closing ones included. For tests. */

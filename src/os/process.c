@@ -41,7 +41,7 @@
  */
 
 struct supervisor_command {
-    int signal_number;        /* forwarded unless a terminal has already sent it; 0 sets the deadlines */
+    int signal_number;        /* the signal to forward to the child; 0 if this message sets the deadlines instead */
     time_ns stop_at, kill_at; /* CLOCK_MONOTONIC; initially TIME_NS_NEVER */
 };
 
@@ -138,11 +138,13 @@ static bool find_supervised(struct supervisor *supervisor, struct pid_set *out)
         pid_set_add(&supervisor->sessions, session);
     }
     if (entries != NULL) closedir(entries);
-    if (supervisor->exit_code < 0) pid_set_add(out, supervisor->child); /* works even without /proc */
+    /* Always include the direct child, even if /proc is unavailable. */
+    if (supervisor->exit_code < 0) pid_set_add(out, supervisor->child);
     return out->count > 0;
 }
 
-/* Repeats until no new process is found, because a process may fork before it receives the signal. */
+/* Signals all supervised processes. Repeats until no new process is found, because a process may fork before it
+   receives the signal. */
 static void signal_supervised(struct supervisor *supervisor, int signal_number)
 {
     struct pid_set found, done = {.count = 0};
@@ -204,8 +206,9 @@ static void read_commands(struct supervisor *supervisor)
     supervisor->stop_at = 0;
 }
 
-/* Returns true if the signal was forwarded or is pending here. A signal to the process group may reach the child before
-   the parent's command reaches the supervisor. */
+/* Returns true if the supervisor has forwarded this signal, or has the signal pending itself. The second case covers a
+   signal to the whole process group: it may kill the child before the supervisor reads the parent's request to forward
+   it. */
 static bool was_signal_sent(const struct supervisor *supervisor, int signal_number)
 {
     sigset_t pending;
@@ -254,7 +257,7 @@ static void close_all_but(int command_fd)
     close_range((unsigned)command_fd + 1, ~0u, 0);
 }
 
-/* Renames the process, so that `killall coracle` spares the supervisor, which must then terminate the child. */
+/* Renames the supervisor process, so that `killall coracle` doesn't kill it. It must survive to terminate the child. */
 static void set_process_name(void)
 {
     static const char name[] = "supervisor";
@@ -306,7 +309,7 @@ static _Noreturn void supervisor_run(char *const *arguments, char **environment,
                                     .kill_at = TIME_NS_NEVER};
     sigemptyset(&supervisor.sent);
     prctl(PR_SET_CHILD_SUBREAPER, 1);
-    signal(SIGCHLD, interrupt_ppoll); /* it must interrupt ppoll */
+    signal(SIGCHLD, interrupt_ppoll); /* install a handler, so that SIGCHLD interrupts ppoll */
     supervisor.child = fork();
     if (supervisor.child == 0) exec_child(arguments, environment, supervisor.self, failure);
     if (supervisor.child < 0) exit_with_errno(failure);
@@ -411,7 +414,7 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     process->user = user;
     process->children.data = process;
     CHECK(uv_signal_init(os_loop_uv(loop), &process->children) == 0);
-    /* Before the fork, so that no exit is missed. */
+    /* Watch for SIGCHLD before the fork, so that no exit is missed. */
     CHECK(uv_signal_start(&process->children, on_sigchld, SIGCHLD) == 0);
     char **environment = environment_with(variables);
     int reason = spawn_supervisor(process, arguments, environment);
@@ -424,8 +427,8 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     return reason == ENOENT ? ERR_NO_FILE : reason == EACCES ? ERR_NO_PERMISSION : ERR_IO;
 }
 
-/* Sends a command, ignoring errors. The pipe can buffer hours of commands, and they don't matter once the child has
-   exited. */
+/* Writes a message to the supervisor's pipe. Errors are ignored: the pipe can buffer hours of messages, and none is
+   needed once the child has exited. */
 static void send_supervisor_command(struct os_process *process, struct supervisor_command command)
 {
     ssize_t written = write(process->command_fd, &command, sizeof command);

@@ -26,8 +26,8 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
 void os_process_signal(struct os_process *process, int signal_number);
 /*
  * Sets when the child and its descendants get SIGTERM (`stop_at`) and SIGKILL (`kill_at`), in loop_now time. Both are
- * initially TIME_NS_NEVER. The deadlines apply until the next call, even if this process dies or hangs. After SIGTERM
- * was sent, only an earlier `kill_at` has an effect.
+ * initially TIME_NS_NEVER. The deadlines apply until they are set again, even if the calling process dies or hangs.
+ * After SIGTERM was sent, only an earlier `kill_at` has an effect.
  */
 void os_process_set_deadlines(struct os_process *process, time_ns stop_at, time_ns kill_at);
 /* Call only after the exit callback has run. */

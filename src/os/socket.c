@@ -252,7 +252,7 @@ struct listener {
     void *user;
     LIST_ENTRY(listener) in_all;
     int fd;
-    int files_end; /* connections with this descriptor or a higher one are rejected */
+    int files_end; /* an accepted connection is rejected if its descriptor number is at least this */
     bool closed;
     uint16_t port;
     struct sockaddr_storage address;
@@ -263,7 +263,7 @@ struct listeners {
     struct os_loop *loop;
     struct logger *logger;
     LIST_HEAD(, listener) open;
-    size_t references; /* the owner and libuv's handles */
+    size_t references; /* held by the creator and by libuv's handles */
     bool paused;
     bool pause_logged; /* reset when a connection is accepted */
     uv_timer_t timer;
@@ -495,7 +495,7 @@ struct listeners *listeners_new(struct os_loop *loop, struct logger *logger)
     struct listeners *all = mem_alloc_zero(sizeof *all);
     all->loop = loop;
     all->logger = logger;
-    all->references = 2; /* the owner and the timer */
+    all->references = 2; /* held by the caller and by the timer */
     CHECK(uv_timer_init(os_loop_uv(loop), &all->timer) == 0);
     all->timer.data = all;
     return all;

@@ -20,7 +20,7 @@
 #include "os/loop.h"
 #include "port/net.h"
 
-#define CONNECTION_PARTS_MAX 64u /* maximum number of parts per `send` */
+#define CONNECTION_PARTS_MAX 64u /* maximum number of buffers in one `send` */
 
 struct os_connection {
     const struct connection_operations *operations;
@@ -31,7 +31,7 @@ struct os_connection {
 /* The state of a handshake. */
 enum connection_step {
     CONNECTION_READY,
-    CONNECTION_WAITS_FOR_HELLO, /* accepted, waiting to read, and our Finished message isn't sent yet */
+    CONNECTION_WAITS_FOR_HELLO, /* inbound only: waiting for the ClientHello; our Finished isn't sent yet */
     CONNECTION_WAITS_TO_READ,
     CONNECTION_WAITS_TO_WRITE,
     CONNECTION_FAILED,         /* `failure` has the reason */
@@ -44,7 +44,7 @@ struct connection_operations {
     enum connection_step (*handshake)(struct os_connection *connection);
     /* Like recv(2): returns 0 at EOF, or -1 with errno. A short read means that no more data is available. */
     ssize_t (*receive)(struct os_connection *connection, void *data, size_t size);
-    /* Like sendmsg(2), for 1 to CONNECTION_PARTS_MAX parts, not all empty. After a short write, the next call must
+    /* Like sendmsg(2), for 1 to CONNECTION_PARTS_MAX buffers, not all empty. After a short write, the next `send` must
        start with the unsent bytes. */
     ssize_t (*send)(struct os_connection *connection, const struct bytes *parts, size_t part_count);
     /* Returns true if `receive` may return data even though the socket isn't readable. */

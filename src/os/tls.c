@@ -19,7 +19,7 @@
 #include "os/tls_context.h"
 
 #define RECORD_BYTES 16384u            /* the largest content of a record (RFC 8446 §5.1) */
-#define BATCH_BYTES (8 * RECORD_BYTES) /* the most data that a peer port encrypts for one send */
+#define BATCH_BYTES (8 * RECORD_BYTES) /* on a peer connection, the most data that is encrypted for one send(2) */
 #define RECORDS_PER_KEY (1u << 23)     /* below AES-GCM's limit of 2^24.5 (RFC 8446 §5.5) */
 #define SECONDS_PER_DAY 86400
 #define FILES_COUNT 6u
@@ -42,7 +42,7 @@ struct os_tls {
     struct connection_security security;
     struct os_tls_settings settings; /* owns its strings */
     struct logger *logger;
-    atomic_size_t references; /* the owner, and each handshake, timer and job */
+    atomic_size_t references; /* held by the creator, and by each connection, timer and reload job */
 
     pthread_mutex_t lock;
     SSL_CTX *accepting, *dialing; /* protected by `lock` */
@@ -68,18 +68,18 @@ struct tls_session {
     struct os_tls *tls; /* holds a reference */
     SSL *ssl;           /* NULL before the peer's first bytes */
     int fd;
-    int failure; /* errno of the last failed call */
-    /* The errno of a failure that followed a partial transfer, or 0. The socket reports an error only once, so it is
-       saved here for the next call. */
+    int failure; /* errno of the last failed send or recv */
+    /* The errno of a failure that followed a partial transfer, or 0. The socket reports an error only once, so the
+       error is saved for the next receive or send. */
     int receive_failure, send_failure;
     bool socket_is_empty;
     bool peer_ended_socket;
     bool pending; /* decrypted data or EOF may be waiting */
     bool dialed;
-    bool is_verified;               /* see tls_verdict */
+    bool is_verified;               /* the peer's certificate passed all configured checks */
     uint64_t received_bytes;        /* application data */
-    uint64_t control_message_count; /* received after the handshake */
-    /* Only on a peer port: see send_batches. */
+    uint64_t control_message_count; /* key updates and session tickets received after the handshake */
+    /* These fields batch several TLS records into one send(2). Used only between members; see send_batches. */
     bool is_batching;
     struct buffer batch; /* encrypted records that aren't fully sent yet */
     size_t batch_sent_bytes;
@@ -270,8 +270,8 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
         return CONNECTION_FAILED;
     }
     if (settings->is_peer_port) {
-        /* Members disconnect whenever they shut down or abort a connection attempt, so don't log it. The peer layer
-           reports members that stay unreachable. */
+        /* Members disconnect whenever they shut down or abort a connection attempt, so don't log a disconnect. The peer
+           layer reports members that stay unreachable. */
         if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
         if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
             return set_session_error(
@@ -344,8 +344,8 @@ static void tls_session_free(struct tls_session *session)
     mem_free(session);
 }
 
-/* Creates the SSL object. For accepted connections, this waits for the first bytes, since it doubles the connection's
-   memory. */
+/* Creates the SSL object. For an accepted connection, this is done only after its first bytes arrive, because the
+   object doubles the connection's memory. */
 static bool start_ssl(struct tls_session *session)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -375,8 +375,8 @@ static void record_peer_identity(struct tls_session *session)
     X509 *x509 = SSL_get0_peer_certificate(session->ssl);
     const struct os_tls_settings *settings = &session->tls->settings;
     session->is_verified = session->verdict->is_verified;
-    /* Without a peer CA, a dialed member is verified against the system's CAs. Don't trust common names issued by
-       those. */
+    /* If no peer CA is configured, a dialed member's certificate is verified against the system's CAs. Don't trust the
+       common name in such a certificate. */
     bool has_name = session->is_verified && (!settings->is_peer_port || settings->requires_certificates);
     struct certificate *certificate = has_name ? certificate_of_x509(x509) : NULL;
     if (certificate != NULL && certificate->common_name[0] != '\0') {
@@ -392,8 +392,8 @@ static bool has_too_many_control_messages(const struct tls_session *session)
     return session->control_message_count > OS_TLS_CONTROL_MESSAGES_MAX + session->received_bytes / RECORD_BYTES;
 }
 
-/* SSL_read loops over key updates and session tickets until application data arrives, so a peer could keep it from
-   returning. */
+/* Counts the key updates and session tickets that the peer sends. SSL_read keeps processing them until application data
+   arrives, so without a limit a peer could keep SSL_read from ever returning. */
 static void count_control_message(int is_sent, int version, int type, const void *data, size_t size, SSL *ssl,
                                   void *user)
 {
@@ -448,8 +448,8 @@ static enum connection_step tls_handshake(struct os_connection *connection)
         return set_session_error(session, NO_PEER_PROTOCOL_TEXT);
     }
     if (outcome == 1) {
-        /* No data follows to piggyback the TCP ACK on, and some clients wait for that ACK before they send their
-           request. */
+        /* Send the TCP ACK for the end of the handshake immediately. No data follows that could carry it, and some
+           clients wait for it before they send their request. */
         setsockopt(session->fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
         SSL_set_msg_callback(session->ssl, count_control_message);
         SSL_set_msg_callback_arg(session->ssl, session);
@@ -473,7 +473,7 @@ static enum connection_step tls_handshake(struct os_connection *connection)
 
 /* ---- data ---- */
 
-/* Stores why the last call failed, and returns its errno. */
+/* Returns the errno for a failed TLS read or write. If the server rejected our certificate, also records the reason. */
 static int failure_of(struct tls_session *session, int ssl_error)
 {
     unsigned long error = ERR_peek_error();
@@ -491,8 +491,8 @@ static ssize_t data_failed(struct tls_session *session, int ssl_error)
     return -1;
 }
 
-/* SSL_get_error needs an empty error queue. Clearing it costs a tenth as much as processing a record, so check
-   first. */
+/* SSL_get_error needs an empty OpenSSL error queue. Clearing the queue costs a tenth as much as processing a TLS
+   record, so clear it only if it has entries. */
 static void clear_openssl_errors(void)
 {
     if (ERR_peek_error() != 0) ERR_clear_error();
@@ -522,7 +522,7 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
         session->pending = error != SSL_ERROR_WANT_READ;
         bool is_over = error != SSL_ERROR_WANT_READ && error != SSL_ERROR_ZERO_RETURN;
         if (total > 0 && is_over) session->receive_failure = failure_of(session, error);
-        if (total > 0) break; /* the next call reports the failure */
+        if (total > 0) break; /* the next tls_receive reports the failure */
         if (error == SSL_ERROR_ZERO_RETURN) return 0;
         /* SSL_ERROR_WANT_WRITE means that the peer requests key updates but doesn't read our responses. */
         if (error != SSL_ERROR_WANT_READ) return data_failed(session, error);
@@ -574,7 +574,7 @@ static ssize_t write_records(struct tls_session *session, const struct bytes *pa
         }
         int error = SSL_get_error(session->ssl, 0);
         if (total > 0 && error != SSL_ERROR_WANT_WRITE) session->send_failure = failure_of(session, error);
-        if (total > 0) return (ssize_t)total; /* the next call fails as well */
+        if (total > 0) return (ssize_t)total; /* the next send fails as well */
         if (error != SSL_ERROR_WANT_WRITE) return data_failed(session, error);
         errno = EAGAIN;
         return -1;
@@ -670,7 +670,7 @@ static bool tls_covers(const struct os_connection *connection, const char *host,
     if (!settings->requires_certificates || settings->skips_verification || settings->ignores_hosts) return true;
     if (!session->is_verified) return settings->allows_self_signed;
     struct certificate *certificate = certificate_of_x509(SSL_get0_peer_certificate(session->ssl));
-    CHECK(certificate != NULL); /* without one, the handshake would have failed */
+    CHECK(certificate != NULL); /* without a certificate, the handshake would have failed */
     bool covered = certificate_covers_host(certificate, host);
     if (!covered) tls_context_explain_host(certificate, host, text);
     certificate_free(certificate);
@@ -724,7 +724,7 @@ static struct files_state stat_tls_files(const struct os_tls_settings *settings,
         settings->client_certificate_file, settings->client_key_file};
     struct files_state state;
     struct timespec now;
-    memset(&state, 0, sizeof state); /* also the padding, since states are compared as bytes */
+    memset(&state, 0, sizeof state); /* zero the padding too, because these structs are compared with memcmp */
     clock_gettime(CLOCK_REALTIME, &now);
     *is_settled = true;
     for (size_t i = 0; i < FILES_COUNT; i++) {
@@ -736,7 +736,8 @@ static struct files_state stat_tls_files(const struct os_tls_settings *settings,
         state.files[i].size = (uint64_t)status.st_size;
         state.files[i].modified = status.st_mtim;
         state.files[i].changed = status.st_ctim;
-        /* File timestamps are coarse, so a second modification within this window might not change them. */
+        /* File timestamps are coarse. If a file changed within the last two seconds, another change might leave its
+           timestamps the same. */
         int64_t age_s = (int64_t)now.tv_sec - status.st_ctim.tv_sec; /* negative after the clock was set back */
         if (age_s > -2 && age_s < 2) *is_settled = false;
     }
@@ -801,7 +802,7 @@ static void use_changed_files(struct os_tls *tls)
                         file != NULL ? file : tls->settings.ca_file);
         }
     } else if (tls->problem[0] != '\0' && tls->is_settled && !tls->is_reported) {
-        /* Wait until the files have settled before reporting an error, since a certificate and its key aren't replaced
+        /* Report the error only once the files have stopped changing, because a certificate and its key aren't replaced
            atomically. */
         tls->is_reported = true;
         tls->report.rejected_reloads++;

@@ -7,7 +7,8 @@
  *
  * - A dialed server must present a certificate for the dialed host. Only subject alternative names are matched, not the
  *   common name (RFC 9525).
- * - A client may connect from any host. If the port requires client certificates, net_certificate_covers_host checks one against a host.
+ * - A client may connect from any host. If the port requires client certificates, net_certificate_covers_host checks
+ *   whether a client's certificate is valid for a given host.
  * - The files are polled every OS_TLS_WATCH_MS. If one has changed, a worker thread reloads all of them. New handshakes
  *   use the new files, and open connections are unaffected. If the new files are invalid or inconsistent, the old ones
  *   stay in use and an error is logged. Retargeting a symbolic link counts as a change.
@@ -47,7 +48,7 @@ void os_tls_prepare(void);
    logger is borrowed. */
 struct os_tls *os_tls_new(const struct os_tls_settings *settings, struct logger *logger,
                           char text[static ERROR_TEXT_BYTES]);
-/* Free the ports that use it first. */
+/* First free the networks that use this TLS configuration. */
 void os_tls_free(struct os_tls *tls);
 
 struct connection_security *os_tls_security(struct os_tls *tls);
@@ -62,7 +63,7 @@ void os_tls_reload(struct os_tls *tls);
 struct os_tls_report {
     int64_t ends_at;           /* when the certificate expires, in Unix seconds; 0 if there is none */
     uint64_t rejected_reloads; /* number of times that changed files were rejected */
-    bool has_rejected;         /* the current files were rejected */
+    bool has_rejected;         /* the files now on disk were rejected, so older ones are still in use */
 };
 /* Call only on the loop that was passed to os_tls_watch. */
 struct os_tls_report os_tls_report(const struct os_tls *tls);

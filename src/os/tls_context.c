@@ -248,7 +248,8 @@ static bool must_verify(const struct tls_verdict *verdict)
     return verdict->host == NULL ? settings->requires_certificates : !settings->skips_verification;
 }
 
-/* Decides whether the handshake continues with the peer's certificate. Nothing else sets `is_verified`. */
+/* Verifies the peer's certificate chain, and decides whether the handshake continues. Only this function sets
+   verdict->is_verified. */
 static int verify_chain(X509_STORE_CTX *store, void *user)
 {
     (void)user;
@@ -293,8 +294,8 @@ static const char *openssl_reason(void)
     return text != NULL ? text : "unknown OpenSSL error";
 }
 
-/* Generates a self-signed certificate and key. Its name and dates are constants, so that it reveals nothing to
-   unauthenticated clients. */
+/* Generates a self-signed certificate and key. The certificate's name and dates are constants, so that they reveal
+   nothing about the node to unauthenticated clients. */
 static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES])
 {
     const struct certificate_request request = {.common_name = "coracle",
@@ -353,7 +354,7 @@ static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
     return good;
 }
 
-/* Accepts the same certificates as Go, and therefore etcd. */
+/* Configures verification to accept the same certificates as Go's TLS library, which etcd uses. */
 static void set_trust(SSL_CTX *ssl)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(ssl);
@@ -366,7 +367,7 @@ static void set_trust(SSL_CTX *ssl)
 static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
     if (settings->ca_file == NULL) {
-        /* Reading the system's CAs takes tens of milliseconds and a megabyte. */
+        /* Load the system's CAs only if they are needed, because that takes tens of milliseconds and a megabyte. */
         bool verifies = settings->requires_certificates || !settings->skips_verification;
         return !verifies || SSL_CTX_set_default_verify_paths(ssl) == 1;
     }
@@ -488,7 +489,8 @@ static bool cpu_has_aes(void)
 #endif
 }
 
-/* Replaces everything that OpenSSL's configuration file may have set, so that any two members can connect. */
+/* Sets fixed algorithms for connections between members. They override OpenSSL's configuration file, so that any two
+   members can connect. */
 static bool set_peer_algorithms(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES])
 {
     static const char aes_first[] = "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256",

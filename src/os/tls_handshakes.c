@@ -15,8 +15,8 @@
 
 #define WORKER_NICENESS 5
 #define JOBS_MAX 2u
-#define PEER_PORT_JOBS_MAX 1u /* for accepted connections */
-#define HANDSHAKES_MIN 8u     /* allowed even if file descriptors are scarce */
+#define PEER_PORT_JOBS_MAX 1u /* concurrent worker jobs for inbound handshakes on the peer port */
+#define HANDSHAKES_MIN 8u     /* this many concurrent handshakes are allowed even if file descriptors are scarce */
 #define LOG_INTERVAL_MS 1000  /* minimum interval between logged failures */
 #define DROP_BYTES 4096       /* read size for draining a rejected peer */
 
@@ -32,8 +32,8 @@ enum tls_handshake_state { WAITING, QUEUED, RUNNING, REJECTED, CLOSED };
 /* The peer's progress. Only used for accepted connections. */
 enum handshake_stage {
     STAGE_SILENT,    /* nothing has arrived */
-    STAGE_HELLO,     /* its first flight is incomplete, or waits for a worker */
-    STAGE_RESPONDED, /* we have sent our flight, and are waiting for the peer's next one */
+    STAGE_HELLO,     /* the ClientHello is incomplete, or waits for a worker thread */
+    STAGE_RESPONDED, /* we have responded to the ClientHello, and wait for the client */
     STAGE_COUNT,
 };
 
@@ -83,7 +83,7 @@ struct handshakes {
     enum handshake_stage last_job_stage;
     struct random random;
 
-    size_t references; /* the owner, the timer, and each allocated handshake */
+    size_t references; /* held by the creator, by the timer, and by each handshake */
     uv_timer_t timer;
     uint64_t logged_ms; /* when a failure was last logged; 0 if never */
     size_t unlogged_count;
@@ -277,7 +277,7 @@ static void complete_handshake(struct tls_handshake *handshake)
 {
     struct handshake_outcome outcome = {
         .connection = handshake->connection, .step = CONNECTION_READY, .peer = handshake->peer};
-    unlink_handshake(handshake); /* the next owner can watch the socket now */
+    unlink_handshake(handshake); /* stops our polling, so that the `done` callback can poll the socket */
     handshake->done(handshake->user, &outcome);
 }
 
@@ -307,8 +307,8 @@ static void handshake_job_done(uv_work_t *job, int status)
     start_handshake_jobs(all);
 }
 
-/* Returns the first queued handshake from the least busy source. Ties alternate between stages, so that neither new nor
-   slow handshakes can starve the others. */
+/* Returns the first queued handshake from the source address with the fewest handshakes. Ties alternate between
+   handshake stages, so that neither new nor slow handshakes can starve the others. */
 static struct tls_handshake *next_handshake_job(const struct handshakes *all)
 {
     struct tls_handshake *best = TAILQ_FIRST(&all->queue), *handshake;
@@ -334,8 +334,8 @@ static void start_handshake_jobs(struct handshakes *all)
     }
 }
 
-/* The queue is normally FIFO. During a flood, new hellos are served LIFO: the oldest would be evicted anyway, and a
-   legitimate client then doesn't wait behind the backlog. */
+/* The queue is normally FIFO. During a flood, new ClientHellos are served LIFO, so that a legitimate client doesn't
+   wait behind the backlog. The oldest handshakes would be evicted anyway. */
 static void enqueue_handshake(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
@@ -377,8 +377,8 @@ static void handshake_ready(uv_poll_t *poll, int status, int events)
 
 /* ---- eviction ---- */
 
-/* Returns the eviction priority: the size of the handshake's (source, stage) group, with ties broken by the total size
-   of the stage. */
+/* Returns the eviction priority: the number of handshakes with the same source address and stage. Ties are broken by
+   the total number of handshakes in that stage. */
 static size_t eviction_weight(const struct tls_handshake *handshake)
 {
     if (handshake->state == RUNNING) return 0;
@@ -386,8 +386,9 @@ static size_t eviction_weight(const struct tls_handshake *handshake)
     return group_count * (HANDSHAKES_MAX + 1) + handshake->all->stage_counts[handshake->stage];
 }
 
-/* Prefers a rejected connection. Otherwise picks randomly from the older half of the largest group. If the oldest were
-   always evicted, a flood that fills the table within one round trip would lock everyone out. */
+/* Chooses a handshake to evict, preferring one that has already failed. Otherwise picks randomly from the older half of
+   the largest group with the same source address and stage. If the oldest were always evicted, a flood that fills the
+   table within one round trip would lock everyone out. */
 static struct tls_handshake *choose_victim(struct handshakes *all)
 {
     struct tls_handshake *handshake;
@@ -401,7 +402,7 @@ static struct tls_handshake *choose_victim(struct handshakes *all)
         }
         candidate_count += weight == weight_max;
     }
-    CHECK(weight_max > 0); /* there are more handshakes than jobs */
+    CHECK(weight_max > 0); /* some handshake isn't running, since there are more handshakes than worker jobs */
 
     uint64_t index = random_below(&all->random, (candidate_count + 1) / 2);
     TAILQ_FOREACH (handshake, &all->all, in_all) {
@@ -426,7 +427,8 @@ static int evict_if_full(struct handshakes *all, int fd)
     }
     close_handshake(victim);
 
-    /* Move to the victim's lower descriptor. Otherwise a flood would gradually use up the reserved descriptors. */
+    /* Move the new socket to the lower descriptor that the eviction has freed. Otherwise a flood would gradually use up
+       the reserved descriptors. */
     int moved = is_reserved ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
     if (moved < 0) return fd;
     close(moved < fd ? fd : moved);

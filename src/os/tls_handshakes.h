@@ -27,7 +27,7 @@
 
 #define HANDSHAKE_MS 10000
 #define HANDSHAKES_MAX 512u
-#define HANDSHAKE_RESERVED_FDS 64u /* at most a quarter of the limit */
+#define HANDSHAKE_RESERVED_FDS 64u /* descriptors that handshakes leave free; at most a quarter of RLIMIT_NOFILE */
 
 enum handshakes_direction { HANDSHAKES_DIALED, HANDSHAKES_ACCEPTED };
 
@@ -41,8 +41,8 @@ struct handshake_outcome {
     const char *why;                 /* the failure reason; may be NULL */
 };
 
-/* Called on the loop when the handshake completes or fails. The handshake is invalid afterward. Within
-   handshakes_begin, it is only called for an evicted handshake. */
+/* Called on the loop when the handshake completes or fails. The handshake is invalid afterward. handshakes_begin may
+   call it directly, but only for another handshake that it evicts. */
 typedef void handshake_done(void *user, const struct handshake_outcome *outcome);
 
 /* The loop, the logger and `security` are borrowed. Failures are logged. */

@@ -16,13 +16,13 @@ enum os_tls_version { OS_TLS_ANY_VERSION, OS_TLS_1_2, OS_TLS_1_3 };
 
 /* Strings may be NULL. All are copied, except `failure_event`. */
 struct os_tls_settings {
-    /* The port connects members (see tls.h). `cipher_suites`, the versions, `protocols`, `allows_plaintext` and
-       `failure_event` are ignored. */
+    /* True for connections between members, which have fixed rules (tls.h). `cipher_suites`, the versions, `protocols`,
+       `allows_plaintext` and `failure_event` are then ignored. */
     bool is_peer_port;
     const char *certificate_file; /* PEM, leaf first; a client port needs it to accept connections */
     const char *key_file;
-    /* Override the two files above for outbound connections, since some CAs issue separate client and server
-       certificates. Set both or neither. */
+    /* These replace certificate_file and key_file for outbound connections, since some CAs issue separate client and
+       server certificates. Set both or neither. */
     const char *client_certificate_file, *client_key_file;
     const char *ca_file;        /* PEM; NULL selects the system's trust store */
     const char *crl_file;       /* CRLs in PEM, or a single CRL in DER */
@@ -35,9 +35,10 @@ struct os_tls_settings {
     const char *allowed_names, *allowed_hosts;
     const char *cipher_suites; /* comma-separated IANA names; NULL selects OpenSSL's default */
     enum os_tls_version version_min, version_max;
-    const char *protocols;     /* ALPN, comma-separated, most preferred first; at most 64 bytes */
-    bool allows_plaintext;     /* also accept connections without TLS, for an address that serves both */
-    const char *failure_event; /* static; logged if an accepted connection fails; NULL: "TLS handshake failed" */
+    const char *protocols; /* ALPN, comma-separated, most preferred first; at most 64 bytes */
+    bool allows_plaintext; /* also accept connections without TLS, for an address that serves both */
+    /* Static log message for a failed inbound handshake; NULL selects "TLS handshake failed". */
+    const char *failure_event;
 };
 
 #endif

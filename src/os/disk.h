@@ -34,8 +34,8 @@ void os_disk_init(struct os_disk *disk);
 /* All files must be closed. */
 void os_disk_destroy(struct os_disk *disk);
 
-/* Starts watching the directory for listings, so that disk_is_being_copied can detect a file-level backup in progress. From
-   then on, this process must not list the directory itself. Requires `logger`. */
+/* Starts watching for other processes that list the directory, so that disk_is_being_copied can detect a file-level
+   backup in progress. From then on, this process must not list the directory itself. Requires `logger`. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 
 /* Returns the descriptor to use for an io_uring write, or -1 if the write isn't eligible. For os/disk_queue.c, and only

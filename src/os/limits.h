@@ -28,7 +28,8 @@ uint64_t os_memory_limit_at(const char *membership, const char *root);
 /* Returns how many more threads the cgroups allow, or OS_NO_LIMIT. The parameters are those of os_memory_limit_at. */
 uint64_t os_threads_left_at(const char *membership, const char *root);
 
-/* Each number is OS_NO_LIMIT if there is no such limit. Page cache that the kernel can reclaim counts as free, swap doesn't. */
+/* Each number is OS_NO_LIMIT if there is no such limit. Page cache that the kernel can reclaim counts as free memory.
+   Swap space doesn't. */
 struct os_free_memory {
     uint64_t machine_bytes, machine_free_bytes; /* MemTotal and MemAvailable */
     uint64_t cgroup_bytes, cgroup_free_bytes;

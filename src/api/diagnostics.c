@@ -15,25 +15,6 @@
 /* Warn if two members' clocks differ by this much, because leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
 
-static void vformat_into(char *out, size_t size, const char *format, va_list arguments)
-{
-    struct buffer text = {0};
-    buffer_append_vformat(&text, format, arguments);
-    size_t length = text.size < size ? text.size : size - 1;
-    if (length > 0) memcpy(out, text.data, length);
-    out[length] = '\0';
-    buffer_free(&text);
-}
-
-static void format_into(char *out, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
-static void format_into(char *out, size_t size, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vformat_into(out, size, format, arguments);
-    va_end(arguments);
-}
-
 /* Inserts a diagnostic after all that are at least as severe. The caller fills in `why` and `command`. */
 __attribute__((format(printf, 3, 4))) static struct diagnostic *
 add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
@@ -47,13 +28,13 @@ add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char 
     *diagnostic = (struct diagnostic){.level = level};
     va_list arguments;
     va_start(arguments, format);
-    vformat_into(diagnostic->what, sizeof diagnostic->what, format, arguments);
+    text_vformat(diagnostic->what, sizeof diagnostic->what, format, arguments);
     va_end(arguments);
     return diagnostic;
 }
 
-#define WHY(diagnostic, ...) format_into((diagnostic)->why, sizeof(diagnostic)->why, __VA_ARGS__)
-#define COMMAND(diagnostic, ...) format_into((diagnostic)->command, sizeof(diagnostic)->command, __VA_ARGS__)
+#define WHY(diagnostic, ...) text_format((diagnostic)->why, sizeof(diagnostic)->why, __VA_ARGS__)
+#define COMMAND(diagnostic, ...) text_format((diagnostic)->command, sizeof(diagnostic)->command, __VA_ARGS__)
 
 static const char *member_label(const struct member_state *state)
 {
@@ -485,10 +466,10 @@ static void summarize_missing_voters(const struct cluster_state *cluster, unsign
         if (!state->is_reachable) buffer_append_format(&names, "%s%s", away++ > 0 ? ", " : "", member_label(state));
     }
     if (away > 0 && (needs_all || missing >= away)) {
-        format_into(out->sentence, sizeof out->sentence, "Writes are unavailable. The cluster is waiting for %s.",
+        text_format(out->sentence, sizeof out->sentence, "Writes are unavailable. The cluster is waiting for %s.",
                     buffer_string(&names));
     } else if (away > 0) {
-        format_into(out->sentence, sizeof out->sentence,
+        text_format(out->sentence, sizeof out->sentence,
                     "Writes are unavailable. The cluster is waiting for %u of these: %s.", missing,
                     buffer_string(&names));
     }
@@ -500,15 +481,15 @@ static void summarize_with_witness(unsigned voters, unsigned serving, bool witne
                                    const char *rejected, struct diagnostics *out)
 {
     char who[48], margin[48] = "";
-    format_into(who, sizeof who, "%u of %u data members serve%s", serving, voters, serving == 1 ? "s" : "");
-    if (serving == voters) format_into(who, sizeof who, "All %u data members serve", voters);
+    text_format(who, sizeof who, "%u of %u data members serve%s", serving, voters, serving == 1 ? "s" : "");
+    if (serving == voters) text_format(who, sizeof who, "All %u data members serve", voters);
     if (serving == voters && voters <= 2)
-        format_into(who, sizeof who, "%s", voters == 1 ? "The only data member serves" : "Both data members serve");
+        text_format(who, sizeof who, "%s", voters == 1 ? "The only data member serves" : "Both data members serve");
     if (serving < voters || !witness_votes) {
-        format_into(margin, sizeof margin, " The cluster can lose %u more.", spare);
-        if (spare == 0) format_into(margin, sizeof margin, " The cluster can't lose another member.");
+        text_format(margin, sizeof margin, " The cluster can lose %u more.", spare);
+        if (spare == 0) text_format(margin, sizeof margin, " The cluster can't lose another member.");
     }
-    format_into(out->sentence, sizeof out->sentence, "%s, %s.%s%s", who,
+    text_format(out->sentence, sizeof out->sentence, "%s, %s.%s%s", who,
                 witness_votes ? "and the witness votes" : "but the witness doesn't vote", margin, rejected);
 }
 
@@ -535,11 +516,11 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
             WHY(diagnostic, "Restart the missing members with their data, and nothing is lost. If they are gone for "
                             "good, this command shows how to recover. It changes nothing by itself.");
             COMMAND(diagnostic, "coracle recover");
-            format_into(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
+            text_format(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
                         serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
         } else {
-            format_into(sentence, size, "The members are electing a leader. Writes are unavailable until then.");
+            text_format(sentence, size, "The members are electing a leader. Writes are unavailable until then.");
         }
         return;
     }
@@ -549,13 +530,13 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
     if (witnesses > 0) {
         summarize_with_witness(voters - witnesses, serving - witnesses_up, witnesses_up > 0, spare, rejected, out);
     } else if (serving == voters) {
-        if (voters == 1) format_into(sentence, size, "The only member serves.%s", rejected);
-        if (voters > 1) format_into(sentence, size, "All %u members serve.%s", voters, rejected);
+        if (voters == 1) text_format(sentence, size, "The only member serves.%s", rejected);
+        if (voters > 1) text_format(sentence, size, "All %u members serve.%s", voters, rejected);
     } else if (spare == 0) {
-        format_into(sentence, size, "%u of %u members serve. The cluster can't lose another one.%s", serving, voters,
+        text_format(sentence, size, "%u of %u members serve. The cluster can't lose another one.%s", serving, voters,
                     rejected);
     } else {
-        format_into(sentence, size, "%u of %u members serve. The cluster can lose %u more.%s", serving, voters, spare,
+        text_format(sentence, size, "%u of %u members serve. The cluster can lose %u more.%s", serving, voters, spare,
                     rejected);
     }
 }

@@ -216,3 +216,21 @@ struct bytes reader_bytes(struct reader *reader, size_t size)
     const uint8_t *at = reader_advance(reader, size);
     return at != NULL ? bytes_of(at, size) : bytes_of(NULL, 0);
 }
+
+void text_vformat(char *out, size_t out_size, const char *format, va_list arguments)
+{
+    struct buffer text = {0};
+    buffer_append_vformat(&text, format, arguments);
+    size_t length = text.size < out_size ? text.size : out_size - 1;
+    if (length > 0) memcpy(out, text.data, length);
+    out[length] = '\0';
+    buffer_free(&text);
+}
+
+void text_format(char *out, size_t out_size, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    text_vformat(out, out_size, format, arguments);
+    va_end(arguments);
+}

@@ -146,4 +146,10 @@ void buffer_append_u16(struct buffer *buffer, uint16_t value);
 void buffer_append_u32(struct buffer *buffer, uint32_t value);
 void buffer_append_u64(struct buffer *buffer, uint64_t value);
 
+/* Like snprintf and vsnprintf, which deterministic code must not call. The result is truncated to fit, and
+   NUL-terminated. */
+void text_format(char *out, size_t out_size, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void text_vformat(char *out, size_t out_size, const char *format, va_list arguments)
+    __attribute__((format(printf, 3, 0)));
+
 #endif

@@ -1,6 +1,6 @@
 /*
- * fixed_text.h - formats the names of numbered files (prefix, 16 hex digits, suffix) and short diagnostics into fixed-size
- * buffers. Used only inside replog/.
+ * fixed_text.h - formats and parses the names of numbered files (prefix, 16 hex digits, suffix).
+ * Used only inside replog/.
  */
 #ifndef CORACLE_REPLOG_FILES_FIXED_TEXT_H
 #define CORACLE_REPLOG_FILES_FIXED_TEXT_H
@@ -31,23 +31,6 @@ static inline bool file_name_parse(const char *prefix, const char *suffix, const
     const char *digits = name + prefix_bytes;
     if (strlen(digits) < FILE_NAME_DIGITS || strcmp(digits + FILE_NAME_DIGITS, suffix) != 0) return false;
     return hex_decode_number(bytes_of(digits, FILE_NAME_DIGITS), number);
-}
-
-/* Like snprintf, which deterministic code must not call. The result is truncated to fit, and NUL-terminated. */
-static inline void text_format(char *out, size_t out_size, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static inline void text_format(char *out, size_t out_size, const char *format, ...)
-{
-    struct buffer buffer = {0};
-    va_list arguments;
-    va_start(arguments, format);
-    buffer_append_vformat(&buffer, format, arguments);
-    va_end(arguments);
-    size_t size = buffer.size < out_size - 1 ? buffer.size : out_size - 1;
-    if (size > 0) memcpy(out, buffer.data, size);
-    out[size] = '\0';
-    buffer_free(&buffer);
 }
 
 #endif

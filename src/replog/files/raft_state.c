@@ -2,7 +2,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/files/fixed_text.h"
 
 #define FIXED_BYTES 73u /* the payload's fixed-size fields, up to and including the node ID's length byte */
 #define BASE_BYTES 20u

@@ -2,7 +2,6 @@
 
 #include "base/check.h"
 #include "base/crc32c.h"
-#include "replog/files/fixed_text.h"
 
 void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct bytes payload, uint8_t *slot)
 {

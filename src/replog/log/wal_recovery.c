@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/files/disk_tools.h"
-#include "replog/files/fixed_text.h"
 #include "replog/log/wal_internal.h"
 
 /* Bytes per read. Reads can be large because nothing else uses the disk during startup. */

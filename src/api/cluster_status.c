@@ -412,14 +412,6 @@ static void write_alarms_json(struct buffer *out, const struct alarms *alarms)
     buffer_append_byte(out, ']');
 }
 
-/* Writes the ports that other hosts can reach without TLS. */
-static void write_exposed_ports(struct buffer *out, const struct api_host *host)
-{
-    buffer_append_string(out, ",\"unencrypted_ports\":[");
-    if (host->encryption[API_CLIENT_PORT].is_exposed) json_append_format(out, ",'api_port'");
-    buffer_append_byte(out, ']');
-}
-
 static void write_cluster(struct buffer *out, const struct api *api, const struct replog_status *status)
 {
     const struct raft_status *raft = &status->raft;
@@ -446,7 +438,10 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
                        status->disk_full);
     if (!api->caught_up) json_append_format(out, ",'catching_up':true");
     if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
-    write_exposed_ports(out, api->host);
+    /* The ports that other hosts can reach without TLS. */
+    buffer_append_string(out, ",\"unencrypted_ports\":[");
+    if (api->host->encryption[API_CLIENT_PORT].is_exposed) json_append_format(out, ",'api_port'");
+    buffer_append_byte(out, ']');
     api_write_members(api, out);
     buffer_append_byte(out, '}');
 }

@@ -31,12 +31,6 @@ static void metric_gauge(struct buffer *out, const char *name, const char *help,
     buffer_append_format(out, "%s %" PRIu64 "\n", name, value);
 }
 
-static void metric_double(struct buffer *out, const char *name, const char *type, const char *help, double value)
-{
-    metric_header(out, name, type, help);
-    buffer_append_format(out, "%s %.9g\n", name, value);
-}
-
 /* `label` is "" or `Name="value",`, and is written before the `le` label. */
 static void histogram_rows(struct buffer *out, const char *name, const char *label,
                            const struct duration_histogram *values)
@@ -422,8 +416,8 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 static void write_process(struct buffer *out, const struct api_host *host)
 {
     metric_gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.", host->resident_bytes);
-    metric_double(out, "process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.",
-                  host->cpu_seconds);
+    metric_header(out, "process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.");
+    buffer_append_format(out, "%s %.9g\n", "process_cpu_seconds_total", host->cpu_seconds);
     metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size in bytes.", host->virtual_bytes);
     metric_gauge(out, "process_open_fds", "Number of open file descriptors.", host->open_files);
     metric_gauge(out, "process_max_fds", "Maximum number of open file descriptors.", host->open_files_max);

@@ -202,17 +202,12 @@ static int dispatch_arguments(int argument_count, char **arguments)
     return run_top_level_command(argument_count - 1, arguments + 1);
 }
 
-/* Opens /dev/null for each closed standard stream. Otherwise the next file or socket would get its descriptor. */
-static void open_standard_files(void)
+int main(int argument_count, char **arguments)
 {
+    /* Open /dev/null for each closed standard stream. Otherwise the next file or socket would get its descriptor. */
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd) _exit(CLI_FAILED);
     }
-}
-
-int main(int argument_count, char **arguments)
-{
-    open_standard_files();
     terminal_protect();
     uint32_t seed;
     if (getrandom(&seed, sizeof seed, GRND_NONBLOCK) != sizeof seed) seed = 0; /* jansson then reads /dev/urandom */

@@ -487,13 +487,6 @@ static enum error import_emit_scrub(struct etcd_db_importer *importer)
     return import_emit_payload(importer, KV_CHUNK_CONTENT_SCRUB);
 }
 
-static void import_sort_versions(struct etcd_db_importer *importer)
-{
-    if (importer->next_at_floor == 0 && importer->header->floor > 1) buffer_append_u32(&importer->gaps, 0);
-    if (importer->header->floor > importer->header->position) importer->header->position = importer->header->floor;
-    sort_pointers(importer->versions, importer->version_count, compare_imported_versions, NULL);
-}
-
 static enum error import_database(struct etcd_db_importer *importer, struct bytes file)
 {
     struct snapshot_header *header = importer->header;
@@ -505,7 +498,9 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
     if (error == ERR_OK) error = import_bucket(importer, "meta", import_meta);
     if (error == ERR_OK) error = import_bucket(importer, "key", import_version);
     if (error != ERR_OK) return error;
-    import_sort_versions(importer);
+    if (importer->next_at_floor == 0 && importer->header->floor > 1) buffer_append_u32(&importer->gaps, 0);
+    if (importer->header->floor > importer->header->position) importer->header->position = importer->header->floor;
+    sort_pointers(importer->versions, importer->version_count, compare_imported_versions, NULL);
     importer->loader = store_loader_new(importer->store, header->position, header->floor);
     error = import_emit_chunk(importer, SNAPSHOT_CHUNK_HEADER, bytes_of(NULL, 0));
     if (error == ERR_OK) error = import_emit_sessions(importer);

@@ -127,12 +127,6 @@ static bool is_password_cached(const struct os_passwords *passwords, const struc
     return false;
 }
 
-static void cache_password(struct os_passwords *passwords, const struct password_job *job)
-{
-    memcpy(passwords->cache[passwords->cache_next], job->digest, DIGEST_BYTES);
-    passwords->cache_next = (passwords->cache_next + 1) % PASSWORDS_REMEMBERED;
-}
-
 /* ---- hashing ---- */
 
 static void wipe_and_free_job(struct password_job *job)
@@ -221,7 +215,8 @@ static void passwords_finished(uv_async_t *async)
     for (struct password_job *job; (job = TAILQ_FIRST(&finished)) != NULL;) {
         TAILQ_REMOVE(&finished, job, in_queue);
         if (job->error == ERR_OK && is_cacheable(job) && !is_password_cached(passwords, job)) {
-            cache_password(passwords, job);
+            memcpy(passwords->cache[passwords->cache_next], job->digest, DIGEST_BYTES);
+            passwords->cache_next = (passwords->cache_next + 1) % PASSWORDS_REMEMBERED;
             complete_identical_jobs(passwords, job);
         }
         job->done(job->user, job->number, job->error, job->hash);

@@ -248,13 +248,6 @@ struct pem_block {
     long size;
 };
 
-static void free_pem_block(struct pem_block *block)
-{
-    OPENSSL_free(block->name);
-    OPENSSL_free(block->header);
-    OPENSSL_clear_free(block->data, (size_t)block->size); /* the block may contain a private key */
-}
-
 static enum error add_certificate(const struct pem_block *block, const char *path, struct certificate_file *file,
                                   size_t *capacity, char *text)
 {
@@ -364,7 +357,9 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
     BIO *in = BIO_new_mem_buf(pem.data, (int)pem.size);
     while (error == ERR_OK && PEM_read_bio(in, &block.name, &block.header, &block.data, &block.size) == 1) {
         error = add_pem_block(&block, path, out, &capacity, text);
-        free_pem_block(&block);
+        OPENSSL_free(block.name);
+        OPENSSL_free(block.header);
+        OPENSSL_clear_free(block.data, (size_t)block.size); /* the block may contain a private key */
     }
     BIO_free(in);
     if (error == ERR_OK && ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {

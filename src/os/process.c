@@ -249,14 +249,6 @@ static void supervise(struct supervisor *supervisor)
 
 /* ---- the supervisor: startup ---- */
 
-/* Closes all other inherited descriptors. Otherwise the supervisor would keep sockets open after the parent closes
-   them. */
-static void close_all_but(int command_fd)
-{
-    if (command_fd > STDERR_FILENO + 1) close_range(STDERR_FILENO + 1, (unsigned)command_fd - 1, 0);
-    close_range((unsigned)command_fd + 1, ~0u, 0);
-}
-
 /* Renames the supervisor process, so that `killall coracle` doesn't kill it. It must survive to terminate the child. */
 static void set_process_name(void)
 {
@@ -316,7 +308,10 @@ static _Noreturn void supervisor_run(char *const *arguments, char **environment,
     pid_set_add(&supervisor.sessions, getsid(0));
     pid_set_add(&supervisor.sessions, supervisor.child); /* in case the child calls setsid */
     close(failure);                                      /* the parent waits for EOF on this pipe */
-    close_all_but(command_fd);
+    /* Close all other inherited descriptors. Otherwise the supervisor would keep sockets open after the parent closes
+       them. */
+    if (command_fd > STDERR_FILENO + 1) close_range(STDERR_FILENO + 1, (unsigned)command_fd - 1, 0);
+    close_range((unsigned)command_fd + 1, ~0u, 0);
     set_process_name();
     supervise(&supervisor);
     _exit(supervisor.exit_code);

@@ -111,13 +111,6 @@ static void forget_request(struct http2_call *call)
 
 /* ---- metrics ---- */
 
-static void count_call_start(struct http2_call *call)
-{
-    call->is_counted = true;
-    call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
-    call->calls->started++;
-}
-
 /* Logs a slow unary call. Streams and lock calls aren't logged, because their duration depends on other clients. */
 static void log_if_slow(const struct http2_call *call, time_ns now, enum grpc_status status)
 {
@@ -558,7 +551,9 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         buffer_free(&text);
         return;
     }
-    count_call_start(call);
+    call->is_counted = true;
+    call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
+    call->calls->started++;
     if (clients->api->host->is_witness && !call->method->for_witnesses) {
         begin_audit(call, request->token);
         fail_grpc_call(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);

@@ -117,13 +117,6 @@ static void recent_writers_append(const struct recent_writers *writers, store_re
     buffer_append_byte(out, ']');
 }
 
-static void recent_writers_free(struct recent_writers *writers)
-{
-    while (writers->count > 0) forget_oldest(writers);
-    mem_free(writers->ring);
-    writers->ring = NULL;
-}
-
 enum call_state {
     CALL_BEGUN,
     CALL_RESPONDED,
@@ -713,7 +706,8 @@ void audit_free(struct audit *audit)
         audit->spares = call->next_spare;
         call_destroy(call);
     }
-    recent_writers_free(&audit->writers);
+    while (audit->writers.count > 0) forget_oldest(&audit->writers);
+    mem_free(audit->writers.ring);
     arena_free(&audit->arena);
     buffer_free(&audit->line);
     mem_free(audit);

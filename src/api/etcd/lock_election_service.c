@@ -158,14 +158,6 @@ static void fail_as_unknown(struct etcd_stream *stream, enum error error)
     etcd_stream_finish(stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
 }
 
-/* Fails the call because its key is gone: the lease has expired, or a client has deleted the key. */
-static void waiter_fail_key_gone(struct waiter *waiter)
-{
-    waiter->created = 0;
-    etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN,
-                       waiter->campaigns ? "election: not leader" : "mutex: session is expired");
-}
-
 /* ---- responses ---- */
 
 static void append_leader(const struct waiter *waiter, struct buffer *out)
@@ -214,7 +206,10 @@ static bool waiter_validate(struct waiter *waiter)
     struct bytes key = buffer_bytes(&waiter->key);
     if (store_get(waiter_store_of(waiter), key, 0, &record) != ERR_OK ||
         store_record_create_revision(record) != waiter->created) {
-        waiter_fail_key_gone(waiter);
+        /* The key is gone: the lease has expired, or a client has deleted the key. */
+        waiter->created = 0;
+        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN,
+                           waiter->campaigns ? "election: not leader" : "mutex: session is expired");
         return false;
     }
     const struct api *api = waiter->stream.api;
@@ -488,13 +483,6 @@ static void send_leader(struct observation *observation, const struct store_reco
     }
 }
 
-static void follow_leader(struct observation *observation, const struct store_record *leader, store_revision revision)
-{
-    observation->has_leader = true;
-    observe_watch_range(observation, store_record_key(leader), bytes_of(NULL, 0), 0);
-    if (!observation->stream.finished) send_leader(observation, leader, revision);
-}
-
 /* Reads the current leader, and watches for changes from the current revision. */
 static void read_current_leader(struct observation *observation)
 {
@@ -502,7 +490,10 @@ static void read_current_leader(struct observation *observation)
     struct bytes prefix = buffer_bytes(&observation->prefix);
     const struct store_record *leader = wait_queue_first(store, prefix);
     if (leader != NULL) {
-        follow_leader(observation, leader, store_current_revision(store));
+        store_revision revision = store_current_revision(store);
+        observation->has_leader = true;
+        observe_watch_range(observation, store_record_key(leader), bytes_of(NULL, 0), 0);
+        if (!observation->stream.finished) send_leader(observation, leader, revision);
         return;
     }
     observation->has_leader = false;

@@ -93,12 +93,6 @@ static struct stream_watch *next_watch(const struct watch_stream *stream, struct
     return link != NULL ? CONTAINER_OF(link, struct stream_watch, in_stream) : NULL;
 }
 
-static void watch_stream_add(struct watch_stream *stream, struct stream_watch *watch)
-{
-    hash_table_insert(&stream->watches, &watch->in_stream, hash_watch, seed_of(stream));
-    stream->notifies_count += watch->notifies;
-}
-
 static void watch_stream_remove(struct watch_stream *stream, struct stream_watch *watch)
 {
     hash_table_remove(&stream->watches, &watch->in_stream, hash_id(watch->id, seed_of(stream)));
@@ -309,7 +303,8 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
     watch->fragments = request->fragment;
     watch->notifies = request->progress_notify;
     if (watch->start_revision > stream->start_revision_max) stream->start_revision_max = watch->start_revision;
-    watch_stream_add(stream, watch);
+    hash_table_insert(&stream->watches, &watch->in_stream, hash_watch, seed_of(stream));
+    stream->notifies_count += watch->notifies;
     *out = watch;
     return NULL;
 }

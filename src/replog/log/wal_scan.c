@@ -62,12 +62,6 @@ enum wal_chain_verdict {
     CHAIN_REJECTED,
 };
 
-static void wal_chain_free(struct wal_chain *log_chain)
-{
-    mem_free(log_chain->links);
-    *log_chain = (struct wal_chain){0};
-}
-
 /* Returns the position of `index`, which must be in [anchor, last]. */
 static struct log_position chain_position_at(const struct wal_chain *log_chain, raft_index index)
 {
@@ -335,7 +329,7 @@ struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term 
 void wal_scan_free(struct wal_scan *scan)
 {
     if (scan == NULL) return;
-    wal_chain_free(&scan->log_chain);
+    mem_free(scan->log_chain.links);
     wal_batch_free(&scan->batch);
     buffer_free(&scan->content);
     buffer_free(&scan->text);

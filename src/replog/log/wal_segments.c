@@ -609,13 +609,6 @@ static void submit_reset(struct wal *wal)
     submit_maintenance(wal, WAL_RESET);
 }
 
-static void submit_segment_switch(struct wal *wal)
-{
-    activate_spare(wal);
-    wal->task.saves = false;
-    submit_maintenance(wal, WAL_SWITCH_SEGMENT);
-}
-
 /* Returns true if the current segment is corrupt, a spare is ready, and no append is in flight that could switch
    segments itself. */
 static bool must_switch_segment(const struct wal *wal)
@@ -638,7 +631,9 @@ void wal_schedule_maintenance(struct wal *wal)
     if (wal->resetting && wal_spare_suffices(wal)) {
         submit_reset(wal);
     } else if (must_switch_segment(wal) && !wal->resetting) {
-        submit_segment_switch(wal);
+        activate_spare(wal);
+        wal->task.saves = false;
+        submit_maintenance(wal, WAL_SWITCH_SEGMENT);
     } else if (outdated || (wal->resave && wal->segment_count > 0)) {
         submit_clean_up(wal, outdated);
     } else if (!wal_spare_suffices(wal) && !(wal->write.submitted && wal->write.begins_segment) &&

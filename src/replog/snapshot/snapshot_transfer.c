@@ -44,12 +44,6 @@ static bool has_snapshot_at(const struct snapshot_store *store, raft_index index
     return index < store->current.index || (index == store->current.index && !store->needs_replacement);
 }
 
-static void abandon_load(struct snapshot_receive *receive)
-{
-    if (receive->loading) replog_load_abort(receive->replog);
-    receive->loading = false;
-}
-
 static void free_receive_state(struct snapshot_receive *receive)
 {
     snapshot_reader_free(receive->reader);
@@ -81,7 +75,8 @@ static void abort_receive(struct snapshot_store *store, enum error reason)
     struct snapshot_receive *receive = &store->receive;
     if (!receive->aborted) receive->reason = reason;
     receive->aborted = true;
-    abandon_load(receive);
+    if (receive->loading) replog_load_abort(receive->replog);
+    receive->loading = false;
     if (receive->task.active) return; /* receive_task_done calls this function again */
     receive->state = RECEIVE_DISCARDING;
     snapshot_task_submit(&receive->task, SNAPSHOT_DISCARD);

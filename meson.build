@@ -15,6 +15,7 @@ project(
 compiler = meson.get_compiler('c')
 filesystem = import('fs')
 
+add_project_arguments('-D_GNU_SOURCE', language: 'c')
 add_project_arguments(
     compiler.get_supported_arguments(
         '-Wshadow',

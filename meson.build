@@ -17,6 +17,7 @@ filesystem = import('fs')
 
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
 add_project_arguments(
+    '-D_GNU_SOURCE',
     compiler.get_supported_arguments(
         '-Wshadow',
         '-Wstrict-prototypes',

@@ -504,4 +504,5 @@ enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk,
         disk_close(disk, file);
     }
     if (error != ERR_OK && text[0] == '\0') return error_format(text, error, "%s", disk->error_text);
+    return error;
 }

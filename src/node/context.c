@@ -337,6 +337,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     }
     enum error error = data_dir_create(context->config, disk);
     if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
+    return ERR_OK;
 }
 
 /* Frees the disk queue, which stops its thread. */

@@ -640,6 +640,7 @@ static enum error member_lock_directory(struct member *member, char text[static 
     if (error == ERR_OK) error = disk_make_directories(disk, member->config->snapshot_directory);
     if (error == ERR_OK) error = disk_lock(disk, member->config->lock_file, &member->lock);
     if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
+    return ERR_OK;
 }
 
 enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES])

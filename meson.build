@@ -15,7 +15,6 @@ project(
 compiler = meson.get_compiler('c')
 filesystem = import('fs')
 
-add_project_arguments('-D_GNU_SOURCE', language: 'c')
 add_project_arguments(
     '-D_GNU_SOURCE',
     compiler.get_supported_arguments(

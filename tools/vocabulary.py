@@ -15,7 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 # A pattern for each retired word, and what to write instead.
 RETIRED = {
     r"(?:un)?answer(?:s|ed|ing)?": "response, respond",
-    r"refus(?:e|es|ed|ing|al|als)": "reject; deny, for votes and permissions",
+    r"refus(?:e[sd]?|ing|al[s]?)": "reject; deny, for votes and permissions",
     r"under ?way": "in flight, in progress",
     r"rights": "permissions",
     r"greet(?:s|ed|ing|ings)?": "handshake, hello",

@@ -62,6 +62,7 @@ char *mem_format(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
+    CHECK(format != NULL); /* without this, UBSan adds a path on which gcc warns of a null format */
     int size = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
     CHECK(size >= 0);

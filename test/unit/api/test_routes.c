@@ -247,7 +247,7 @@ static void test_an_origin_without_a_host(void **state)
     }
 }
 
-/* A HEAD's response is the GET's without its body. */
+/* A HEAD's response is the GET without its body. */
 static void test_head(void **state)
 {
     (void)state;

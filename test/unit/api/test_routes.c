@@ -247,7 +247,7 @@ static void test_an_origin_without_a_host(void **state)
     }
 }
 
-/* A HEAD's response is the GET without its body. */
+/* The response to HEAD is the response to GET without its body. */
 static void test_head(void **state)
 {
     (void)state;

@@ -264,8 +264,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Comma-separated list of TLS cipher suites for clients, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256."},
     [SETTING_CLUSTER_TOKEN] = {
         "initial_cluster_token", "initial-cluster-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Cluster token: a name that all initial members of a new cluster share. It keeps a wiped node with a "
-        "different cluster token from rejoining the old cluster. Ignored if the node has data."},
+        "A name that all initial members of a cluster share. Use a new one when you recreate a cluster, so that "
+        "its wiped nodes can't rejoin the previous cluster. Ignored if the node has data."},
     [SETTING_FORCE_START] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Vote without waiting for the other members, even if this node has lost data. Writes that only this "

@@ -588,7 +588,7 @@ static bool worker_load_and_compare(struct worker *worker)
     if (tally->difference_count > 0) {
         return drill_stop(result, DRILL_FAILED, ERR_DIVERGED,
                           "the archive differs from the cluster at revision %" PRId64 ", in %" PRIu64
-                          " key%s; keep it, and start a new archive in another target",
+                          " key%s; keep this archive, and start a new one in another directory or bucket",
                           result->revision, tally->difference_count, tally->difference_count == 1 ? "" : "s");
     }
     if (error != ERR_OK) return worker_fail_request(worker);

@@ -152,8 +152,9 @@ static bool write_empty_sessions(struct restore *restore, struct bytes payload)
     reader_u32(&reader); /* the number of sessions */
     uint64_t history_bytes_budget = reader_u64(&reader);
     if (reader.failed || version != 1) {
-        disk_text_copy(restore->disk->error_text,
-                       "the backup's command sessions have a format that this version doesn't support");
+        disk_text_copy(
+            restore->disk->error_text,
+            "this version of Coracle can't read the backup's format; restore it with the version that wrote it");
         return false;
     }
     buffer_append_u32(&kept, version);

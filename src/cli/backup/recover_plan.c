@@ -502,9 +502,10 @@ static void restore_seed_member(struct recovery_plan *steps, uint32_t first)
                          host, file);
         }
     }
-    const char *needs = steps->backup == NULL             ? ""
-                        : steps->backup->key_file != NULL ? ", which must be readable on this host, along with the key"
-                                                          : ", which must be readable on this host";
+    const char *needs = steps->backup == NULL ? ""
+                        : steps->backup->key_file != NULL
+                            ? ", which must be readable on this host, as must its encryption key file"
+                            : ", which must be readable on this host";
     add_step(steps, member->node_id, "Restore the node's data from %s%s. Continue only if this succeeds.", file, needs);
     if (survey_member(steps->survey, first)->is_gone) append_shell(steps, "systemctl stop coracle\n");
     append_restore_command(steps, file, directory);

@@ -229,8 +229,8 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
         if (head->chain != head->number || !query->has_reached_time || query->number == 0) continue;
         if (head->cause == CHAIN_OTHER_CLUSTER) query->number = 0;
         if (!change_header_continues_revisions(head)) {
-            observer_warn(archive->observer, "changes up to revision %" PRIu64 " %s: %s", head->revision_before,
-                          query->number == 0 ? "are listed only with --timeline" : "may be missing",
+            observer_warn(archive->observer, "changes up to revision %" PRIu64 " %s (%s)", head->revision_before,
+                          query->number == 0 ? "aren't shown; use --timeline to list them" : "may be missing",
                           chain_cause_text((enum chain_cause)head->cause));
         }
     }

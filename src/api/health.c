@@ -148,7 +148,8 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
         }
     }
     if (passed) {
-        if ((call->flags & IS_VERBOSE) == 0) buffer_set(&body, bytes_of_string("ok\n"));
+        if ((call->flags & IS_VERBOSE) == 0) buffer_clear(&body);
+        buffer_append_string(&body, "ok\n");
     }
     struct http_response response = {
         .status = passed ? 200 : 503, .content_type = API_TEXT, .no_sniff = true, .retry_after_s = passed ? 0 : 1};

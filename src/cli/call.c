@@ -52,7 +52,7 @@ int call_fail(struct call_run *run)
     cli_fail(CTL_FAILED, "%s", call_ctl_error(run));
     if (session_error(session) == ERR_NETWORK && !session_is_untrusted(session))
         fprintf(stderr, "%s\n", session_error_text(session));
-    /* etcdctl authenticates before any other request, and has a separate exit code for a failure to do so. */
+    /* etcdctl has a separate exit code for a failed login, CTL_UNREACHABLE, because it logs in while it connects. */
     int code = run->call->ctl_failure != 0 ? run->call->ctl_failure : CTL_FAILED;
     return run->exit_code = session_error(session) == ERR_BAD_PASSWORD ? CTL_UNREACHABLE : code;
 }
@@ -218,8 +218,8 @@ static size_t add_flags(struct option_row *rows, size_t count, struct call_flags
     return count + flags.count;
 }
 
-/* Checks the number of arguments, when running as etcdctl. etcdctl has different exit codes for a wrong number of
-   arguments and for a bad flag. */
+/* Checks the number of positional arguments when running as etcdctl. The option parser can't do this, because etcdctl's
+   exit code for a wrong number of arguments differs from the one for a bad flag. */
 static bool check_argument_count(struct call_run *run, const char *usage, size_t least, size_t most)
 {
     if (run->call->ignores_more && run->argument_count > most) run->argument_count = most;

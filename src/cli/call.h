@@ -30,7 +30,8 @@ enum ctl_exit {
     CTL_BAD_ARGUMENTS = 128,
 };
 
-/* The values of etcdctl's -w. `coracle` uses CALL_SIMPLE, and selects JSON by enum remote_format. */
+/* The output formats of etcdctl's -w flag. `coracle` always uses CALL_SIMPLE; enum remote_format says whether it prints
+   JSON. */
 enum call_format { CALL_SIMPLE, CALL_FIELDS, CALL_JSON, CALL_TABLE, CALL_PROTOBUF, CALL_FORMAT_COUNT };
 extern const char *const call_format_names[CALL_FORMAT_COUNT];
 
@@ -62,7 +63,7 @@ struct call_run {
     struct arena arena;      /* for requests */
     const void *request;     /* the request that was sent, if the command sends only one */
     struct buffer problem;   /* the first usage error found while building the request */
-    int problem_code;        /* etcdctl's exit code for the problem; 0 means CTL_BAD_ARGUMENTS */
+    int problem_code;        /* etcdctl's exit code for the usage error in `problem`; 0 means CTL_BAD_ARGUMENTS */
     int exit_code;
 };
 
@@ -83,8 +84,8 @@ struct call {
     struct call_flags own_flags, ctl_flags; /* flags that only `coracle` has, and flags that only etcdctl has */
     bool own_json;                          /* --json prints the command's own JSON format instead of etcd's */
 
-    /* For a command that uses the REST API: the default of --timeout. Such a command has no -w flag. 0 for commands
-       that use gRPC. */
+    /* For a command that uses the REST API, the default of --timeout. 0 for a command that uses gRPC. A REST command
+       has no -w flag. */
     uint64_t rest_timeout_ms;
 
     /* The following fields are for commands that send a single request. */
@@ -95,7 +96,8 @@ struct call {
     /* Appends the response as text. If NULL, `done` or `ctl_done` is printed instead. */
     void (*print)(struct call_run *run, const void *response, struct buffer *out);
     const char *done;
-    const char *ctl_done; /* like `done`, a printf format that gets the first two arguments */
+    /* Both `done` and `ctl_done` are printf formats, whose parameters are the first two positional arguments. */
+    const char *ctl_done;
 
     int ctl_failure; /* etcdctl's exit code if the request fails; 0 means CTL_FAILED */
 
@@ -137,8 +139,9 @@ int call_fail(struct call_run *run);
 const char *call_ctl_error(const struct call_run *run);
 /* Returns true if the command formats responses itself: as text, or in its own JSON format. */
 bool call_prints_text(const struct call_run *run);
-/* If a machine-readable format was selected, prints `response` in it and returns true; a formatting failure sets
-   run->exit_code. Returns false if the caller must print text. `response` may be a summary of several responses. */
+/* If a machine-readable format was selected, prints `response` in that format and returns true. If formatting fails,
+   also sets run->exit_code. Returns false if the caller must print text instead. `response` may be one that the caller
+   has built from several responses. */
 bool call_print_response(struct call_run *run, enum client_method method, const ProtobufCMessage *response);
 /* Returns the output style for keys and values that the flags select. */
 struct key_style call_key_style(const struct call_run *run);

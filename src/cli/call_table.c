@@ -54,8 +54,8 @@ static const struct call *find_call(const char *name)
     return NULL;
 }
 
-/* Copies the flags' current values, which are static variables, to `kept`. If `back` is set, restores them from `kept`
-   instead. */
+/* Saves the values of the static variables behind `flags` in `kept`. If `back` is set, restores the variables from
+   `kept` instead. */
 static void copy_flag_values(struct call_flags flags, uint64_t *kept, bool back)
 {
     for (size_t i = 0; i < flags.count; i++) {
@@ -78,7 +78,8 @@ static int run_call(const struct call *call, int argument_count, char **argument
         run.remote.timeout_ms = call->rest_timeout_ms;
         flags.count--;
     }
-    /* The flags' defaults are restored afterwards, so that tests can run several commands in one process. */
+    /* Save the flags' default values, and restore them after the command, so that tests can run several commands in one
+       process. */
     uint64_t kept[2][FLAGS_MAX];
     CHECK(call->flags.count <= FLAGS_MAX && call->own_flags.count <= FLAGS_MAX);
     copy_flag_values(call->flags, kept[0], false);

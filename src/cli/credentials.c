@@ -25,7 +25,8 @@ static void password_signalled(int number)
 /* These signals abort a prompt. They are re-raised after the terminal's echo is restored. */
 static const int signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
 
-/* Reads one line, without the newline. Returns false on hangup or on a signal. Signals are unblocked only in ppoll. */
+/* Reads one line, without the newline. Returns false on hangup or on a signal. The caller has blocked the signals that
+   abort a prompt; `waiting_mask` unblocks them only while ppoll waits. */
 static bool read_terminal_line(int terminal, const sigset_t *waiting_mask, struct buffer *out)
 {
     buffer_clear(out);

@@ -50,8 +50,8 @@ bool credentials_choose(const struct credentials_options *options, struct creden
 
 /*
  * Calls credentials_choose, and reads or prompts for the password. The password is cached, since a command may connect
- * several times. `out` is valid until the next call for a different user. On failure, prints the error and returns
- * false; the command then exits with CLI_USAGE.
+ * several times. `out` is valid until this function is called with a different user name. On failure, prints the error
+ * and returns false; the command then exits with CLI_USAGE.
  */
 bool credentials_find(const struct credentials_options *options, struct client_credentials *out);
 
@@ -61,8 +61,8 @@ bool credentials_find(const struct credentials_options *options, struct client_c
  * password_prompt and password_read store a NUL-terminated password in `out`, or print an error and return false.
  */
 
-/* Prompts on /dev/tty, even if stdin is redirected. A new password must be typed twice. `instead` names the
-   alternatives, for the error message if there is no terminal. */
+/* Prompts on /dev/tty, even if stdin is redirected. If `is_new` is set, the password must be typed twice. If there is
+   no terminal, the error message suggests `instead`, which names other ways to pass the password. */
 bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out);
 /* Reads the first line of a file. The path "-" means stdin. */
 bool password_read(const char *path, struct buffer *out);

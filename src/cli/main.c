@@ -20,8 +20,9 @@
 static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);
 
-/* The top-level commands. An entry with an empty name is a group heading in the help; the last group is shown only by
-   `coracle help --all`. An entry that has only a name is a client command, which cli/call_table.c resolves. */
+/* The top-level commands. An entry with an empty name is a group heading in the help. The last group is shown only by
+   `coracle help --all`. An entry that has only a name is a client command, such as `put`, which is looked up in
+   cli/call_table.c. */
 static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},
@@ -164,8 +165,8 @@ static int help_command(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-/* Returns the command's name if the user put it after flags, as etcdctl allows; otherwise NULL. A word after a flag
-   without "=" is skipped, since it may be the flag's value. */
+/* Returns the command's name if the user put it after flags, as etcdctl allows; otherwise NULL. A word that follows a
+   flag without "=" isn't considered, since it may be that flag's value. */
 static const char *find_late_command(int argument_count, char **arguments)
 {
     for (int i = 2; i < argument_count && strcmp(arguments[i], "--") != 0; i++) {
@@ -204,13 +205,15 @@ static int dispatch_arguments(int argument_count, char **arguments)
 
 int main(int argument_count, char **arguments)
 {
-    /* Open /dev/null for each closed standard stream. Otherwise the next file or socket would get its descriptor. */
+    /* Open /dev/null for each of stdin, stdout and stderr that is closed. Otherwise a file or socket opened later would
+       get that descriptor, and output would be written into it. */
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd) _exit(CLI_FAILED);
     }
     terminal_protect();
     uint32_t seed;
-    if (getrandom(&seed, sizeof seed, GRND_NONBLOCK) != sizeof seed) seed = 0; /* jansson then reads /dev/urandom */
+    /* With seed 0, the JSON library (jansson) seeds itself from /dev/urandom. */
+    if (getrandom(&seed, sizeof seed, GRND_NONBLOCK) != sizeof seed) seed = 0;
     json_parse_init(seed);
     os_tls_prepare();
     int exit_code = dispatch_arguments(argument_count, arguments);

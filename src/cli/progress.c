@@ -61,7 +61,8 @@ static const char *format_quantity(enum progress_unit unit, double amount, char 
     return out;
 }
 
-/* Each field begins with its separator, and is empty if its value is unknown. */
+/* The text fields of the progress line. Each begins with the spaces that separate it from the previous one, and is
+   empty if its value is unknown. */
 struct progress_fields {
     char percent[FIELD_BYTES], amount[FIELD_BYTES], rate[FIELD_BYTES], time_left[FIELD_BYTES];
 };
@@ -113,7 +114,7 @@ static void append_bar(double fraction, size_t cell_count, struct buffer *out)
 
 void progress_render(const struct observer_progress *progress, double rate, size_t columns, struct buffer *out)
 {
-    /* A total may be an estimate that turns out too low. */
+    /* The total may be an estimate that turns out too low, so raise it to at least the amount done. */
     double done = (double)progress->done, total = progress->total == 0 ? 0 : MAX((double)progress->total, done);
     struct progress_fields fields = format_fields(progress->unit, done, total, rate);
     size_t start = out->size, phase_columns = strlen(progress->phase);

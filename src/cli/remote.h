@@ -80,8 +80,8 @@ bool remote_is_secured(const struct remote_options *options);
    isn't used; otherwise the caller frees it. On failure, prints the error and returns false. */
 bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out);
 
-/* Pins the current choice of TLS or plaintext, so that it also applies to addresses that nodes report without a
-   scheme. */
+/* Records in `options` whether the current endpoints use TLS. Call it before replacing `endpoints` with addresses that
+   nodes report: those have no scheme, and must use the same transport. */
 void remote_keep_scheme(struct remote_options *options);
 
 /* Returns true if the command may connect to `address`, which a node reported. Credentials must not be sent over a

@@ -36,8 +36,8 @@ static bool terminal_write_all(int fd, struct bytes bytes)
 
 #define ERASE_LINE "\r\033[K"
 #define COLUMNS_DEFAULT 80u
-/* The columns that the status line leaves unused, because a line that wraps can't be erased. They allow for an echoed
-   "^C", and for terminals that wrap in the last column. */
+/* The number of columns that the status line leaves unused. A line that wraps can't be erased, so there must be space
+   for an echoed "^C". Some terminals also wrap as soon as the last column is written. */
 #define COLUMNS_SPARE 3u
 
 static const int status_signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
@@ -69,8 +69,8 @@ static void status_catch_signals(void)
     }
 }
 
-/* Erases the status line, and restores the previous signal handlers, except where another handler was installed
-   meanwhile. The caller holds the lock. */
+/* Erases the status line, and restores the previous signal handlers. If another handler was installed for a signal
+   meanwhile, that handler stays. The caller holds status.lock. */
 static void status_erase(void)
 {
     if (!status.is_shown) return;

@@ -2,8 +2,8 @@
  * terminal.h - escapes control characters in output to a terminal, and manages the status line.
  *
  * Keys, values, names and error messages are untrusted. Escape sequences in them could move the cursor, hide text, or
- * inject input into the shell. Keys and values that go to a pipe or a file aren't changed. Other text from a server is
- * sanitized wherever it goes.
+ * inject input into the shell. Keys and values that go to a pipe or a file aren't changed. Other text from a server,
+ * such as an error message, is sanitized even if it goes to a pipe or a file.
  */
 #ifndef CORACLE_CLI_TERMINAL_H
 #define CORACLE_CLI_TERMINAL_H
@@ -32,7 +32,7 @@ void terminal_append_name(struct buffer *out, struct bytes name);
 /* Prints the name as terminal_append_name formats it, followed by a newline. */
 void terminal_print_name(const char *name);
 
-/* Returns true if the text needs no quoting in a POSIX shell, ignoring the characters in `others`. */
+/* Returns true if the text needs no quoting in a POSIX shell. The characters in `others` are also accepted. */
 bool terminal_is_plain_for_shell(const char *text, const char *others);
 /* Appends the text as one shell word, quoted if necessary, for a command that the operator may paste. */
 void terminal_append_shell_word(struct buffer *out, const char *text);

@@ -346,8 +346,9 @@ static int archive_list_command(int argument_count, char **arguments)
         session, &arena, session_call_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
 }
 
-/* Asks the cluster to delete its record of an archive. `target` is either a name from `archive list`, or the TARGET
-   argument of an archiver on this host. A listed name may omit its S3 server if that is unambiguous. */
+/* Asks the cluster to delete its record of an archive. `target` is either a name that `archive list` prints, or the
+   TARGET argument of an archiver on this host. The listed name of an S3 archive ends with the S3 server. `target` may
+   omit that server if only one listed name matches. */
 static const json_t *request_forget_target(struct session *session, struct arena *arena, const char *target)
 {
     const json_t *root = session_call_json(session, "GET", BACKUPS_PATH, "", "archives", arena);

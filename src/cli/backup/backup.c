@@ -68,8 +68,8 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
     return exit_code;
 }
 
-/* How often to try reading the newest snapshot. A running node may replace the snapshot file after its name was read
-   from the metadata, but before it is opened. */
+/* The maximum number of attempts to read a node's newest snapshot. An attempt fails if the running node replaces the
+   snapshot file after we have read its name from the snapshot metadata, but before we open it. */
 #define ATTEMPTS 5
 
 /* The node settings that locate its files. */
@@ -82,7 +82,7 @@ struct backup {
     const char *path, *format;
     const char *paths[NODE_PATH_COUNT]; /* NULL if not given */
     bool only_check, is_corrupt;
-    struct config config;   /* of the node whose files are read */
+    struct config config;   /* the settings of the node whose files are read */
     bool has_only_snapshot; /* only the newest snapshot is saved, without the later writes in the WAL */
     struct node_data_report report;
     struct new_file *file;
@@ -192,7 +192,8 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
     return error;
 }
 
-/* ERR_WITNESS normally maps to CLI_UNAVAILABLE, which invites a retry. A retry can't help with a witness's files. */
+/* Prints the error and returns CLI_FAILED. The usual exit code for ERR_WITNESS, CLI_UNAVAILABLE, would suggest
+   retrying, but reading the same witness's files again would fail again. */
 static int reject_witness(bool json, const char *text)
 {
     cli_fail_with(json, ERR_WITNESS, "%s", text);
@@ -305,7 +306,7 @@ static int backup_dispatch(struct backup *backup)
     bool to_stdout = new_file_is_stdout(backup->path), as_etcd = strcmp(backup->format, "etcd") == 0;
     bool from_files = false;
     for (unsigned i = 0; i < NODE_PATH_COUNT; i++) from_files |= backup->paths[i] != NULL;
-    if (to_stdout) backup->run->remote.json = false; /* failures go to stderr */
+    if (to_stdout) backup->run->remote.json = false; /* stdout carries the backup, so print errors as text on stderr */
     if (!as_etcd && strcmp(backup->format, "coracle") != 0)
         return cli_fail(CLI_USAGE, "--format: unknown format \"%s\"; use coracle or etcd", backup->format);
     if (backup->is_corrupt && !from_files)

@@ -1,11 +1,12 @@
 /*
  * compare.c - `coracle compare`: checks whether two clusters have the same data. Either may be etcd.
  *
- * Leases may expire during the comparison, at different times in the two clusters, which deletes their keys. So the
- * clusters are compared at the last revision up to which their histories agree. After that revision, only deletions of
- * leased keys are allowed. Any other change was written to one cluster alone, and is a difference.
+ * A lease may expire during the comparison, which deletes its keys, and it does so at a different time in each cluster.
+ * So the clusters are compared at the last revision up to which their histories agree. After that revision, only
+ * deletions of leased keys are allowed. Any other change was written to one cluster alone, and is a difference.
  *
- * A mirror's revisions differ from its source's. Its stored position gives the source revision to compare it with.
+ * A mirror (a copy that `coracle mirror` maintains) has different revisions than its source cluster. The mirror stores
+ * the source revision that it has reached, and the source is read at that revision.
  */
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -105,8 +106,8 @@ static bool compare_keys(struct comparison *comparison)
 
 /* ---- a mirror ---- */
 
-/* Detects whether the second cluster is a mirror of the first. If so, waits until the mirror has all changes from
-   before the comparison began. Fails if the mirror makes no progress within the timeout. */
+/* Detects whether the second cluster is a mirror of the first. If so, waits until the mirror has copied every change
+   that the first cluster made before the comparison began. Fails if the mirror makes no progress within the timeout. */
 static bool wait_for_mirror(struct comparison *comparison)
 {
     struct compared_cluster *sides = comparison->sides;
@@ -207,7 +208,8 @@ static store_revision earlier_revision(const Mvccpb__Event *a, const Mvccpb__Eve
     return b == NULL ? a->kv->mod_revision : MIN(a->kv->mod_revision, b->kv->mod_revision);
 }
 
-/* Finds the last revision up to which both histories agree. Neither cluster is compacted past `floor`. */
+/* Finds the last revision up to which both histories agree. The search starts after revision `floor`, which neither
+   cluster has compacted past. */
 static bool find_common_revision(struct comparison *comparison, store_revision floor)
 {
     struct compared_cluster *sides = comparison->sides;
@@ -300,8 +302,9 @@ static bool list_leases(struct comparison *comparison, struct compared_cluster *
     return true;
 }
 
-/* Counts the leases. A lease in only one cluster has expired in the other or was granted later, so it isn't a
-   difference. compare_keys checks which lease each key has. */
+/* Counts the leases that both clusters have, and those that only one has. The latter aren't differences: such a lease
+   may have expired in the other cluster, or been granted after the copy was made. compare_keys checks which lease each
+   key has. */
 static bool compare_leases(struct comparison *comparison)
 {
     struct lease_ids leases[2] = {{0}};

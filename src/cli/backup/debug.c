@@ -69,7 +69,7 @@ static void field_bool(struct debug_print *print, const char *name, bool value)
     buffer_append_string(print->out, value ? "true" : "false");
 }
 
-/* IDs are strings in JSON too, since some parsers lose precision on 64-bit integers. */
+/* Prints an ID in hexadecimal. In JSON it is a string, since some parsers lose precision on 64-bit integers. */
 static void field_hex(struct debug_print *print, const char *name, uint64_t value)
 {
     field_name(print, name);
@@ -187,7 +187,7 @@ static void print_key(struct debug_print *print, struct bytes key)
     field_number(print, "key_bytes", key.size);
 }
 
-/* Prints the entry's command, as fields of its line. */
+/* Decodes the state machine command in a log entry, and appends its fields to the entry's output line. */
 static void print_entry_command(struct debug_print *print, const struct entry *entry)
 {
     struct arena arena = {0};
@@ -272,8 +272,9 @@ static enum wal_block_state read_block(const struct debug_print *print, struct b
                             file.data + (size_t)number * WAL_BLOCK_BYTES, header);
 }
 
-/* Prints the batch that contains the valid block `first`. Returns the number of the first block after the batch, or
-   after the batch's readable part. */
+/* Prints the WAL batch that contains block number `first`, which must be a valid block. Returns the number of the block
+   that follows the batch. If the batch is incomplete, returns the number of the block that follows its last readable
+   one. */
 static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uint32_t first,
                                const struct wal_block_header *header)
 {
@@ -302,8 +303,8 @@ static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uin
     return at;
 }
 
-/* Prints one line for the consecutive blocks from `first` that have this `state`, which isn't WAL_BLOCK_GOOD. Returns
-   the number of the block that follows them. */
+/* Prints one line for a sequence of consecutive blocks that starts at block `first`, and whose blocks all have this
+   `state`. `state` isn't WAL_BLOCK_GOOD. Returns the number of the block that follows the sequence. */
 static uint32_t print_block_run(struct debug_print *print, struct bytes file, uint32_t first,
                                 enum wal_block_state state)
 {
@@ -549,8 +550,9 @@ bool debug_print(const struct debug_print_options *options, struct bytes file, s
 
 /* ==== the command ==== */
 
-/* Maps a snapshot, which may be too large to copy into memory. Reads it once first, since an I/O error on a mapping
-   would raise SIGBUS. If the file is valid, any bytes after the snapshot are excluded. */
+/* Maps a snapshot file, which may be too large to copy into memory. First reads the file with ordinary reads to detect
+   I/O errors, which would raise SIGBUS on a mapping. If the snapshot is valid, *out excludes any bytes that follow it
+   in the file. */
 static bool map_snapshot(const char *path, struct bytes *out)
 {
     struct snapshot_summary summary;

@@ -15,16 +15,16 @@
 #include "replog/log/wal_format.h"
 
 enum debug_print_kind {
-    DEBUG_PRINT_LOG,      /* a log segment */
+    DEBUG_PRINT_LOG,      /* a WAL segment */
     DEBUG_PRINT_SNAPSHOT, /* a snapshot */
-    DEBUG_PRINT_STATE,    /* a file of two slots: raft state, log metadata, snapshot metadata */
+    DEBUG_PRINT_STATE,    /* a two-slot state file: the Raft state, the WAL metadata or the snapshot metadata */
 };
 
 struct debug_print_options {
     enum debug_print_kind kind;
     bool json;
-    bool entries; /* for a log: also print a line for each entry, with its command, the beginning of its key, and its
-                     sizes */
+    /* For a WAL segment: also print a line for each entry, with its command, the start of its key, and its sizes. */
+    bool entries;
     /* For a WAL segment: if not 0, `log_id` and `file` override the values in the segment's header. That header may be
        corrupt, or left over from before the file was recycled. */
     uint64_t log_id;

@@ -52,8 +52,8 @@ static void new_file_interrupted(int signal_number)
     raise(signal_number); /* terminates the process when this handler returns */
 }
 
-/* Installs the handler `new` for each termination signal whose current handler is `old`. This leaves alone the signals
-   that are ignored, or that a client session handles for a graceful exit. */
+/* For SIGINT, SIGTERM and SIGHUP: if the signal's current handler is `old`, replaces it with `new`. A signal that is
+   ignored, or that the client session handles for a graceful exit, therefore keeps its handler. */
 static void replace_handler(void (*old)(int signal_number), void (*new)(int signal_number))
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
@@ -63,8 +63,8 @@ static void replace_handler(void (*old)(int signal_number), void (*new)(int sign
     }
 }
 
-/* Opens a temporary file next to `final_path`. Its name is random, because another command may be writing the same
-   file. */
+/* Opens a temporary file next to `final_path`. The temporary name is random, because another process may be creating
+   `final_path` at the same time. */
 static enum error open_temporary(struct new_file *file, const char *final_path)
 {
     uint32_t number = 0;

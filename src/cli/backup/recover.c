@@ -34,7 +34,7 @@ struct recover_run {
     bool is_local;
     struct local_cluster local;
     struct configuration listed; /* the initial members, from the node's settings */
-    char *data_dir;              /* of the local node; NULL if there is none */
+    char *data_dir;              /* the data directory of the node on this host; NULL if there is none */
     struct survey survey;
     struct recovery_source source;
     enum verdict verdict;
@@ -46,8 +46,8 @@ struct recover_run {
 
 /* ---- surveying ---- */
 
-/* Surveys the files of the node that --FLAG=VALUE locates. If its settings are invalid, prints the errors and returns
-   false. */
+/* Adds one node's files to the survey. `flag` is "config-file" or "data-dir", and `value` is that flag's path. If the
+   node's settings are invalid, prints the errors and returns false. */
 static bool inspect_node_files(struct recover_run *recovery, const char *flag, struct bytes value)
 {
     struct buffer problems = {0};
@@ -88,8 +88,8 @@ static bool inspect_hosts(struct recover_run *recovery)
     return survey_query(&recovery->survey, &recovery->remote, &recovery->listed);
 }
 
-/* Surveys a local cluster by reading its files. The nodes aren't queried, since a different cluster may be listening on
-   the same ports. A node without data counts as gone. */
+/* Surveys a local cluster (`coracle cluster`) by reading its nodes' files. The nodes aren't queried, since a different
+   cluster may be listening on the same ports. A node without data counts as permanently lost. */
 static bool inspect_local_cluster(struct recover_run *recovery)
 {
     struct local_cluster *local = &recovery->local;
@@ -114,9 +114,9 @@ static bool is_named_gone(const char *name)
     return false;
 }
 
-/* Chooses the cluster to recover if the survey found several, as happens when wiped nodes have bootstrapped their own.
-   Ignores nodes that are empty or named in --gone. Returns the ID of the only remaining cluster, or 0 if there are none
-   or several. */
+/* Chooses the cluster to recover if the survey found several. That happens when nodes have lost their data and
+   bootstrapped a new cluster. Ignores nodes that are empty or named in --gone. If all other nodes belong to one
+   cluster, returns its ID. Otherwise returns 0. */
 static uint64_t choose_cluster(const struct survey *survey)
 {
     uint64_t chosen = 0;
@@ -129,7 +129,8 @@ static uint64_t choose_cluster(const struct survey *survey)
     return chosen;
 }
 
-/* Returns false after printing what is wrong with the flags. */
+/* Finds the cluster's members and their data. If the flags or a node's settings are invalid, prints the error and
+   returns false. */
 static bool survey_cluster(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
@@ -201,7 +202,8 @@ static uint32_t choose_source(struct survey *survey)
     return best;
 }
 
-/* Explains which writes may be lost. `intact` has the members that were found and have lost no data. */
+/* Explains which writes may be lost if the cluster is recovered from the member at index `position`. `intact` is the
+   set of members that were found and have lost no data. */
 static void explain_losses(struct recover_run *recovery, uint32_t position, member_set intact)
 {
     struct survey *survey = &recovery->survey;
@@ -299,7 +301,8 @@ static enum verdict assess_recovery(struct recover_run *recovery)
         }
         EXPLAIN(recovery, "To restore it from a backup or an archive, add --from.\n");
     }
-    /* Recovering members can keep a leader in office, but they don't count toward the quorum that commits entries. */
+    /* A leader isn't enough. Members that are recovering from data loss can keep a leader in office, but they don't
+       count toward the quorum that commits entries. So the other members must form a quorum. */
     if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
         EXPLAIN(recovery, "The cluster has a leader and a quorum, so there is nothing to recover.\n"
                           "`coracle doctor` shows any other problems.\n");
@@ -347,8 +350,9 @@ static enum verdict assess_recovery(struct recover_run *recovery)
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
-    /* A recovering node may have a corrupt log, so its files must be inspected first. While it runs, it reports its log
-       only up to the first corruption. A node with a corrupt log also can't be restarted as a single-member cluster. */
+    /* If the member with the newest data is running and recovering, print no plan until its files have been read. Its
+       log may be corrupt. In that case it reports only the entries before the first corruption, and it can't be
+       restarted as a single-member cluster. */
     const struct sighting *newest = survey_member(survey, source);
     if (newest->responded && newest->recovering) {
         EXPLAIN(recovery,
@@ -462,8 +466,8 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
 
 /* ---- running ---- */
 
-/* Runs exactly the commands that were printed, with `coracle` resolving to this executable. Returns false if one
-   fails. */
+/* Runs the step's shell commands exactly as they were printed. In them, `coracle` refers to this executable. Returns
+   false if a command fails. */
 static bool run_step(struct recovery_step *step, bool json)
 {
     struct buffer script = {0};
@@ -514,7 +518,8 @@ static int run_steps(struct recovery_plan *steps, bool json)
 
 /* ---- the command ---- */
 
-/* Returns the directory of the local cluster to recover, or NULL if the flags and variables select other nodes. */
+/* Returns the directory of the local cluster (`coracle cluster`) to recover. Returns NULL if there is none, or if flags
+   or environment variables select other nodes. */
 static const char *local_directory(const struct remote_options *remote)
 {
     if (given.cluster_dir != NULL) return given.cluster_dir;

@@ -106,7 +106,7 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
 static bool load_settings(const char *config_file, struct config *config, struct buffer *problems)
 {
     char *arguments[] = {mem_format("--config-file=%s", config_file)};
-    /* The plan's commands will inherit this environment. */
+    /* Load the settings with this process's environment, because the plan's commands will inherit it. */
     bool good = config_load(config, 1, arguments, environ, problems);
     mem_free(arguments[0]);
     return good;
@@ -187,7 +187,8 @@ static void check_settings(const struct local_cluster *cluster, uint32_t positio
     config_free(&config);
 }
 
-/* A directory that will receive new files, or its parent if it doesn't exist yet. */
+/* A directory that the recovery will write `bytes` to. If that directory doesn't exist yet, `directory` is its
+   parent. */
 struct destination {
     char *directory;
     dev_t device;
@@ -204,7 +205,8 @@ static struct destination find_destination(const char *directory, uint64_t bytes
     return (struct destination){existing, status.st_dev, bytes};
 }
 
-/* Files left by an earlier run as root can prevent a node from starting. Detect that before the old data is moved. */
+/* Checks that `file` can be written or created. If the cluster was once started as root, its files may belong to root
+   and prevent a node from starting. That must be detected before the old data is moved. */
 static void check_writable(const char *file, struct buffer *problems)
 {
     char *directory = path_directory(file);
@@ -217,7 +219,7 @@ static void check_writable(const char *file, struct buffer *problems)
     mem_free(directory);
 }
 
-/* The old data is kept, so the restored data needs additional space. */
+/* Checks that each file system has free space for all the restored data. The old data is kept, so it frees no space. */
 static void check_free_space(const struct destination *destinations, uint32_t count, struct buffer *problems)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -304,7 +306,8 @@ static void set_stamp(struct recovery_plan *steps, time_t now)
     strftime(steps->stamp, sizeof steps->stamp, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &parts));
 }
 
-/* With -T, mv fails if the new name is a non-empty directory, instead of moving the source into it. */
+/* Appends a command that renames the node's old data. With -T, mv fails if the new name is a non-empty directory,
+   instead of moving the old data into that directory. */
 static void move_aside(struct recovery_plan *steps, const char *directory)
 {
     append_shell(steps, "[ ! -e %s/member ] || mv -T %s/member %s/member.old-%s\n", directory, directory, directory,
@@ -437,7 +440,8 @@ static const char *directory_of(struct recovery_plan *steps, uint32_t position)
     return sighting->directory != NULL && !sighting->is_gone ? sighting->directory : steps->data_dir;
 }
 
-/* Appends the connection flags for this member. Passwords and auth tokens are never printed. */
+/* Appends the flags with which a `coracle` command connects to this member. Passwords and auth tokens are never
+   included. */
 static void append_connection_flags(struct recovery_plan *steps, const struct configured_member *member)
 {
     const struct remote_options *remote = steps->remote;
@@ -468,8 +472,9 @@ static void start_with_variable(struct recovery_plan *steps, const char *variabl
     append_shell(steps, "systemctl start coracle\nsystemctl unset-environment %s\n", variable);
 }
 
-/* Returns the index of the seed member, which restarts as a single-member cluster. Witnesses are excluded. In order of
-   importance, it prefers a member whose host survives, the member whose data is restored, and a voter. */
+/* Returns the index of the seed member, which restarts as a single-member cluster. A witness is never chosen. The
+   criteria, most important first, are: the member's host survives; the member is the source of the recovered data; the
+   member is a voter. */
 static uint32_t choose_seed_member(struct recovery_plan *steps)
 {
     struct survey *survey = steps->survey;

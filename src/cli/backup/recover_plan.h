@@ -2,11 +2,12 @@
  * recover_plan.h - builds the shell commands that recover a cluster, for each host, and checks that they can succeed.
  * Nothing is executed here.
  *
- * On separate hosts, one seed member restarts as a single-member cluster (--force-new-cluster), and the others rejoin
- * with join tokens. So service resumes before lost hosts are replaced, and no node's settings change. If the data comes
- * from elsewhere, it is first restored on the seed member's host.
+ * If the nodes are on separate hosts, one member, the seed member, restarts as a single-member cluster
+ * (--force-new-cluster). The others rejoin with join tokens. So service resumes before lost hosts are replaced, and no
+ * node's settings change. If the seed member's own data isn't used, the chosen data is first restored on its host.
  *
- * In a local cluster, all nodes are restored from one file. That needs no credentials and no one-time flags.
+ * In a local cluster (`coracle cluster`), all nodes are restored from one file. That needs no credentials and no
+ * one-time flags.
  *
  * No command deletes data. Old directories are renamed, and only after the new data is complete in a staging directory
  * next to them.
@@ -28,8 +29,8 @@ struct recovery_source {
     char *key_file; /* absolute, or NULL; owned */
     bool is_archive;
     store_revision revision;
-    uint64_t cluster_id;     /* the source's cluster; 0 if unknown */
-    uint64_t saved_bytes;    /* the size of the backup that must be taken first, or 0 */
+    uint64_t cluster_id;  /* the source's cluster; 0 if unknown */
+    uint64_t saved_bytes; /* the size of the backup that the plan first takes of a member's files; 0 if it takes none */
     uint64_t restored_bytes; /* the estimated size of one member's files after the restore */
 };
 
@@ -64,7 +65,8 @@ struct recovery_plan {
 
     struct recovery_step items[STEPS_MAX];
     uint32_t count;
-    /* For a local cluster: the first step that moves data, and the commands that roll back from any point after it. */
+    /* For a local cluster: `first_move` is the index of the first step that moves data. If that step or a later one
+       fails, the commands in `rollback` put the old data back. */
     uint32_t first_move;
     struct recovery_step rollback;
     char stamp[32]; /* a timestamp that makes the names of new files and renamed directories unique */

@@ -16,8 +16,9 @@
 #define METRICS_PATH "/metrics"
 #define TOO_OLD "its version doesn't report its log position; use --data-dir"
 
-/* Finds or adds the member's record. Returns NULL if adding would exceed `count_max` records. All callers but
-   survey_member pass MEMBERS_MAX, half the array's size, so that survey_member always finds a free slot. */
+/* Finds or adds the member's sighting. Returns NULL if adding would exceed `count_max` sightings. survey_member passes
+   the array's size. All other callers pass MEMBERS_MAX, which is half of that, so that survey_member always finds a
+   free slot. */
 static struct sighting *sighting_of(struct survey *survey, member_id member, uint32_t count_max)
 {
     for (uint32_t i = 0; i < survey->sighting_count; i++) {
@@ -53,8 +54,8 @@ static void survey_record_node(struct survey *survey, const char *name, uint64_t
     snprintf(node->name, sizeof node->name, "%s", name);
 }
 
-/* Records a member's log position, and adopts its member list if this log is the newest. Returns the member's sighting,
-   or NULL if it belongs to another cluster or the array is full. */
+/* Records a member's log position. If this log is the newest so far, `members` becomes the survey's member list.
+   Returns the member's sighting, or NULL if the member belongs to another cluster or survey->sightings is full. */
 static struct sighting *survey_record_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
                                           const struct configuration *members)
 {
@@ -140,8 +141,8 @@ static member_set survey_parse_members(const json_t *root, struct configuration 
     return reached;
 }
 
-/* Records a running node's response. It overrides what was read from the node's files, which may have changed while
-   they were read. The exception is `lacks_state`: only the files show exactly where a witness's log begins. */
+/* Records a running node's response. The response overrides what was read from the node's files, since the node may
+   have been changing them. The exception is `lacks_state`: only the files show exactly where a witness's log begins. */
 static void survey_record_response(struct survey *survey, uint64_t cluster_id, struct sighting found,
                                    const struct configuration *members, bool has_quorum)
 {
@@ -191,8 +192,8 @@ static uint64_t survey_parse_metric(const char *text, const char *name, int base
     return line != NULL ? strtoull(line + strlen(name), NULL, base) : 0;
 }
 
-/* Returns true if no other member has the same client address. A guessed address (add_client_urls) is the same for all
-   members on a host. */
+/* Returns true if no other member has the same client address. Members can share one because add_client_urls, when it
+   has to guess, uses the default port for all members on a host. */
 static bool has_own_address(const struct configuration *members, const struct configured_member *member)
 {
     const struct member_url *own = &member->client_urls.items[0];
@@ -214,7 +215,8 @@ static const char *survey_parse_metrics(struct survey *survey, const char *text,
     }
     if (survey_parse_metric(text, "\netcd_server_id{server_id=\"", 16) != member)
         return "a different member responds at its address";
-    /* Member IDs are derived from names, so the same ID can occur in different clusters. */
+    /* A matching member ID doesn't prove that the node is in this cluster: member IDs are derived from names, so the
+       same ID can occur in different clusters. */
     for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
         const struct found_node *node = &survey->nodes[i];
         bool is_foreign = node->cluster_id != 0 && node->cluster_id != survey->cluster_id;

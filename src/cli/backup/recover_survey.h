@@ -6,12 +6,13 @@
  * has every committed entry that any of the others has (Raft dissertation §3.6.1). The member list is taken from the
  * newest log.
  *
- * A node without a leader may not know the latest password. So if a node's status can't be read, the survey falls back
- * to its metrics, which need no credentials. They give the position of its log, but not the members.
+ * Reading a node's status can require a password, and a node without a leader may not know the latest one. So if the
+ * status can't be read, the survey falls back to the node's metrics, which need no credentials. The metrics give the
+ * position of the node's log, but not the member list.
  *
  * A member is wiped if its node has restarted without data. That node may be waiting for the others, have an identity
- * but no log, or have bootstrapped a cluster of its own. So the caller may have to choose among several clusters, and
- * survey again.
+ * but no log, or have bootstrapped a new cluster. In the last case the survey finds several clusters, and the caller
+ * must choose one and survey again.
  */
 #ifndef CORACLE_CLI_BACKUP_RECOVER_SURVEY_H
 #define CORACLE_CLI_BACKUP_RECOVER_SURVEY_H
@@ -30,9 +31,10 @@ struct sighting {
     bool recovering; /* the member has lost data, and doesn't vote */
     bool corrupt;    /* some of the node's files can't be read */
     bool diverged;
-    bool is_wiped;    /* the member's data wasn't found, and its node has restarted without data */
+    /* The member's data wasn't found, and its node has restarted without data or now belongs to another cluster. */
+    bool is_wiped;
     bool is_empty;    /* no key was ever written */
-    bool lacks_state; /* a witness that has dropped entries not covered by its snapshot */
+    bool lacks_state; /* the member is a witness, and has dropped log entries that its snapshot doesn't cover */
     raft_term last_term;
     raft_index last_index, commit_index;
     uint64_t revision;            /* 0 if it isn't known */
@@ -40,7 +42,7 @@ struct sighting {
     char note[SURVEY_NOTE_BYTES]; /* why the node didn't respond; may be empty */
 };
 
-/* A node that was found, in any cluster. */
+/* A node that the survey found. It may belong to another cluster, or to none. */
 struct found_node {
     char name[NODE_ID_BYTES_MAX + 1];
     uint64_t cluster_id; /* 0 if it has no data */
@@ -62,7 +64,7 @@ struct survey {
     struct buffer problems; /* one line for each unusable directory or endpoint */
 };
 
-/* Reads the files that `config` names. */
+/* Reads the data files of the node with these settings, and adds the result to the survey. */
 void survey_read_files(struct survey *survey, const struct config *config);
 /* Queries the endpoints, and then the other members. `listed`, which may be empty, supplies missing client addresses.
    If the connection flags are invalid, prints the error and returns false. */

@@ -161,8 +161,8 @@ static bool extract_switch(const char *name, int *argument_count, char **argumen
     return found;
 }
 
-/* Requires an explicit data directory, because the default is relative to the working directory. A node started
-   elsewhere, such as by systemd, would find no data and bootstrap an empty cluster. */
+/* Requires an explicit data directory, because the default is relative to the working directory. A node that is later
+   started in another working directory, such as by systemd, would find no data and bootstrap an empty cluster. */
 static void check_data_directory(const struct config *config, struct buffer *problems)
 {
     bool given = config->values[SETTING_DATA_DIR].source != CONFIG_DEFAULT ||
@@ -189,7 +189,8 @@ int restore_command(int argument_count, char **arguments)
     flags.key_file = extract_flag_value("--archive-key-file", &argument_count, arguments);
     bool is_archive = flags.at != NULL || flags.revision != NULL || flags.timeline != NULL || flags.key_file != NULL ||
                       (argument_count > 0 && archive_exists_at(arguments[0]));
-    bool has_certificate = false; /* with --cert-file, --key-file is the node's TLS key */
+    /* With --cert-file, --key-file names the node's TLS key instead of the archive's encryption key. */
+    bool has_certificate = false;
     for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;
     if (is_archive && flags.key_file == NULL && !has_certificate) {
         flags.key_file = extract_flag_value("--key-file", &argument_count, arguments);

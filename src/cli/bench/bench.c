@@ -243,8 +243,8 @@ static void bench_print_json(const struct bench_options *options, enum bench_ope
 
 /* ---- running ---- */
 
-/* Called when all connections and watchers are ready. Records each node's memory growth so far as the cost of the
-   watchers, and resets the baseline for the measurement. */
+/* Called when all connections and watchers are ready. Attributes each node's memory growth so far to the watchers. Then
+   takes the current CPU time and memory usage as the baseline for the measurement. */
 static void bench_on_prepared(void *user)
 {
     struct bench_nodes *nodes = user;
@@ -347,7 +347,8 @@ static int bench_clean_up(const struct bench_options *options, const struct benc
     return exit_code;
 }
 
-/* All connections share one auth token, since each login costs the cluster a password hash. */
+/* Logs in once, and appends the auth token to `out`. All connections share this token, since each login costs the
+   cluster a password hash. */
 static int fetch_auth_token(const struct bench_options *options, struct buffer *out)
 {
     struct session *session = remote_connect(&options->remote, false);
@@ -476,7 +477,8 @@ int bench_command(int argument_count, char **arguments)
     if (only_grpc && !options.grpc) {
         return cli_fail(CLI_USAGE, "--op=txn, --op=lease, --op=watch, --outstanding and --serializable need --grpc");
     }
-    /* With BENCH_WATCH, only watched keys are written, and a key can have several puts in flight. */
+    /* BENCH_WATCH writes only watched keys, so it uses no more keys than watchers. Unlike the other operations, it
+       doesn't need a separate key for each request in flight. */
     if (operation == BENCH_WATCH && options.keys > options.watchers) options.keys = options.watchers;
     if (operation != BENCH_WATCH && options.connections * options.outstanding > options.keys) {
         return cli_fail(CLI_USAGE, "--connections times --outstanding must not exceed --keys, since each request "

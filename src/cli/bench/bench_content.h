@@ -1,13 +1,13 @@
 /*
  * bench_content.h - generates the benchmark's keys and values, and verifies the values that are read back.
  *
- * Key i is 16 hexadecimal digits, the same in every run. A value begins with the run's ID and a generation number (8
- * hexadecimal digits each). The rest is derived from these and the key. So a value from any run can be verified, and a
- * value from this run must also have the right generation.
+ * Key i is 16 hexadecimal digits, the same in every run. A value begins with the run's ID and a generation number,
+ * which counts the key's writes (8 hexadecimal digits each). The rest of the value is derived from these two numbers
+ * and the key. So a value from any run can be verified, and a value from this run must also have the right generation.
  *
- * Each key belongs to one lane, which has one request in flight (bench_load.h). So the order of a key's writes is
- * known, with two exceptions: after a write whose outcome is unknown, and when lanes share keys. Then any generation of
- * this run is accepted.
+ * Each key is written by one lane, a sequential client with one request in flight (bench_load.h). So the order of a
+ * key's writes is known, with two exceptions: after a write whose outcome is unknown, and in the watch benchmark, where
+ * lanes share keys. In these cases, any generation that this run has written is accepted.
  */
 #ifndef CORACLE_CLI_BENCH_BENCH_CONTENT_H
 #define CORACLE_CLI_BENCH_BENCH_CONTENT_H
@@ -49,7 +49,7 @@ void bench_content_unknown(struct bench_content *content, uint64_t number);
 
 enum bench_verdict {
     BENCH_GOOD,
-    BENCH_FOREIGN, /* not a value of this key */
+    BENCH_FOREIGN, /* a value that no benchmark run wrote for this key */
     BENCH_STALE,   /* a value of this key, but an acknowledged write is newer */
     BENCH_LOST,    /* the key is missing, though a write was acknowledged */
 };

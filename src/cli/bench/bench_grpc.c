@@ -7,7 +7,7 @@ static void bench_grpc_on_request(struct bench_load *load, struct lane *lane)
     const struct bench_load_options *options = load_options(load);
     struct bench_connection *connection = lane->connection;
     struct load_calls *calls = connection->calls;
-    /* The connection is closing; this request slot resumes after the reconnect. */
+    /* Send nothing on a connection that is closing. The lane (a sequential client) resumes after the reconnect. */
     if (load_calls_is_draining(calls)) return;
     if (options->operation == BENCH_LEASE) {
         load_call_lease(calls, &lane->caller, LEASE_TTL_S);
@@ -71,7 +71,7 @@ static void bench_grpc_on_response(void *user, struct load_caller *caller, const
         uint64_t *first = &load_options(load)->content->first_revision;
         if (*first == 0 || response->revision < *first) *first = response->revision;
     }
-    /* A lease response has no value, but must not count as a missing key. */
+    /* A lease response has no value. Pass an empty one, because a NULL value would count as a missing key. */
     bench_on_response(load, lane, caller->lease != 0 ? bytes_of("", 0) : response->value);
 }
 

@@ -89,7 +89,8 @@ static int bench_parse_response(struct bytes bytes, struct bench_http1_response 
     return bytes.size >= out->head_bytes + out->body_bytes ? 1 : 0;
 }
 
-/* Returns the text between "v":" and the next quote. Our values need no escapes, so a value with escapes isn't ours. */
+/* Returns the text between "v":" and the next quote. JSON escapes aren't decoded, since the values that the benchmark
+   writes never need any. */
 static struct bytes extract_json_value(struct bytes body)
 {
     static const char before[] = "\"v\":\"";

@@ -198,13 +198,15 @@ void bench_watcher_created(struct bench_load *load)
     load->result->watchers_made = load->now - load->start;
 }
 
-/* Counts the response to the lane's put, or one of its watch events. */
+/* Counts one of the messages that the lane's put is waiting for: its response, or a watch event. After the last one,
+   the lane becomes idle. */
 static void put_seen(struct bench_load *load, struct lane *lane)
 {
     load->last_good = load->now;
     if (--lane->unseen > 0) return;
     load->result->puts++;
-    /* The next put is deferred, since this event may have arrived on a connection other than the lane's. */
+    /* Leave the lane's next put to start_due_requests. If it started now, it might stay unsent: this event may have
+       arrived on another connection, and only that connection is flushed after the event. */
     lane_set_free(load, lane);
 }
 
@@ -220,7 +222,8 @@ void bench_event(struct bench_load *load, struct bytes value)
         return;
     }
     struct lane *lane = &load->lanes[put % load->lane_count];
-    if (lane->state != LANE_WAITING || lane->put != put) return; /* another client's write, or an abandoned put */
+    /* Ignore an event for another client's write, or for a put that was abandoned. */
+    if (lane->state != LANE_WAITING || lane->put != put) return;
     result->good++;
     histogram_add(&result->latency, (uint64_t)(load->now - lane->started));
     put_seen(load, lane);
@@ -517,8 +520,8 @@ static void start_clock(struct bench_load *load)
     load->now = load->start = load->last_good = clock_now();
 }
 
-/* Waits for events, at most until the next request is due. That wait uses ppoll, since epoll_wait's timeout in
-   milliseconds is too coarse. */
+/* Waits for socket events. If a lane is idle, waits only until the next request is due, and uses ppoll for that:
+   epoll_wait's timeout in milliseconds is too coarse. */
 static int wait_for_events(const struct bench_load *load, struct epoll_event *events)
 {
     int timeout_ms = load->backoff_count > 0 || load->closed_count > 0 ? 2 : 100;

@@ -20,9 +20,9 @@ enum bench_operation {
     BENCH_MIXED,  /* gets and puts */
     BENCH_FILL,   /* puts each key once, in order */
     BENCH_VERIFY, /* gets each key once, and checks its value */
-    BENCH_TXN,    /* gRPC: puts a random key if it is unchanged since the lane last saw it; otherwise gets it */
-    BENCH_LEASE,  /* gRPC: each lane has a lease, and renews it */
-    BENCH_WATCH,  /* gRPC: puts random keys; a put is done when all watchers of the key have its event */
+    BENCH_TXN,   /* gRPC: a transaction puts a random key if its revision is the one last seen, and otherwise gets it */
+    BENCH_LEASE, /* gRPC: each lane (a sequential client) has a lease, and renews it */
+    BENCH_WATCH, /* gRPC: puts random keys; a put is done when all watchers of the key have its event */
 };
 
 struct bench_load_options {
@@ -36,8 +36,8 @@ struct bench_load_options {
     const char *token;                     /* the auth token, or NULL */
     struct connection_security *security;  /* NULL without TLS */
     uint32_t connection_count;
-    /* Requests in flight per connection; 1 for REST. The total must not exceed the key count, except for
-       BENCH_WATCH. */
+    /* The number of requests in flight per connection; 1 for REST. Except for BENCH_WATCH, connection_count * lanes
+       must not exceed the number of keys. */
     uint32_t lanes;
     uint64_t count;        /* number of requests; 0 means no limit. Ignored by fill and verify */
     time_ns duration;      /* 0 means no limit */
@@ -45,8 +45,8 @@ struct bench_load_options {
     uint32_t read_percent; /* the share of gets, for BENCH_MIXED */
     /*
      * For BENCH_WATCH: the number of watchers. Each watches one key, assigned round-robin, and a connection's watchers
-     * share one stream. If this run had a fill phase, the watchers first receive the events of that phase, and the
-     * measured puts begin after all those events have arrived.
+     * share one stream. If BENCH_FILL ran before, the watchers first receive the events of its puts. The measured puts
+     * begin after all those events have arrived.
      */
     uint64_t watchers;
     /* Called when all connections are open and all watchers exist. The measurement begins now. */
@@ -69,9 +69,9 @@ struct bench_load_result {
     int first_failed_status;
     time_ns elapsed;
     time_ns cpu; /* CPU time of this process */
-    /* For BENCH_WATCH: the puts whose response and events have all arrived. */
+    /* For BENCH_WATCH: the number of puts for which the response and all watch events have arrived. */
     uint64_t puts;
-    /* Time from the start until all watchers were created, and until they had caught up. */
+    /* The time from the start until all watchers were created, and until they had received all events of BENCH_FILL. */
     time_ns watchers_made, past_seen;
     /* For BENCH_VERIFY: the number of keys that failed verification, and the first few of them. */
     uint64_t bad;
@@ -112,9 +112,9 @@ struct lane {
     struct load_caller caller;
     uint64_t revision; /* for BENCH_TXN: the revision of last_key in the latest response */
     uint64_t last_key;
-    /* For BENCH_WATCH. `put` identifies the put in flight, and is embedded in its value as the generation number.
-       Modulo the lane count, it equals the lane's number. `unseen` is the number of messages still expected for that
-       put: its response and its watch events. */
+    /* For BENCH_WATCH. `put` identifies the put in flight, and is embedded in the written value as its generation
+       number. `put` modulo the lane count is the lane's number, so a watch event can be traced to its lane. `unseen` is
+       the number of messages still expected for that put: its response and its watch events. */
     uint32_t put;
     uint64_t unseen;
 };
@@ -130,14 +130,15 @@ struct bench_connection {
     struct buffer out; /* encoded requests, of which the first `sent` bytes have been sent */
     size_t sent;
     bool waits_to_send;
-    struct buffer put; /* HTTP/1.1: a request template, patched with each key and value; gRPC: a value */
+    /* For HTTP/1.1, the request template for puts, patched with each key and value; for gRPC, the value to put. */
+    struct buffer put;
     /* HTTP/1.1 */
     struct buffer get; /* the request template for gets */
     struct buffer received;
     /* gRPC */
     struct bench_load *load;
     struct load_calls *calls;
-    struct load_caller watching; /* receives the watchers' stream */
+    struct load_caller watching; /* receives the responses for all of this connection's watchers */
     uint64_t first_watcher, end_watcher;
 };
 
@@ -147,7 +148,8 @@ struct bench_protocol {
     bool server_sends_first; /* the server sends a preface, which shows that the connection is ready */
     /* Called when the socket is open. */
     void (*open)(struct bench_load *load, struct bench_connection *connection);
-    /* Called when the connection is closed. bench_load.c takes care of its lanes. */
+    /* Called when the connection is closed. The protocol needn't fail the requests in flight: bench_load.c does
+       that. */
     void (*close)(struct bench_connection *connection);
     /* Queues the lane's request, according to lane->is_put and lane->key. */
     void (*request)(struct bench_load *load, struct lane *lane);

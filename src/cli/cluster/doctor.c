@@ -26,7 +26,7 @@
 #define LOG_BYTES (2l * 1024 * 1024)
 #define JOURNAL "journalctl --unit=coracle --lines=10000 --no-pager --output=cat 2>/dev/null"
 
-/* ---- the archive (POSIX.1-2017, pax, "ustar Interchange Format") ---- */
+/* ---- the tar format (POSIX.1-2017, pax, "ustar Interchange Format") ---- */
 
 #define TAR_BLOCK 512u
 #define TAR_CHECKSUM 148
@@ -59,7 +59,8 @@ static bool tar_append_end(struct new_file *tar)
 
 /* ---- data from the nodes ---- */
 
-/* Appends the addresses of the other members that may be queried with `options`. */
+/* Appends the client addresses of the members that aren't in --endpoints. Skips those to which the command may not send
+   its credentials. */
 static void append_member_endpoints(const struct remote_options *options, struct buffer *endpoints)
 {
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
@@ -157,8 +158,8 @@ static bool bundle_append_settings(struct new_file *tar, const char *path)
 
 void bug_report_append_log_line(const char *line, struct buffer *out)
 {
-    /* Truncate a "permission denied" line where it names the store key. In every log format, the message precedes that
-       field. */
+    /* A "permission denied" line names a stored key, so truncate the line at its `key` field. In every log format, the
+       message text precedes that field. */
     const char *denied = strstr(line, "permission denied");
     const char *key = denied != NULL ? strstr(denied, "key") : NULL;
     if (key == NULL) {
@@ -186,7 +187,7 @@ static bool bundle_append_log_file(struct new_file *tar, const char *path)
 {
     FILE *log = fopen(path, "re");
     if (log == NULL) return cli_error("can't read %s: %s", path, strerror(errno));
-    /* Skip the partial first line, which could start in the middle of a key. */
+    /* Skip the partial first line. It could start in the middle of a stored key, which then wouldn't be redacted. */
     if (fseek(log, -LOG_BYTES, SEEK_END) == 0) {
         for (int byte = 0; byte != '\n' && byte != EOF;) byte = fgetc(log);
     }
@@ -243,8 +244,8 @@ static void print_wrapped(const char *text)
     }
 }
 
-/* The suggested command comes from the node, and is untrusted. If it has shell syntax other than single quotes, it is
-   printed as one quoted word, which is readable but harmless to paste. */
+/* Prints the shell command that a node suggests. The node is untrusted, so a command with shell syntax other than
+   single quotes is printed as one quoted word. That is readable, but harmless to paste. */
 static void print_suggested_command(const char *command)
 {
     struct buffer text = {0};
@@ -276,9 +277,9 @@ static bool is_level_bad(const json_t *response)
     return strcmp(json_get_text(response, "level"), "bad") == 0;
 }
 
-/* Fetches the diagnostics. A partitioned node reports level "bad" even if the rest of the cluster is healthy, so
-   further nodes are tried until one reports a better level. Otherwise returns the first response, or NULL if no node
-   responds. */
+/* Fetches the diagnostics from one endpoint after another, until a node reports a level other than "bad". A partitioned
+   node reports "bad" even if the rest of the cluster is healthy. If no node reports a better level, returns the first
+   response. Returns NULL if no node responds. */
 static const json_t *query_diagnostics(struct session *session, const struct remote_options *options,
                                        struct arena *arena, char endpoint[CLIENT_ENDPOINT_TEXT_BYTES])
 {

@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 
-/* Appends a log line with any key redacted. */
+/* Appends a line of the server log. If the line names a stored key, that key is removed. */
 void bug_report_append_log_line(const char *line, struct buffer *out);
 
 #endif

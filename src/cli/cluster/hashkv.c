@@ -17,8 +17,9 @@ struct node_hash {
     int64_t revision, compacted;
 };
 
-/* Queries and prints the hash of the session's node. `follow` means that the requested revision is another node's
-   latest; this node may lag, so the query is retried until the node reaches that revision. Returns an exit code. */
+/* Queries and prints the hash of the session's node. Returns an exit code. `follow` means that the requested revision
+   is the latest one of another node. The queried node may lag behind, so the query is then retried until it has that
+   revision, or until the timeout. */
 static int query_node_hash(struct call_run *run, struct node_hash *node, bool follow, bool has_others)
 {
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;

@@ -17,8 +17,8 @@
 #include "replog/cluster/join_token.h"
 
 #define MEMBERS_PATH "/v1/cluster/members"
-/* The default of --timeout. It is longer than the node's --api-timeout, so that the node doesn't keep retrying after
-   the command has timed out. */
+/* The default of --timeout. It is longer than the node's --api-timeout, so that the node stops working on the request
+   before this command reports a timeout. */
 #define TIMEOUT_MS 10000u
 
 static bool learner, witness, force, detach;
@@ -135,7 +135,8 @@ static int run_member_list(struct call_run *run)
     return run->exit_code;
 }
 
-/* Sends the request. Prints `done` followed by the response's `field`, or the response as JSON. */
+/* Sends a REST request that changes the cluster. On success, prints `done` followed by the value of the response's
+   `field`. With --json, prints the entire response instead. */
 static int send_member_change(struct call_run *run, const char *method, const char *path, struct buffer *body,
                               const char *done, const char *field)
 {
@@ -172,8 +173,9 @@ static int run_member_promote(struct call_run *run)
 /* The lifetime of a join token. */
 #define TOKEN_SECONDS 3600
 
-/* Generates a join token that pins the current members' public keys, and adds the token's own public key to the request
-   body. The token itself is never sent. Returns false if no member has a key ID. */
+/* Generates a join token, which holds a new private key and the IDs of the current members' public keys. Appends only
+   the token's public key to the request `body`; the token itself isn't sent. Returns false if no member in the member
+   list `now` has a key ID. */
 static bool generate_join_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
 {
     struct join_token credential = {.key = os_key_generate()};
@@ -192,7 +194,8 @@ static bool generate_join_token(const json_t *now, struct buffer *body, char tok
     return true;
 }
 
-/* Returns the address of a reachable member that the joining node can authenticate with its join token, or "". */
+/* Returns the peer address of a member for the new node to contact, or "" if there is none. The member must be
+   reachable, and have a key ID, by which the new node authenticates it. */
 static const char *address_to_join(const json_t *now)
 {
     const json_t *member;
@@ -225,8 +228,8 @@ static bool has_address(const char *urls, const char *address)
     return false;
 }
 
-/* Adds a member with these addresses, and prints how to start its node. `now` is the current member list. `body` is a
-   JSON object without its closing brace. */
+/* Adds a member with the peer addresses `urls`, and prints how to start its node. `now` is the current member list.
+   `body` is the start of the request: a JSON object without its closing brace. */
 static int add_member_with_token(struct call_run *run, const char *urls, const json_t *now, struct buffer *body)
 {
     char token[JOIN_TOKEN_TEXT_BYTES];
@@ -250,7 +253,8 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
         printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
                json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
     }
-    /* `member replace` waits for the new node next, and the operator needs the join token to start that node */
+    /* Flush now, because `member replace` next waits for the new node, and the operator needs the printed join token to
+       start that node. */
     fflush(stdout);
     return run->exit_code;
 }
@@ -360,7 +364,8 @@ static int run_member_replace(struct call_run *run)
 
 static int run_upgrade_finish(struct call_run *run)
 {
-    /* Send this binary's release, since the node that receives the request may still run the old one. */
+    /* Name this binary's release as the target of the upgrade, since the node that receives the request may still run
+       the old release. */
     char release[RELEASE_TEXT_BYTES];
     struct buffer body = {0};
     release_format(release_of(version_string()), release);

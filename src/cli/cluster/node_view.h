@@ -25,7 +25,7 @@ struct member_view {
 
 struct node_view {
     char cluster_id[32];
-    char version[32]; /* of the node's binary; "" if not reported */
+    char version[32]; /* the version of the node's binary; "" if not reported */
     char cluster_release[32];
     char node_id[NODE_ID_BYTES_MAX + 1];
     char leader[NODE_ID_BYTES_MAX + 1]; /* "" if the node knows no leader */
@@ -34,7 +34,7 @@ struct node_view {
     char apply_hash[32];
     bool is_witness; /* a witness has no revision, hash or alarms */
     bool recovering, catching_up, diverged, disk_full;
-    bool over_quota, corrupt; /* the cluster's alarms */
+    bool over_quota, corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
     bool is_exposed;          /* the node accepts remote connections without TLS */
     struct member_view members[MEMBERS_MAX];
     uint32_t member_count;

@@ -15,8 +15,8 @@
 #define MEMBERS_TIMEOUT_MS 1000u
 
 /*
- * Queries all members of `view` for their own views, in parallel. `out` is indexed like view->members. An entry has an
- * empty node_id if the member didn't respond or may not be queried.
+ * Queries each member listed in `view` for its own status, in parallel. `out` is indexed like view->members. An entry
+ * has an empty node_id if the member didn't respond, or if node_view_may_query excluded it.
  */
 static void query_member_views(const struct remote_options *options, const struct node_view *view,
                                struct node_view out[MEMBERS_MAX])
@@ -40,8 +40,8 @@ static void query_member_views(const struct remote_options *options, const struc
     for (uint32_t i = 0; i < count; i++) {
         struct node_view *member = &out[members[i]];
         bool good = responses[i].error == ERR_OK && node_view_read(responses[i].text, member);
-        /* Check who responded. If the cluster is reached through a tunnel, a member's advertised address may lead to
-           another cluster. */
+        /* Check that the expected member responded. If this command reaches the cluster through a tunnel, a member's
+           advertised address may lead to a node of another cluster. */
         good = good && strcmp(member->cluster_id, view->cluster_id) == 0 &&
                strcmp(member->node_id, view->members[members[i]].node_id) == 0;
         if (!good) *member = (struct node_view){0};
@@ -82,8 +82,9 @@ static void print_status_table(const struct node_view *view, const struct node_v
         char behind[32] = "-";
         if (member->behind_known) {
             snprintf(behind, sizeof behind, "%" PRIu64, member->entries_behind);
-            /* The node runs an older release, or the leader hasn't reported the lag yet. */
         } else if (member->match_known) {
+            /* entries_behind is unknown if the node runs an older release, or if the leader hasn't reported it yet.
+               Compute the lag from the match index instead. */
             uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
             snprintf(behind, sizeof behind, "%" PRIu64, entries);
         }

@@ -97,7 +97,7 @@ static const char *value_of_variable(const char *flag)
     return getenv(name);
 }
 
-/* Without this warning, a misspelled variable would go unnoticed. */
+/* Warns of each ETCD_ environment variable that matches no flag, so that a misspelled name doesn't go unnoticed. */
 static void warn_of_unknown_variables(struct etcd_given *given)
 {
     for (char **variable = environ; *variable != NULL; variable++) {
@@ -222,7 +222,8 @@ static uint16_t find_port(void)
     return found ? ntohs(any.sin_port) : 0;
 }
 
-/* Like member_url_parse, but replaces port 0 with a free port: one for clients, one for peers and one for metrics. */
+/* Like member_url_parse, but replaces port 0 with a free port. All client URLs get the same free port. So do all peer
+   URLs, and all metrics URLs. */
 static bool parse_url(enum etcd_flag_number flag, struct bytes text, struct member_url *out)
 {
     static uint16_t of_clients, of_peers, of_checks;
@@ -286,7 +287,7 @@ static struct configured_member *find_or_add_initial_member(struct etcd_given *g
     return member;
 }
 
-/* Parses "NAME=URL,NAME=URL". A member with several URLs is repeated. */
+/* Parses --initial-cluster, which has the form "NAME=URL,NAME=URL". A member with several URLs appears once per URL. */
 static void parse_initial_cluster(struct etcd_given *given, struct configuration *out)
 {
     const char *text = given->values[FLAG_INITIAL_CLUSTER];
@@ -340,7 +341,8 @@ static void discover_members(struct etcd_given *given, struct configuration *out
     buffer_free(&why);
 }
 
-/* Returns true if the node has a state file, from which it reads the member list. */
+/* Returns true if the node's data directory has a Raft state file. The node then reads the member list from that file
+   instead of the flags. */
 static bool etcd_cluster_is_known(const struct etcd_given *given)
 {
     char *directory = etcd_data_directory(given), *data = config_data_directory(directory),
@@ -462,8 +464,9 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
                      "to join a cluster without data, list the other members in --initial-cluster");
 }
 
-/* Checks that each https listener has a certificate. A node's own settings determine whether it uses TLS to peers, so
-   https peer URLs also need an https peer listener. */
+/* Checks that each https listener has a certificate. Also checks that this node listens for peers with https if any
+   member has an https peer URL, because the node's own settings determine whether it uses TLS for all its peer
+   connections. */
 static void check_https_flags(struct etcd_given *given, const struct config *config,
                               const struct configuration *members, const struct join_listen *listen)
 {
@@ -533,7 +536,8 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
         etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
         return NULL;
     }
-    /* A threshold of 0 logs every request in etcd, but none in Coracle. */
+    /* A slow-request threshold of 0 logs every request in etcd, but none in Coracle. So use the smallest positive
+       threshold. */
     if (flag == FLAG_SLOW_CALL && number == 0) number = 1;
     snprintf(scratch, 24, "%" PRIu64, number);
     return scratch;
@@ -683,7 +687,8 @@ static void append_with_origins(const struct etcd_given *given, const char *line
     buffer_append_string(out, lines);
 }
 
-/* Redirects all of stderr to the first destination in --log-outputs. etcd would write to every destination. */
+/* Redirects stderr, and thus the log, to the first destination in --log-outputs. Unlike etcd, Coracle ignores any
+   further destinations. */
 static bool redirect_log(struct etcd_given *given)
 {
     const char *outputs = etcd_value_or(given, FLAG_LOG_OUTPUTS, "default");
@@ -737,7 +742,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
     } else if (backup != NULL) {
         exit_code = restore_node(backup, keeps_history ? RESTORE_HISTORY : RESTORE_STATE, &config, &members);
         for (uint32_t i = 0; exit_code == CLI_OK && i < members.count; i++) {
-            printf("added member %s\n", members.items[i].node_id); /* scripts wait for this line */
+            printf("added member %s\n", members.items[i].node_id); /* scripts written for etcdutl wait for this line */
         }
     } else {
         exit_code = serve_run(&config, &members, &listen);

@@ -10,7 +10,7 @@ enum etcd_flag_effect {
     FORWARDED, /* forwarded to the flag of `coracle serve` that `text` names */
     READ_HERE, /* read by `coracle etcd` itself */
     IGNORED,   /* accepted without effect; `text` says why */
-    REJECTED,  /* an error, unless the node already has data; `text` says why */
+    REJECTED,  /* an error on a node without data, and ignored otherwise; `text` explains the error */
 };
 
 /* Indexes of the flags that the code refers to. The other flags follow them in the table. */
@@ -51,7 +51,7 @@ struct etcd_flag {
     bool is_switch;
     bool is_secret; /* the flag's value isn't logged */
     enum etcd_flag_condition condition;
-    const char *notice; /* etcd's log message for this flag, or NULL */
+    const char *notice; /* a warning to log if this flag is given, worded like etcd's; or NULL */
 };
 extern const struct etcd_flag etcd_flags[ETCD_FLAG_COUNT];
 

@@ -182,7 +182,7 @@ static int ctl_run_command(struct call_run *run, const struct call *command, int
 }
 
 /* Returns true if the flag's value is the next argument. The command isn't known yet, so every flag is assumed to take
-   a value, except the global boolean flags and --cluster, which may precede a subcommand of `endpoint`. */
+   a value. The exceptions are the global boolean flags, and --cluster, which may precede a subcommand of `endpoint`. */
 static bool flag_consumes_next(const char *flag)
 {
     if (strchr(flag, '=') != NULL || strcmp(flag, "--help") == 0 || strcmp(flag, "-h") == 0) return false;

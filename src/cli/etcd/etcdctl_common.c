@@ -91,7 +91,8 @@ static void set_endpoints(struct remote_options *remote, const char *endpoints)
 {
     remote->endpoints = endpoints;
     remote->tls = given.tls;
-    /* In etcdctl, unlike in `coracle`, --insecure-skip-tls-verify alone doesn't enable TLS. */
+    /* In etcdctl, unlike in `coracle`, --insecure-skip-tls-verify alone doesn't enable TLS. So clear that setting, and
+       set it again only if the other flags enable TLS. */
     remote->tls.skips_verification = false;
     remote->tls.skips_verification = given.tls.skips_verification && remote_is_secured(remote);
 }

@@ -53,7 +53,8 @@ static bool find_endpoints(struct call_run *run, struct buffer *out)
 /* Visits the endpoints one at a time, and collects the output. */
 struct endpoint_iterator {
     struct call_run *run;
-    /* The remaining endpoints, each NUL-terminated. They are in the run's arena, since the session points to them. */
+    /* The remaining endpoints, each NUL-terminated. They are allocated in run->arena, because the client session keeps
+       a pointer to the current one after the iterator is gone. */
     const char *endpoints, *end;
     const char *endpoint; /* the current endpoint */
     struct ctl_cells cells;
@@ -153,7 +154,7 @@ static void check_endpoint_health(struct call_run *run, struct buffer *out)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("health"));
-    /* "Permission denied" counts as healthy, since that response also required a quorum. */
+    /* "Permission denied" counts as healthy, since the node needed a quorum to give that response too. */
     if (call_try_request(run, ETCD_RANGE, &range.base) == NULL && session_error(run->session) != ERR_DENIED) {
         buffer_append_string(out, call_ctl_error(run));
         return;

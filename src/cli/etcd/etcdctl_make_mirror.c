@@ -1,9 +1,9 @@
 /*
  * etcdctl_make_mirror.c - `etcdctl make-mirror`: copies keys to another cluster, and then each of their changes.
  *
- * Unlike `coracle mirror` (backup/mirror), it follows etcdctl: it can rewrite a prefix, stores no position in the
- * destination, and doesn't detect other writers. The two share only their batching. Writes are idempotent, so a
- * transaction whose outcome is unknown is retried.
+ * This command behaves like etcdctl's, and unlike `coracle mirror` (backup/mirror): it can rewrite a prefix, doesn't
+ * record its progress in the destination, and doesn't detect other writers. The two commands share only the code that
+ * batches writes. The writes are idempotent, so a transaction whose outcome is unknown is retried.
  */
 #include "cli/call.h"
 
@@ -48,7 +48,8 @@ static enum error make_mirror_send_txn(struct ctl_mirror *mirror, const Etcdserv
     }
 }
 
-/* Writes part of the batch, bisecting it if it is too large for the destination. Exits the process on failure. */
+/* Writes `count` of the batched operations, starting at `first`, in one transaction. If that is too large for the
+   destination, writes each half separately. Exits the process on failure. */
 static void write_operations(struct ctl_mirror *mirror, size_t first, size_t count)
 {
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -61,8 +62,8 @@ static void write_operations(struct ctl_mirror *mirror, size_t first, size_t cou
         return;
     }
 
-    /* Retry an oversized put with a condition that is always true. Coracle accepts values up to its maximum size only
-       in a conditional write (docs/ETCD.md). */
+    /* If a single put is too large, retry it with a condition that is always true. Coracle accepts its largest values
+       only in a conditional write (docs/ETCD.md). */
     Etcdserverpb__Compare always = ETCDSERVERPB__COMPARE__INIT, *conditions[] = {&always};
     if (error == ERR_TOO_LARGE) {
         always.key = proto_binary(mirror_batch_key(&mirror->batch, first));
@@ -91,7 +92,8 @@ static void make_mirror_flush(struct ctl_mirror *mirror)
     mirror_batch_clear(&mirror->batch);
 }
 
-/* Copies one change. Each revision is one transaction in the destination too, unless it is too large for one. */
+/* Adds one change to the batch for the destination. The changes of one source revision are written as one transaction,
+   unless they are too many or too large for one. */
 static void make_mirror_copy_change(struct ctl_mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put,
                                     int64_t revision)
 {

@@ -132,8 +132,8 @@ static void fill_id(struct call_run *run, void *message)
     request->id = parse_member_id_argument(run);
 }
 
-/* Prints the result of `member remove`, `update` or `promote`. One cast serves for all three, since each response has
-   the header as its first field. */
+/* Prints the result of `member remove`, `update` or `promote`. All three responses are read as a MemberRemoveResponse.
+   That is safe because only the header is used, which is the first field of each. */
 static void print_change(struct call_run *run, const void *message, struct buffer *out)
 {
     const Etcdserverpb__MemberRemoveResponse *response = message;

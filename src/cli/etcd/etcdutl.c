@@ -97,7 +97,8 @@ static int etcdutl_version(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-/* A no-op. Scripts run it before starting a member, so it must succeed, and some wait for its message. */
+/* `etcdutl defrag` does nothing. Scripts run it before starting a member, so it must succeed. Some of them also wait
+   for the text "finished defragmenting directory". */
 static int etcdutl_defrag(int argument_count, char **arguments)
 {
     const char *directory = NULL;

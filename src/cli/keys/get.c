@@ -9,8 +9,9 @@
 #include "store/store_request.h"
 
 #define PAGE_KEYS 2000
-/* With --separator: the page size of the request that follows a common prefix (a "directory"). It is small because the
-   next key is likely to start another common prefix, and the rest of the page is then discarded. */
+/* With --separator, keys that continue past a separator are listed once, as a common prefix (like a directory). This is
+   the page size of the request after such a prefix. It is small because the next key is likely to start another common
+   prefix, and the rest of the page is then discarded. */
 #define PAGE_KEYS_AFTER_PREFIX 32
 
 static struct get_options get_options;
@@ -84,8 +85,9 @@ static void print_common_prefix(const struct key_style *style, struct bytes name
 }
 
 /*
- * Implements --separator: prints the keys and common prefixes directly under the prefix. The etcd v3 API has no such
- * query, so this skips past each common prefix with a new request. Most of the keys under it are never transferred.
+ * Implements --separator: prints the keys and common prefixes directly under the requested prefix, like a directory
+ * listing. The etcd v3 API has no such query. So after each common prefix, a new request starts past the end of that
+ * prefix, and most of the keys under it are never transferred.
  */
 static void get_tree_level(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
 {
@@ -157,8 +159,8 @@ static int run_get(struct call_run *run)
     if (level) get_options.range.prefix = get_options.keys_only = true;
     if (run->problem.size == 0) {
         request = get_request(&get_options, run->arguments, run->argument_count, &run->arena, &run->problem);
-        /* A message that begins with a flag's name reports an unknown value, for which etcdctl has its own exit
-           code. */
+        /* If the error message begins with a flag's name, that flag has an unknown value. etcdctl has a separate exit
+           code for this case. */
         if (request == NULL && run->problem.data[0] == '-') run->problem_code = CTL_BAD_FORMAT;
     }
     if (level) check_separator_flags(run);

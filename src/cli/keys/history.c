@@ -39,12 +39,13 @@ static void history_append_path(struct call_run *run, struct bytes key, bool is_
         call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; use a prefix of it with --prefix");
     }
     if (at == NULL || run->problem.size > 0 || !timestamp_parse(at, time(NULL), &second, &run->problem)) return;
-    /* A relative time such as -10m is resolved by the cluster, whose clock may differ from the local one. */
+    /* Send a relative time such as -10m as it is, so that the cluster resolves it by its own clock, which may differ
+       from the local one. */
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
 
-/* Connects if necessary, and fetches a page, which is allocated in `arena`. On failure, prints the error and returns
-   NULL. */
+/* Connects if necessary, and fetches a page of GET /v1/history, allocated in `arena`. On failure, prints the error and
+   returns NULL. */
 static const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
 {
     if (!call_connect(run, false)) return NULL;
@@ -67,7 +68,8 @@ static const json_t *history_query(struct call_run *run, struct bytes path, stru
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at)
 {
     struct buffer path = {0};
-    /* Truncate a long key to fit into the URL. The key is only used for the permission check. */
+    /* Truncate a long key so that it fits into the URL. The revision that the caller wants doesn't depend on the key,
+       which is sent only for the permission check. */
     if (key.size > KEY_BYTES_THAT_FIT) key.size = KEY_BYTES_THAT_FIT;
     history_append_path(run, key, false, at, &path);
     buffer_append_string(&path, "&limit=1");
@@ -132,7 +134,7 @@ struct archived_changes {
     uint64_t before_ms;
     uint64_t number; /* the number of the next change file to read; 0 if there is none */
     uint32_t corrupt_count;
-    bool has_reached_time; /* a file from before `at` was read */
+    bool has_reached_time; /* a change file with data from before `at` has been read */
 };
 
 static void append_archived_change(const struct archive_change *change, struct buffer *out)
@@ -182,8 +184,8 @@ static bool archived_changes_open(struct call_run *run, struct archived_changes 
     if (query->archive == NULL) run->exit_code = CLI_FAILED;
     if (query->archive == NULL) return false;
 
-    /* Start at the last change file of the selected timeline. That file precedes the first chain (run of consecutive
-       change files) of the next timeline. */
+    /* Find the newest change file of the selected timeline (an archive starts a new timeline when a restored cluster
+       continues it). That file directly precedes the first change file of the next timeline. */
     const struct catalog *catalog = &query->archive->catalog;
     uint64_t timeline = query->from->timeline;
     if (timeline > query->archive->newest.timeline) {
@@ -199,8 +201,8 @@ static bool archived_changes_open(struct call_run *run, struct archived_changes 
 }
 
 /* Returns the next page of changes, newest first, allocated in `arena`. On failure, prints the error and returns NULL.
-   A change that was archived late has "made_after" and "made_before" instead of "time". A corrupt file is reported and
-   skipped, and sets the exit code to 1. */
+   If a change was archived too late for its exact time to be known, it has the fields "made_after" and "made_before"
+   instead of "time". A corrupt file is reported and skipped, and sets the exit code to 1. */
 static const json_t *archived_changes_next(struct call_run *run, struct archived_changes *query, struct arena *arena)
 {
     if (query->archive == NULL && !archived_changes_open(run, query)) return NULL;
@@ -221,7 +223,8 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
         }
         if (error != ERR_OK) continue;
 
-        /* List only one timeline, since different timelines can use the same revision numbers. */
+        /* Skip the files of timelines after the selected one. Each timeline is the history of one cluster, and a
+           restored cluster can reuse revision numbers. */
         const struct change_header *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
         found = append_changes_of_file(query, &out);
@@ -243,8 +246,9 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
 /* ==== who made a change ==== */
 
 /*
- * Attributes changes to users. Each member knows only the requests that it received, so all members are queried (GET
- * /v1/audit). Audit log files cover the changes that the members no longer have in memory.
+ * Finds the user who made each change. A member knows only the requests that it received itself, so all members are
+ * queried (GET /v1/audit). Changes that the members no longer have in memory are looked up in the files given with
+ * --audit-log.
  */
 
 struct writer {
@@ -258,8 +262,8 @@ struct writer {
 #define MEMBERS_TIMEOUT_MS 2000u
 /* Longer than any line of an audit log. */
 #define LINE_BYTES_MAX 65536
-/* An audit record is ignored if its timestamp differs from that of the change by more than this. Such a record is from
-   another cluster, or predates a restore. */
+/* An audit record is ignored if its timestamp differs from that of the change by more than this. Such a record has the
+   same revision only by coincidence: it is from another cluster, or from before a restore. */
 #define TIME_DIFFERENCE_MAX_S 600
 
 #define REVISION_FIELD ",\"revision\":"
@@ -497,8 +501,8 @@ static void writers_search_file(struct writers *writers, FILE *file)
     char *text = mem_alloc(LINE_BYTES_MAX);
     struct arena arena = {0};
     while (fgets(text, LINE_BYTES_MAX, file) != NULL) {
-        /* Only lines with a wanted revision are parsed. REVISION_FIELD can't match inside a key, where quotes are
-           escaped. */
+        /* To save time, parse a line only if its revision is in the current page. The text search for REVISION_FIELD
+           can't match inside a logged key, because quotes in keys are escaped. */
         const char *field = strstr(text, REVISION_FIELD), *begin = strchr(text, '{'); /* skips a syslog prefix */
         struct writer *writer =
             field != NULL ? writers_search_page(writers, strtoll(field + strlen(REVISION_FIELD), NULL, 10)) : NULL;
@@ -651,7 +655,8 @@ static bool print_history_page(const json_t *page, bool json, struct writers *wr
 static int run_history(struct call_run *run)
 {
     struct bytes key = bytes_of_string(run->arguments[0]);
-    /* Don't query the members about archived changes: the cluster may be gone, or have reused those revisions. */
+    /* With --archive, don't ask the members who made the changes: the cluster may be gone, or may have reused those
+       revision numbers. */
     struct writers *writers = writers_new(run, audit_files, archive.location == NULL);
     if (writers == NULL) return run->exit_code;
     struct buffer path = {0}, note = {0};

@@ -6,7 +6,7 @@
 #include "base/types.h"
 #include "store/store_request.h"
 
-/* A lease ID has 63 bits. */
+/* The maximum number of digits in a lease ID, which has 63 bits. */
 #define HEXADECIMAL_DIGITS_MAX 16u
 #define DECIMAL_DIGITS_MAX 19u
 

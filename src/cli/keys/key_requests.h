@@ -90,19 +90,21 @@ struct watch_flag_values {
         REVISION_ROW("rev", &(options)->revision, "Start at this revision, which may be in the past. 0 means now."),   \
         OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
 
-/* Fills an initialized request. Without keys, uses ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END. */
+/* Fills `request`, which the caller has initialized. If key_count is 0, the key range comes from the environment
+   variables ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END. */
 void watch_request(const struct watch_flag_values *options, const char *const *keys, size_t key_count,
                    struct arena *arena, Etcdserverpb__WatchCreateRequest *request, struct buffer *problem);
 
 /* For etcdctl: rejects an empty key locally, with the error that the server would return. */
 void range_check_ctl_key(struct call_run *run, const struct range_options *range);
 
-/* Parses only the key range. On failure, appends a message to `problem` and returns false. */
+/* Parses a key range from `keys` and the range flags into *key and *end. On failure, appends a message to `problem` and
+   returns false. */
 bool range_read(const struct range_options *options, const char *const *keys, size_t key_count, struct arena *arena,
                 ProtobufCBinaryData *key, ProtobufCBinaryData *end, struct buffer *problem);
 
-/* Parses a lease ID: up to 16 digits are hexadecimal, as the commands print them, and more are decimal, as in JSON.
-   Returns false if the text is invalid. */
+/* Parses a lease ID. A text of up to 16 digits is read as hexadecimal, which is how the commands print IDs. A longer
+   text is read as decimal, which is how JSON output has them. Returns false if the text is invalid. */
 bool lease_id_read(const char *text, int64_t *out);
 
 #endif

@@ -34,7 +34,7 @@ static void fill_lease_grant(struct call_run *run, void *message)
     Etcdserverpb__LeaseGrantRequest *request = message;
     uint64_t ttl = 0;
     bool is_number = options_parse_number(run->arguments[0], &ttl);
-    /* etcdctl may send 0, which etcd raises to its minimum TTL. */
+    /* When running as etcdctl, don't check the range: etcdctl accepts a TTL of 0, which etcd raises to its minimum. */
     if (!is_number || (!run->as_etcdctl && (ttl == 0 || ttl > SECONDS_MAX))) {
         call_reject(run, CTL_BAD_ARGUMENTS, "invalid TTL \"%s\"; use a number of seconds from 1 to %llu",
                     run->arguments[0], SECONDS_MAX);
@@ -135,7 +135,8 @@ static void print_renewal(struct call_run *run, const Etcdserverpb__LeaseKeepAli
     fflush(stdout);
 }
 
-/* Renews the lease until it is gone or a signal arrives. Reopens the stream if it breaks. */
+/* Keeps renewing the lease until it expires, it is revoked, or a signal arrives. Reopens the keep-alive stream if it
+   breaks. */
 static int renew_lease_forever(struct call_run *run, const Etcdserverpb__LeaseKeepAliveRequest *request)
 {
     struct session *session = run->session;

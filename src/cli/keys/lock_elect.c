@@ -14,11 +14,11 @@
 /* ==== lease keep-alive ==== */
 
 /*
- * Renews a lease in the background, while the session waits for other requests.
+ * Renews a lease in the background, while the client session waits for the responses to other requests.
  *
- * The TTL is counted from the time that the renewal request was sent, since the server can't have renewed the lease
- * earlier. So a lock holder that stops at LEASE_LOSING never overlaps with the next holder, provided that all clocks
- * run at the same rate.
+ * The TTL is counted from the time that the renewal request was sent. The server can't have renewed the lease before
+ * that time, so the client never overestimates how long the lease lasts. A lock holder that stops at LEASE_LOSING
+ * therefore never overlaps with the next holder, provided that all clocks run at the same rate.
  */
 
 enum keep_alive_state {
@@ -50,7 +50,8 @@ struct lease_keep_alive {
     enum keep_alive_state state;
 };
 
-/* Advances the lease's state, which never moves back. A change aborts the request that the session is waiting for. */
+/* Advances the lease's state toward LEASE_LOST; the state never moves back. If it changes, aborts the request that the
+   client session is waiting for, such as a lock request. */
 static void keep_alive_set_state(struct lease_keep_alive *keep_alive, enum keep_alive_state state)
 {
     if (state <= keep_alive->state) return;
@@ -173,19 +174,19 @@ static bool keep_alive_free(struct lease_keep_alive *keep_alive)
 
 /* ==== the campaign ==== */
 
-/* One run of `lock` or `elect`. It waits until it has acquired the lock or the leadership, and then holds it for as
-   long as its lease is kept alive. */
+/* One invocation of `lock` or `elect`. The command waits until it has acquired the lock or the leadership, and then
+   holds it for as long as the lease is kept alive. */
 struct campaign {
     struct call_run *run;
     uint64_t ttl_s, wait_s; /* wait_s 0 means no limit */
     const char *what;       /* for messages: "the lock" or "the leadership" */
 
-    time_ns until; /* the deadline for acquiring the key */
+    time_ns until; /* the deadline for acquiring the lock or the leadership */
     struct session *session;
     struct lease_keep_alive *keep_alive;
-    struct buffer key; /* the acquired key */
-    /* The key's create revision, which serves as a fencing token: every later holder has a larger one, so the protected
-       resource can reject earlier holders. */
+    struct buffer key; /* the key that represents the acquired lock or leadership */
+    /* The create revision of `key`, which serves as a fencing token. Every later holder has a larger one, so the
+       resource that the lock protects can reject requests from earlier holders. */
     int64_t revision;
 };
 
@@ -199,13 +200,14 @@ struct campaign {
 
 struct holder {
     const struct campaign *campaign;
-    struct session_stream *watch; /* waits for the key's deletion */
+    struct session_stream *watch; /* a watch for the deletion of the lock's key */
     struct subprocess child;
     bool lost;
-    time_ns kill_at; /* the deadline last sent to the child's supervisor */
+    time_ns kill_at; /* the SIGKILL deadline that was last sent to the child's supervisor process */
 };
 
-/* Watches from the key's create revision, so that a deletion isn't missed when the stream is reopened. */
+/* Opens a watch for the deletion of the lock's key. The watch starts at the key's create revision, so that no deletion
+   is missed if the stream has to be reopened. */
 static void holder_watch_key(struct holder *run)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
@@ -218,8 +220,9 @@ static void holder_watch_key(struct holder *run)
     run->watch = session_stream_open(run->campaign->session, ETCD_WATCH, &request.base);
 }
 
-/* Returns true if the key was deleted. The watch may fail, for example after a compaction. That is tolerated, because
-   an expired lease is also detected by the keep-alive loop, a little later. */
+/* Returns true if the lock's key was deleted. If the watch on that key fails for good, for example after a compaction,
+   returns false from then on. That is tolerated, because the keep-alive loop also detects an expired lease, only a
+   little later. */
 static bool holder_key_was_deleted(struct holder *run)
 {
     Etcdserverpb__WatchResponse *response;
@@ -241,8 +244,8 @@ static bool holder_check_loss(struct holder *run)
     return run->lost;
 }
 
-/* Sends the supervisor the child's SIGTERM and SIGKILL deadlines, which follow from the lease. If the lock was just
-   lost, SIGTERM is due now. */
+/* Computes from the lease when the child must get SIGTERM and SIGKILL, and sends both deadlines to the child's
+   supervisor process. If the lock was just lost, SIGTERM is due now. */
 static void holder_update_deadlines(struct holder *run, bool just_lost)
 {
     const struct lease_keep_alive *keep_alive = run->campaign->keep_alive;
@@ -275,9 +278,10 @@ static void holder_supervise_child(struct holder *run)
 }
 
 /*
- * Blocks until the child exits or, without a child, until a signal arrives or the lock is lost. Returns the child's
- * exit code, or CLI_FAILED after printing that the child couldn't start or the lock was lost. The caller must still
- * release the lock.
+ * Holds the lock until the child process exits. Without a child process, holds it until a signal arrives or the lock is
+ * lost. Returns the child's exit code. If the child couldn't start or the lock was lost, prints that and returns a
+ * failure code. The caller must still release the lock.
+ *
  * `variables` is NULL-terminated, and is added to the child's environment.
  */
 static int holder_run(const struct campaign *campaign, char *const *variables)
@@ -322,8 +326,8 @@ static int campaign_fail(const struct campaign *campaign, const char *what)
     return CLI_FAILED; /* not CLI_UNAVAILABLE, since the cluster is responding */
 }
 
-/* Releases the lock by revoking its lease, and frees the campaign. Returns `exit_code`, or CLI_FAILED if that was
-   CLI_OK and the release failed. */
+/* Releases the lock by revoking its lease, and frees the campaign. Returns `exit_code`. If the release fails and
+   `exit_code` is CLI_OK, returns CLI_FAILED instead. */
 static int campaign_release(struct campaign *campaign, int exit_code)
 {
     if (campaign->session != NULL) session_clear_signal(campaign->session);
@@ -337,9 +341,9 @@ static int campaign_release(struct campaign *campaign, int exit_code)
 }
 
 /*
- * Waits until the lock or leadership is acquired. If the lease is lost meanwhile, for example during an outage, gets a
- * new lease and rejoins the queue of waiters at its end. `lease` points to the lease ID field of `request`. Returns
- * NULL on failure.
+ * Sends `request`, and waits until the lock or leadership is acquired. If the lease is lost meanwhile, for example
+ * during an outage, gets a new lease and sends the request again, which puts this client last among the waiters.
+ * `lease` points to the lease ID field of `request`. Returns the response, or NULL on failure.
  */
 static void *campaign_wait_for_win(struct campaign *campaign, enum client_method method,
                                    const ProtobufCMessage *request, int64_t *lease)
@@ -380,8 +384,8 @@ static void print_holder(struct call_run *run, const Etcdserverpb__RangeResponse
     cli_print_and_free(&out);
 }
 
-/* Reads the create revision of the lock or election key that was just acquired, and holds that key until the child
-   command exits. */
+/* Reads the create revision of the lock or election key that was just acquired. Then holds that key until the child
+   command exits or, without a child command, until a signal arrives. */
 static int campaign_hold_key(struct campaign *campaign, ProtobufCBinaryData key)
 {
     buffer_append(&campaign->key, key.data, key.len); /* copied, since the next request invalidates the response */
@@ -419,7 +423,8 @@ static int campaign_elect(struct campaign *campaign, const char *name, const cha
                             : campaign_fail(campaign, "can't win the election");
 }
 
-/* Prints each new leader until a signal arrives, without campaigning. */
+/* Implements `elect --listen`: prints each new leader of the election until a signal arrives. This client isn't a
+   candidate. */
 static int campaign_print_leaders(struct campaign *campaign, const char *name)
 {
     campaign->session = remote_connect(&campaign->run->remote, true);
@@ -455,8 +460,8 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
 static bool listens;
 static uint64_t ttl_s = 10, wait_s;
 
-/* Maps the exit code for etcdctl. Without a child process, etcdctl reports every failure as CTL_FAILED, including a
-   signal during the wait (a code above 128). */
+/* When running as etcdctl without a child process, converts every failure to CTL_FAILED, as etcdctl does. That includes
+   an exit code above 128, which means that a signal interrupted the wait. Otherwise returns `exit_code` unchanged. */
 static int lock_exit_code(const struct call_run *run, int exit_code)
 {
     if (!run->as_etcdctl || run->child != NULL || exit_code == CLI_OK) return exit_code;

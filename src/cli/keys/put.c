@@ -9,7 +9,7 @@
 #include "store/store_request.h"
 
 #define TTL_MAX_S 9000000000u /* etcd's limit */
-/* The most that is read from a file or stdin; no server can be configured to accept more. */
+/* The size limit of a value that is read from a file or stdin. No server can be configured to accept a larger value. */
 #define VALUE_BYTES_MAX (64u * 1024 * 1024)
 
 static struct put_options put_options;
@@ -51,8 +51,8 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     }
     request->lease = lease->id;
     const Etcdserverpb__PutResponse *response = call_request_text(run, ETCD_PUT, &request->base);
-    /* Revoke the lease only if the put was definitely rejected. Otherwise the key may exist, and revoking the lease
-       would delete it. */
+    /* If the put failed, revoke the new lease, but only if the put was definitely rejected. After a failure with an
+       unknown outcome the key may exist, and revoking the lease would delete it. */
     enum error error = session_error(run->session);
     if (error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500)) {
         Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;

@@ -11,7 +11,7 @@
 struct subprocess {
     struct session *session;
     struct os_process *process;
-    bool exited;    /* set, and the session woken, when the child exits */
+    bool exited;    /* set when the child exits, which also wakes the client session */
     bool signalled; /* a signal was forwarded to the child */
     int exit_code;
 };
@@ -19,7 +19,7 @@ struct subprocess {
 /* Starts the child, with `variables` added to its environment. Both lists are NULL-terminated. On failure, prints the
    error and returns false. After the child has exited, the caller frees `process` with os_process_free. */
 bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables);
-/* Forwards the session's pending signal, if any, to the child, and clears it. */
+/* If the client session has caught a signal, such as SIGINT, forwards it to the child and clears it in the session. */
 void subprocess_forward_signal(struct subprocess *child);
 
 #endif

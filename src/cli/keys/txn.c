@@ -73,7 +73,8 @@ static bool txn_parse_escape(const char **at, struct buffer *out)
    Returns NULL on a syntax error. */
 static char *txn_next_word(struct txn_text_parser *parser, const char **at, const char *ends)
 {
-    /* An escape is never shorter than the bytes it stands for, so the buffer never has to grow. */
+    /* The word can't be longer than the remaining text, since no escape is shorter than the bytes it stands for. So
+       this buffer, which is in the arena, never has to grow. */
     size_t size = strlen(*at) + 1;
     struct buffer out = {.data = arena_alloc(parser->arena, size), .capacity = size};
     char quote = **at == '"' || **at == '\'' ? *(*at)++ : '\0';
@@ -256,7 +257,8 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
     } else {
         buffer_append_format(parser->problem, "unknown operation \"%s\"; use put, get or del", words[0]);
     }
-    /* Also sets request_range and request_delete_range, which share a union with it. */
+    /* This assignment also serves for get and del: request_put shares a union with request_range and
+       request_delete_range. */
     operation->request_put = request;
     return request != NULL ? operation : NULL;
 }
@@ -362,8 +364,8 @@ static Etcdserverpb__TxnRequest *parse_txn_json(struct bytes text, struct arena 
     return (Etcdserverpb__TxnRequest *)request;
 }
 
-/* Reads the three sections from stdin as etcdctl does: each ends with an empty line, and has a prompt with
-   --interactive. Returns false on early EOF. */
+/* Reads a transaction's three sections from stdin, as etcdctl does. Each section ends with an empty line. With
+   --interactive, prints a prompt before each. Returns false if the input ends before the third section does. */
 static bool read_txn_as_etcdctl(struct buffer *out)
 {
     static const char *const prompts[] = {

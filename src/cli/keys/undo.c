@@ -24,13 +24,13 @@
 /*
  * A plan lists the changes that revert the keys under a prefix to an earlier revision. It uses only the etcd v3 API.
  *
- * Each step is conditional on its key's mod revision at planning time. So a concurrent write is never overwritten, and
- * a transaction whose response was lost can be retried.
+ * Each step is applied only if its key still has the mod revision that it had at planning time. So a concurrent write
+ * is never overwritten, and a transaction whose response was lost can be retried.
  *
- * A key with a lease is a claim by a running process: a lock, a candidacy or a registration. Re-creating it could
- * return a released lock to a process that is unaware of it and keeps the lease alive forever. Deleting or overwriting
- * it could admit a second holder. Any key can serve as a lock, so leased keys are skipped unless --include-leased is
- * given.
+ * A key with a lease usually belongs to a running process, as a lock, an election candidacy or a service registration.
+ * Re-creating such a key could give a released lock back to a process that is unaware of it and keeps the lease
+ * alive forever. Deleting or overwriting the key could admit a second lock holder. Any leased key might be a lock, so
+ * all are skipped unless --include-leased is given.
  */
 
 enum undo_action {
@@ -85,8 +85,8 @@ static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData 
     return bytes_of(arena_copy(&plan->arena, bytes.data, bytes.len), bytes.len);
 }
 
-/* Adds a step to the plan if the key's old version (`then`) differs from its current one (`now`). Either version may be
-   NULL, but not both. */
+/* Adds a step to the plan if the key's old version (`then`) differs from its current one (`now`). A version is NULL if
+   the key didn't exist at that revision. At least one of the two isn't NULL. */
 static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
     bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
@@ -116,7 +116,8 @@ static int compare_steps_by_lease(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
-/* The locks and elections of etcd and Coracle name their keys NAME/LEASE, with the lease in hexadecimal. */
+/* Returns true if the key has the form NAME/LEASE, with its own lease ID in hexadecimal. The locks and elections of
+   etcd and Coracle name their keys that way. */
 static bool is_lock_key(const struct undo_step *step)
 {
     char suffix[24];
@@ -219,7 +220,8 @@ static void fill_messages(const struct undo_step *step, struct step_messages *ou
     }
 }
 
-/* Returns ERR_PRECONDITION if one of the keys has changed. */
+/* Applies the steps in one transaction, and retries if the outcome is unknown. Returns ERR_PRECONDITION if one of the
+   keys has changed since planning. */
 static enum error undo_send_txn(struct session *session, struct undo_step *const *steps, size_t count)
 {
     struct step_messages messages[TXN_STEPS_MAX];
@@ -242,8 +244,9 @@ static enum error undo_send_txn(struct session *session, struct undo_step *const
     }
 }
 
-/* Reads a key whose condition failed, and marks the step as a conflict unless the key already has the desired state. It
-   has that state if an earlier attempt succeeded, or if another client made the same change. */
+/* Called when a step's key has changed since planning. Reads the key, and marks the step as UNDO_CONFLICT unless the
+   key already has the state that the step would give it. That happens if an earlier attempt of the transaction
+   succeeded, or if another client made the same change. Returns false if the read fails. */
 static bool check_conflict(struct session *session, struct undo_step *step)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -256,7 +259,8 @@ static bool check_conflict(struct session *session, struct undo_step *step)
     return true;
 }
 
-/* Applies the steps in one transaction. If that is rejected, bisects them until the offending key is isolated. */
+/* Applies the steps in one transaction. If the transaction is rejected, applies each half separately, and so on until
+   the step that causes the rejection is isolated. */
 static bool undo_apply_steps(struct undo_plan *plan, struct session *session, struct undo_step *const *steps,
                              size_t count)
 {
@@ -271,7 +275,8 @@ static bool undo_apply_steps(struct undo_plan *plan, struct session *session, st
         return undo_apply_steps(plan, session, steps, count / 2) &&
                undo_apply_steps(plan, session, steps + count / 2, count - count / 2);
     }
-    if (error == ERR_TOO_LARGE) { /* an unconditional put might fit, but could overwrite a newer value */
+    /* Skip a key whose old value is too large. An unconditional put might fit, but could overwrite a newer value. */
+    if (error == ERR_TOO_LARGE) {
         steps[0]->action = UNDO_TOO_LARGE;
         return true;
     }
@@ -300,8 +305,8 @@ static bool undo_plan_step(struct undo_plan *plan, struct session *session)
 
 /* ==== the command ==== */
 
-/* The printed plan lists at most this many re-created keys. All other steps are always listed, since they discard data
-   or skip a key. */
+/* The printed plan lists at most this many of the keys that will be re-created. Steps of other kinds are always listed,
+   since they discard data or skip a key. */
 #define PUT_BACK_LINES_MAX 20u
 
 static const char *to;
@@ -499,8 +504,8 @@ static void undo_check_arguments(struct call_run *run)
     }
 }
 
-/* Rejects an archive of another cluster or of an earlier timeline, unless --timeline was given. Returns an exit
-   code. */
+/* Rejects archived keys that come from another cluster, or from before the cluster was last restored (an earlier
+   timeline of the archive). The user can override this with --timeline. Returns an exit code. */
 static int undo_check_archive_cluster(struct call_run *run, struct archive_point point)
 {
     if (archive.timeline != 0) return CLI_OK;

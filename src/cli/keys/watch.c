@@ -19,7 +19,8 @@
 
 /* ==== a resumable watch ==== */
 
-/* Linux limits an environment variable to 128 KiB, including its name. */
+/* The size limit of a value that is passed to the child command in an environment variable. Linux limits a variable to
+   128 KiB, including its name. */
 #define VARIABLE_BYTES_MAX (60u * 1024)
 #define QUOTED_BYTES_MAX (2 * VARIABLE_BYTES_MAX)
 
@@ -147,7 +148,7 @@ int watch_follow(struct resumable_watch *watch)
  */
 
 #define WATCHES_MAX 64u
-/* The interval for polling stdin, which isn't in the session's event loop. */
+/* The interval for polling stdin. Polling is needed because the client session's event loop doesn't monitor stdin. */
 #define INPUT_INTERVAL (50 * TIME_NS_PER_MS)
 
 struct interactive_watches {
@@ -237,8 +238,8 @@ static bool interactive_read_input(struct interactive_watches *watches)
     return true;
 }
 
-/* Prints the pending responses. Reopens a broken stream at another node. Exits the process if the server closed the
-   stream. */
+/* Prints the pending responses of watch i. If its stream broke, reopens the stream at another node. If the stream ended
+   and can't be resumed, exits the process. */
 static void interactive_read_stream(struct interactive_watches *watches, size_t i)
 {
     struct session_stream *stream = watches->items[i].stream;
@@ -299,8 +300,8 @@ static int print_events(void *user, const Etcdserverpb__WatchResponse *response)
     struct call_run *run = user;
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
-    /* A response without events confirms the watch's creation, or is a progress notification, which only etcdctl
-       prints. */
+    /* A response without events either confirms the watch's creation or is a progress notification. Confirmations are
+       never printed. Progress notifications are printed only when running as etcdctl. */
     if (response->n_events == 0 && (response->created || !run->as_etcdctl)) return CLI_OK;
     if (response->n_events == 0) {
         printf("progress notify: %" PRId64 "\n", response->header->revision);

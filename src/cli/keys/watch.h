@@ -18,8 +18,9 @@ struct resumable_watch {
     bool cancelled; /* the server has canceled the watch */
     bool compacted; /* the history that the watch needs is compacted */
     bool stopped;   /* a signal arrived while the child was running */
-    bool renewed;   /* the auth token was renewed since the last successful response, so it isn't renewed again */
-    bool again;     /* the stream must be reopened */
+    /* The auth token was renewed, and no response has succeeded since. Another cancellation then ends the watch. */
+    bool renewed;
+    bool again; /* the stream must be reopened */
 };
 
 /* Runs the watch until a signal arrives or an error occurs, which it prints. Returns the exit code. */

@@ -117,8 +117,8 @@ __attribute__((format(printf, 2, 3))) static void cert_show_warn(struct cert_sho
 
 /* ---- pairs of files ---- */
 
-/* Replaces the path's suffix `from` with `to`. Returns the new path, which the caller frees, or NULL if no such file is
-   readable. */
+/* Returns a copy of `path` with the suffix `from` replaced by `to`; the caller frees it. Returns NULL if `path` lacks
+   that suffix, or if the new path isn't a readable file. */
 static char *find_sibling_file(const char *path, const char *from, const char *to)
 {
     size_t size = strlen(path), from_size = strlen(from);
@@ -258,8 +258,8 @@ static void show_file(struct cert_show *show, const char *path)
     for (size_t i = 0; i < file.certificate_count; i++) warn_about_certificate(show, file.certificates[i]);
     check_paired_file(show, &file);
     if (show->warnings.size > 0) show->exit_code = CLI_FAILED;
-    /* A key file that others can read doesn't affect the exit code, since mounted secret volumes often have such
-       permissions. */
+    /* Warn if other users can read the private key. This warning doesn't affect the exit code, since secrets that are
+       mounted into containers often have such permissions. */
     if (file.key != NULL && file.is_public)
         cert_show_warn(show, "the key is readable by other users; run chmod 600 %s", path);
     if (show->json) {
@@ -353,8 +353,8 @@ static void cert_add_result(void *user, struct cert_result *result)
     cert_result_free(result);
 }
 
-/* Prints the buffered results for --json, unless the command failed. In that case the error was already printed, and
-   stdout must contain only one JSON value. */
+/* With --json, prints the buffered results, but only if the command succeeded. After a failure the error was already
+   printed as JSON, and stdout must contain only one JSON value. */
 static int cert_finish_output(struct cert_options *options, int exit_code)
 {
     if (options->files.json && exit_code == CLI_OK) {

@@ -106,7 +106,8 @@ static int issue_certificate(struct cert_files *files, struct certificate_reques
     return exit_code;
 }
 
-/* Adds the hosts of the old certificate to the request. Returns the list, which the caller frees after the request. */
+/* Adds the hosts of the old certificate to the request. Returns the new request->hosts array, which the caller frees
+   once the certificate is issued. */
 static const char **keep_hosts(struct certificate_request *request, const struct certificate *old)
 {
     const char **hosts = mem_alloc((old->host_count + request->host_count + 1) * sizeof hosts[0]);
@@ -357,8 +358,8 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
     return exit_code;
 }
 
-/* Checks that the CA can be renewed: issue_ca_certificate must be able to reproduce its subject. A CA from another tool
-   may fail this check. */
+/* Checks that the CA can be renewed. The new CA certificate must have the same subject, and issue_ca_certificate can
+   only create a self-signed one whose subject is a common name. A CA from another tool may fail this check. */
 static int check_ca_renewable(const struct cert_files *files, const char *path)
 {
     char subject[ERROR_TEXT_BYTES];

@@ -4,8 +4,9 @@
  *      DIR/ca.crt, ca.key        the CA. Nodes and clients need ca.crt; ca.key is only needed for signing.
  *      DIR/NAME.crt, NAME.key    a node or a client
  *
- * A certificate that is still valid is kept, so every operation is idempotent. A renewed certificate keeps its key. So
- * a node that reloads the files never sees a mismatched pair, and renewal works without the key.
+ * A certificate that is still valid is kept, so every operation is idempotent. A renewed certificate has the same
+ * public key as the old one, so only NAME.crt changes. Therefore a node that reloads the files never sees a mismatched
+ * pair, and renewal works even if NAME.key is missing.
  *
  * Functions that return an exit code print the error if it isn't CLI_OK.
  */

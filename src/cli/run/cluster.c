@@ -184,8 +184,9 @@ static void print_log_tail(const struct local_node *node)
     fwrite(tail + skip, 1, got - skip, stderr);
 }
 
-/* Returns true if `view` comes from the node that owns this data directory. Names and ports aren't enough, because
-   every default cluster has a node-1 on the same port. So this compares the cluster ID, which is random. */
+/* Returns true if the status in `view` comes from this local node. Names and ports aren't enough to tell, because every
+   default cluster has a node-1 on the same port. So the reported cluster ID, which is random, is compared with the one
+   in the node's data directory. */
 static bool view_matches_data(const struct local_node *node, const struct node_view *view)
 {
     struct os_disk disk;
@@ -231,7 +232,8 @@ static bool all_nodes_know_leader(const struct local_cluster *cluster, const str
         good = error_http_status(views[i].error) == 401
                    ? probes[i].error == ERR_OK
                    : read_view(cluster, i, &views[i], &view) && view.leader[0] != '\0';
-        /* A node that was partitioned may still report its previous leader. */
+        /* A node that was just reconnected may still report the leader from before its partition, so it must also be
+           ready. */
         if (cluster->nodes[i].rejoins && probes[i].error != ERR_OK) good = false;
         if (good) snprintf(leader, capacity, "%s", view.leader);
     }
@@ -451,7 +453,8 @@ static uint32_t find_node(const struct local_cluster *cluster, const char *name)
     return i;
 }
 
-/* Stores the name of the node that reports itself as leader, ignoring partitioned nodes, or "" if there is none. */
+/* Stores in `leader` the name of the node that reports itself as the leader, or "" if there is none. Partitioned nodes
+   are ignored. */
 static void find_leader(const struct local_cluster *cluster, struct remote_options *options,
                         char leader[NODE_ID_BYTES_MAX + 1])
 {
@@ -467,8 +470,9 @@ static void find_leader(const struct local_cluster *cluster, struct remote_optio
     node_responses_free(responses, count);
 }
 
-/* Waits until node i, which was just partitioned, reports no leader or can't be queried. Until a partitioned leader
-   notices the loss of its quorum, it still accepts writes, whose outcome is then unknown. */
+/* Waits until node i, which was just partitioned, reports no leader or can't be queried. The wait is needed because a
+   partitioned leader still accepts writes until it notices that it has lost its quorum. The outcome of such writes is
+   unknown. */
 static void wait_until_leaderless(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
 {
     time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
@@ -590,7 +594,7 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
         }
     }
     fflush(stdout);
-    /* No quorum, so no leader to wait for. */
+    /* If too few nodes are connected for a quorum, no leader can be elected, so don't wait for one. */
     if (local_cluster_connected_count(cluster) <= cluster->members.count / 2) return CLI_OK;
     enum leader_wait outcome = wait_for_local_leader(cluster, &none, leader, sizeof leader);
     if (outcome == LEADER_ELECTED) return CLI_OK;

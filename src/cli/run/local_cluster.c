@@ -148,8 +148,8 @@ static void add_security(struct buffer *node, const char *directory, const char 
         json_append_format(node, ",\n  %s: %s", files[i].field, path);
         mem_free(path);
     }
-    /* The host name check keeps clients from posing as peers: their certificates come from the same CA, but only node
-       certificates cover a host name. */
+    /* peer_cert_allowed_hostname keeps clients from posing as peers. Client certificates come from the same CA as node
+       certificates, but only node certificates cover a host name. */
     buffer_append_string(node, ",\n  \"client_cert_auth\": true,\n  \"peer_cert_allowed_hostname\": \"localhost\"");
 }
 
@@ -237,7 +237,8 @@ bool local_cluster_write_ports(const struct local_cluster *cluster)
     return good;
 }
 
-/* Returns true if binding the port fails with EADDRINUSE. The node itself reports other problems with the address. */
+/* Returns true if binding the port fails with EADDRINUSE. Other errors are ignored, since the node reports them when it
+   starts. */
 static bool port_is_in_use(const char *host, uint16_t port)
 {
     struct os_addresses addresses;
@@ -435,7 +436,8 @@ static _Noreturn void exec_node(const char *executable, const struct local_node 
     setsid();
     if (bound) {
         prctl(PR_SET_PDEATHSIG, SIGTERM);
-        if (getppid() != parent) _exit(CLI_FAILED); /* the parent exited before prctl */
+        /* If the parent exited before prctl took effect, no SIGTERM will come, so exit now. */
+        if (getppid() != parent) _exit(CLI_FAILED);
     }
     int null = open("/dev/null", O_RDONLY);
     int log = open(node->log_file, O_WRONLY | O_CREAT | O_APPEND, 0644);

@@ -18,7 +18,8 @@
 #include "node/join.h"
 
 struct local_node {
-    /* owned; an absolute path, since the node's process is recognized by this path in its command line */
+    /* Owned. The path is absolute, because is_node_process recognizes the node's process by this path in its command
+       line. */
     char *config_file;
     char *log_file;
     char *pid_file;
@@ -60,7 +61,8 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster);
    returns false. */
 bool local_cluster_print(const char *directory, const struct configuration *members);
 
-/* Updates `pid` and `is_cut` of each node. A node is running if its PID file names a process with its config file. */
+/* Updates `pid` and `is_cut` of each node. A node is running if its PID file names a process whose command line has the
+   node's config file. */
 void local_cluster_find_running(struct local_cluster *cluster);
 /* Detects nodes that have exited, children of this process or not, and removes their PID files. */
 void local_cluster_reap(struct local_cluster *cluster);

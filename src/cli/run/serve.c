@@ -55,7 +55,8 @@ int serve_run(const struct config *config, const struct configuration *cluster, 
     int exit_code = NODE_EXIT_FAILED;
     if (context_start(context, &error)) exit_code = context_run(context);
     enum error code = lifecycle_error_code(&error);
-    if (code == ERR_REMOVED || code == ERR_CONFIG) exit_code = NODE_EXIT_CONFIG; /* a restart wouldn't help */
+    /* NODE_EXIT_CONFIG tells a service manager that a restart wouldn't help. */
+    if (code == ERR_REMOVED || code == ERR_CONFIG) exit_code = NODE_EXIT_CONFIG;
     bool stopped = context_destroy(context, &error);
     return !stopped && exit_code == NODE_EXIT_OK ? NODE_EXIT_FAILED : exit_code;
 }

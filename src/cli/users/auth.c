@@ -24,7 +24,8 @@ static int run_auth_enable(struct call_run *run)
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     role.name = grant.user = grant.role = root;
     if (!call_connect(run, false)) return run->exit_code;
-    /* Queried first, since this request needs credentials once authentication is enabled. */
+    /* Check for a cluster secret now. After authentication has been enabled below, that request would need
+       credentials. */
     bool lacks_secret = lacks_cluster_secret(run);
     const void *response = call_try_request(run, ETCD_AUTH_ENABLE, &request.base);
     if (response == NULL && strstr(session_error_text(run->session), "does not have root role") != NULL) {

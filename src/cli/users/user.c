@@ -31,9 +31,9 @@ static bool new_password_from_argument(const char *where, const char *text, stru
     return true;
 }
 
-/* Gets a new password as etcdctl does. If stdin isn't a terminal, the password is the first line of stdin, or that
-   line's first word with --interactive=false. The password may be empty. Doesn't wait for EOF, since more input may
-   follow. */
+/* Gets a new password as etcdctl does. `visible` is the password from the command line, or NULL. Without one, prompts
+   if stdin is a terminal and --interactive is on. Otherwise reads one line of stdin, and no more, since other input may
+   follow. With --interactive=false, only that line's first word is used. The password may be empty. */
 static bool new_password_as_etcdctl(const char *user, const char *visible, struct buffer *out)
 {
     char *line = NULL;

@@ -347,8 +347,8 @@ static int archive_list_command(int argument_count, char **arguments)
 }
 
 /* Asks the cluster to delete its record of an archive. `target` is either a name that `archive list` prints, or the
-   TARGET argument of an archiver on this host. The listed name of an S3 archive ends with the S3 server. `target` may
-   omit that server if only one listed name matches. */
+   TARGET argument of an archiver on this host. A listed name can end with "@HOST:PORT", the S3 server. `target` may
+   omit that suffix if only one listed name matches. */
 static const json_t *request_forget_target(struct session *session, struct arena *arena, const char *target)
 {
     const json_t *root = session_call_json(session, "GET", BACKUPS_PATH, "", "archives", arena);

@@ -53,7 +53,7 @@ static bool may_be_too_large(const struct key_pages *pages)
 static void fetch_next_page(struct key_pages *pages)
 {
     const Etcdserverpb__RangeResponse *response = request_range(pages);
-    /* A page may be unexpectedly large if large values follow small ones. */
+    /* If the page timed out or was too large, retry with fewer keys. This happens if large values follow small ones. */
     while (response == NULL && may_be_too_large(pages)) {
         pages->suspect_count = pages->limit;
         pages->limit = pages->limit > PAGE_KEYS_MIN ? PAGE_KEYS_MIN : 1;
@@ -61,7 +61,7 @@ static void fetch_next_page(struct key_pages *pages)
     }
     pages->failed = response == NULL;
     if (pages->failed) return;
-    /* Copy the response, since it is valid only until the session's next request. */
+    /* Copy the response, since it is valid only until the next request on pages->session. */
     struct buffer packed = {0};
     protobuf_pack(&response->base, &packed);
     arena_reset(&pages->arena);

@@ -9,8 +9,8 @@
 /* Progress is also reported while nothing arrives, so that a stall is visible. */
 #define PROGRESS_INTERVAL (100 * TIME_NS_PER_MS)
 
-/* The stream's last message is the SHA-256 of all earlier messages. It isn't marked as the last, so every message is
-   compared with the digest so far. */
+/* The snapshot stream's last message is the SHA-256 of all earlier messages. Nothing identifies that message as the
+   last one, so every message is compared with the digest of those before it. */
 struct digest_check {
     struct digest *sha;
     bool matches; /* the latest message equals the SHA-256 of the earlier ones */

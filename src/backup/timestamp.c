@@ -52,8 +52,8 @@ static bool has_zone_file(const char *name)
 #define TZ_OFFSET "[+-]?([01]?[0-9]|2[0-4])(:[0-5][0-9]){0,2}"
 #define TZ_RULE ",(J?[0-9]{1,3}|M([1-9]|1[0-2])\\.[1-5]\\.[0-6])(/[+-]?[0-9]{1,3}(:[0-5][0-9]){0,2})?"
 
-/* Rejects a zone that the C library would silently misread: it uses UTC for an unknown zone, and US daylight saving
-   rules for a zone without rules. */
+/* Returns false if the C library would silently misinterpret the local time zone. It treats an unknown zone as UTC, and
+   applies US rules to a TZ value that names a daylight saving time without giving its rules. */
 static bool check_zone(struct buffer *problem)
 {
     struct stat link;
@@ -146,8 +146,8 @@ static bool choose_day(struct typed_time *typed, int64_t now_s)
     int64_t offset_s = typed->has_offset ? typed->offset_s : utc_offset_at(now_s);
     typed->wall_s += (now_s + offset_s) / DAY_S * DAY_S;
     struct candidates today = find_candidates(typed);
-    /* Allow some slack: `coracle history` shows times from the leader's clock, which may be slightly ahead of the local
-       clock. */
+    /* A time slightly in the future still means today. The user may have copied it from `coracle history`, which shows
+       times from the leader's clock, and that clock may be ahead of the local one. */
     if ((today.count > 0 ? today.seconds[0] : typed->wall_s - offset_s) <= now_s + REVISION_TIMES_SLACK_S) return false;
     typed->wall_s -= DAY_S;
     return true;

@@ -70,7 +70,8 @@ struct audit_writer {
     /* Used only by the audit thread: */
     int fd; /* -1 if it isn't open */
     bool is_regular;
-    /* Check whether the file is moved; true for a regular file that still had a name when it was opened. */
+    /* Whether to check for deletion, truncation and moves of the file. True for a regular file that wasn't already
+       unlinked when it was opened. */
     bool is_watched;
     time_ns moved_at; /* when the open file was first found to be moved or deleted; 0 if it wasn't */
     bool is_torn;     /* the file ends with a partial line */
@@ -185,8 +186,9 @@ static const char *rotated_file_name(const struct audit_writer *writer, unsigned
     return buffer_string(storage);
 }
 
-/* Rotates the audit files. Old files are renumbered only up to the first unused number. Otherwise, if the current file
-   can't be renamed (as with `chattr +a`), each attempt would delete one more old file. */
+/* Rotates the audit files: FILE becomes FILE.1, FILE.1 becomes FILE.2, and so on, stopping at the first unused number.
+   Stopping there matters if FILE can't be renamed (as with `chattr +a`): otherwise each failed rotation would shift the
+   old files again, and so delete the oldest. */
 static int audit_rotate_file(struct audit_writer *writer)
 {
     struct buffer from = {0}, to = {0};
@@ -315,7 +317,8 @@ static int audit_report_missing(struct audit_writer *writer)
     return error;
 }
 
-/* Writes the batch, and reports that `dropped` more lines were lost after it. Stores the batch's stats in *out. */
+/* Writes the audit lines in writer->batch, followed by a "lines_missing" line if `dropped` lines were lost after them.
+   Stores the counts of written and lost lines in *out. */
 static void audit_write_batch(struct audit_writer *writer, uint64_t dropped, bool syncs, struct audit_sink_state *out)
 {
     struct bytes left = buffer_bytes(&writer->batch);
@@ -331,8 +334,9 @@ static void audit_write_batch(struct audit_writer *writer, uint64_t dropped, boo
     buffer_clear(&writer->batch);
 }
 
-/* Records a gap if the file was deleted, truncated or moved. Closes a deleted or moved file, so that the next write
-   recreates it. `may_move` is true if SIGUSR1 has announced a move. */
+/* Detects whether the audit file was deleted, truncated or moved, and if so records that lines may be missing. Closes a
+   deleted or moved file, so that the next write recreates it. `may_move` is true after SIGUSR1, which announces a
+   legitimate log rotation. */
 static void audit_detect_tampering(struct audit_writer *writer, bool may_move, bool stops)
 {
     struct stat own, named;
@@ -512,8 +516,8 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
 
 /* ---- the marker file ---- */
 
-/* Overwrites the marker file in place. A torn write is harmless, because the next start treats an invalid marker as a
-   crash. Returns 0 or an errno value. */
+/* Overwrites the marker file, which tells the next run whether the audit log was closed cleanly. A torn write is
+   harmless, because invalid content is treated as a crash. Returns 0 or an errno value. */
 static int audit_write_marker(const char *path, const char *content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -569,13 +573,14 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
     return error != 0 ? ERR_IO : ERR_OK;
 }
 
-/* Records a clean shutdown in the marker file. The marker stays "open" if lost lines haven't been reported yet, or if
-   writing the marker fails. */
+/* Records in the marker file that the audit log was closed cleanly. If lost lines haven't been reported yet, or the
+   write fails, the marker keeps the value "open", so the next run reports a gap. */
 static void audit_mark_closed(const struct audit_writer *writer)
 {
     if (writer->marker_path == NULL || writer->unreported > 0 || writer->unreported_gap != NULL) return;
     char content[48];
-    bool keeps_size = writer->is_regular && may_rename(writer->path); /* /dev/stdout is a different file in each run */
+    /* Record the size only for a regular file; /dev/stdout, for example, is a different file in each run. */
+    bool keeps_size = writer->is_regular && may_rename(writer->path);
     snprintf(content, sizeof content, "closed %" PRIu64 "\n", (keeps_size ? writer->file_bytes : 0));
     audit_write_marker(writer->marker_path, content);
 }

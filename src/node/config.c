@@ -23,11 +23,11 @@
 #define GIB (UINT64_C(1) << 30)
 #define HOUR_MS UINT64_C(3600000)
 
-/* The upper bound of max_request_bytes. One log entry must hold the value, a key of up to 64 KiB, and the command's
-   framing. */
+/* The highest allowed value of max_request_bytes. It is 1 MiB below the limit of a log entry, because the entry must
+   hold not only the value, but also a key of up to 64 KiB and the command's framing. */
 #define REQUEST_BYTES_HIGH (ENTRY_PAYLOAD_BYTES_MAX - 1024u * 1024)
 
-/* Most numeric settings without a default here get theirs from server_config_defaults. */
+/* Where a numeric setting's default is NULL in this table, the default usually comes from server_config_defaults. */
 /* clang-format off */
 const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_NODE_ID] = {

@@ -151,9 +151,13 @@ const char *settings_nearest_field(const char *name);
 /* Writes the name of the flag's environment variable to `out` (64 bytes): "CORACLE_API_PORT" for api-port. */
 void settings_environment_name(const char *flag, char *out);
 
-/* Returns a copy of a flag's or environment variable's value, without surrounding quotes (which container engines pass
-   through) or a trailing CR (from a Windows file). If the unmodified value names an existing file or directory, it is
-   copied unchanged, since that path may hold the node's data. The caller owns the copy. */
+/*
+ * Returns a copy of a flag's or environment variable's value, without surrounding quotes or a trailing CR. Container
+ * engines pass such quotes through, and a CR comes from a file written on Windows. The caller owns the copy.
+ *
+ * If the unmodified value names an existing file or directory, nothing is stripped, since the node's data may already
+ * be stored under that exact name.
+ */
 char *settings_unquote(const char *text);
 
 /* Parses a setting's value. If it is valid, returns NULL and, for settings other than strings and paths, sets *number.
@@ -175,8 +179,8 @@ enum config_source { CONFIG_DEFAULT, CONFIG_FILE, CONFIG_ENVIRONMENT, CONFIG_FLA
 
 struct setting_value {
     char *text; /* the unparsed value, owned; NULL if it isn't set */
-    /* The parsed value, except for strings and paths. For a choice, its index in the list. For the compaction
-       retention, milliseconds or revisions. */
+    /* The parsed value; unused for strings and paths. For a choice, it is the index in the list of choices. For
+       auto_compaction_retention, it is in milliseconds or revisions, depending on auto_compaction_mode. */
     uint64_t number;
     bool valid; /* the value is valid on its own; conflicts with other settings are checked separately */
     enum config_source source;
@@ -243,7 +247,8 @@ char *config_resolve_path(const char *path, const char *file_name);
 
 /* ---- files named by the settings ---- */
 
-/* The setting that names a file: config_file or cluster_config_path. Problems are reported under that name. */
+/* Identifies which setting named a file: config_file or cluster_config_path. Error messages about the file begin with
+   that setting's name. */
 enum settings_file { SETTINGS_FILE_CONFIG, SETTINGS_FILE_CLUSTER };
 
 /* Reads a file of at most 1 MiB. On failure, appends a message to `problems` and returns false. */

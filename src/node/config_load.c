@@ -143,7 +143,8 @@ static void config_apply_flags(struct config *config, const struct flag_values *
 
 /* ---- environment ---- */
 
-/* Returns NULL if the variable is unset or empty. Compose files unset a variable by leaving it empty. */
+/* Returns NULL if the variable is unset or empty. Empty counts as unset, since that is how Docker Compose files unset a
+   variable. */
 static const char *environment_get(char *const *environment, const char *name)
 {
     size_t size = strlen(name);
@@ -156,9 +157,9 @@ static const char *environment_get(char *const *environment, const char *name)
 }
 
 /*
- * Returns true if the variable is a service link rather than a port setting. For a service named `coracle-api`,
- * Kubernetes and Docker set CORACLE_API_PORT=tcp://10.0.0.7:7777 in every container. This must not prevent a node from
- * starting.
+ * Returns true, and warns, if a port setting's environment variable holds a URL instead of a port. For a service named
+ * `coracle-api`, Kubernetes and Docker set CORACLE_API_PORT=tcp://10.0.0.7:7777 in every container (a "service link").
+ * Such a value is ignored, so that it doesn't prevent the node from starting.
  */
 static bool is_service_link(struct config *config, enum setting_id id, const char *name, const char *value)
 {
@@ -306,7 +307,8 @@ static void validate_node_id(struct config *config, struct buffer *problems)
     }
 }
 
-/* Accepts the same forms as etcd: a number of hours or revisions, depending on the mode, or a duration with units. */
+/* Validates auto_compaction_retention, which has the same forms as in etcd. In revision mode, it is a number of
+   revisions. In periodic mode, it is a number of hours, or a duration with units. */
 static void validate_retention(struct config *config, struct buffer *problems)
 {
     struct setting_value *value = &config->values[SETTING_COMPACTION_RETENTION];
@@ -371,8 +373,9 @@ static void default_path(struct config *config, enum setting_id id, const char *
     mem_free(path);
 }
 
-/* systemd creates a service's StateDirectory=, and passes its path in STATE_DIRECTORY (colon-separated, if there are
-   several). An existing <id>.coracle takes precedence, so that a service keeps using the data it already has. */
+/* Chooses the default of data_dir. Under systemd, it is the service's StateDirectory=, which is passed in
+   STATE_DIRECTORY. The default is <id>.coracle instead if that variable is unset or lists several paths, or if
+   <id>.coracle already exists and so may hold the node's data. */
 static void default_data_directory(struct config *config, char *const *environment)
 {
     char name[NODE_ID_BYTES_MAX + sizeof ".coracle"];
@@ -630,7 +633,7 @@ bool config_check_paths(const struct config *config, struct buffer *problems)
             is_checked = true;
             is_good = problems->size == size;
         }
-        /* Report a problem with the data directory only once. */
+        /* If the data directory is unusable, skip the paths inside it, which would only repeat the same error. */
         if (!is_inside || is_good) paths[i].check(config, paths[i].id, paths[i].path, &created, problems);
     }
     mem_free(data);

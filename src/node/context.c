@@ -162,7 +162,7 @@ static void start_logging(struct context *context)
                                                LOGGER_LEVEL_ERROR};
     struct os_logger_options options = {
         .level = levels[config_number(config, SETTING_LOG_LEVEL)],
-        /* Same order as the setting's choices. */
+        /* The cast is valid because enum os_log_format has the same order as the setting's choices. */
         .format = (enum os_log_format)config_number(config, SETTING_LOG_FORMAT),
         .fd = STDERR_FILENO,
     };
@@ -178,8 +178,9 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
 {
     struct server_config *server = &context->server_config;
     bool chosen = context->config->values[SETTING_MAX_CONNECTIONS].source != CONFIG_DEFAULT;
-    /* Reserve twice as many file descriptors as other files need, so that connections reach max_connections before the
-       system's limit. At max_connections, the server can still close idle connections to accept new ones. */
+    /* Connections must hit max_connections before the process hits its open files limit, because only at
+       max_connections can the server close idle connections to accept new ones. To be safe, reserve twice as many
+       descriptors as the node's other files need. */
     uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
     if (limit < OTHER_FILES_COUNT) {
         return error_format(text, ERR_CONFIG, "the open files limit must be at least %u, but is %u; %s",
@@ -325,7 +326,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
     context->writer_disk.waits_for_files = true;
-    /* A witness saves the 4 MB of memory that read-ahead needs. */
+    /* A witness should use little memory, so it does without read-ahead, which needs 4 MB. */
     context->bootstrap_disk.avoid_read_ahead = context_is_witness(context);
     char *marker = data_dir_failed_restore_marker(context->config);
     if (marker != NULL) {
@@ -470,8 +471,8 @@ static void context_on_server_exit(void *user, int exit_code, const char *text)
     loop_stop(os_loop_port(context->loop));
 }
 
-/* Warns if this node listens only on loopback, but its cluster has remote members. That happens if it is restarted
-   without the settings that name the other members. */
+/* Warns if this node listens only on loopback, but its cluster has remote members. That happens if the node is
+   restarted without its original --join or --cluster-config-path. */
 static void warn_if_unreachable(const struct context *context)
 {
     bool is_configured = config_text(context->config, SETTING_LISTEN_HOST) != NULL;
@@ -499,7 +500,8 @@ static void context_on_server_ready(void *user)
     os_notify(context_is_witness(context) ? "READY=1\nSTATUS=running as a witness" : "READY=1\nSTATUS=serving clients");
 }
 
-/* Reports readiness although there is no quorum yet, so that the service manager can start the next node. */
+/* Reports readiness to systemd although there is no quorum yet. If nodes are started one after another, waiting for a
+   quorum here would keep the next node from starting. */
 static void context_on_server_waiting(void *user)
 {
     (void)user;
@@ -577,7 +579,7 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
 static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    /* If the server has already exited, context_run has returned its exit code. */
+    /* If the server has already exited, context_run has reported its exit code, so don't report a failure again. */
     bool had_exited = context->has_exited;
     if (!had_exited) {
         server_stop(context->server);

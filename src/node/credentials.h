@@ -10,8 +10,8 @@
 #include "os/jwt_signature.h"
 #include "replog/member_config.h"
 
-/* The minimum length of the cluster secret. It must resist brute force: any process that listens at a member's address
-   receives a proof derived from the secret, and can test guesses against that proof offline. */
+/* The minimum length of the cluster secret, which must resist brute force. A node proves that it knows the secret to
+   whichever process listens at a member's address, and an attacker could use that proof to test guesses offline. */
 #define CLUSTER_SECRET_BYTES_MIN 32u
 
 struct node_credentials {

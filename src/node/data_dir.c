@@ -81,7 +81,8 @@ enum error data_dir_finish_restore(const struct config *config, struct disk *dis
 
 char *data_dir_failed_restore_marker(const struct config *config)
 {
-    /* A restore writes the Raft state file last, so the restore has completed if that file exists. */
+    /* A restore writes the Raft state file last. So if that file exists, the restore has completed, even if its marker
+       file is still there. */
     char *path = restore_marker_path(config);
     if (access(path, F_OK) == 0 && access(config->raft_state_file, F_OK) != 0) return path;
     mem_free(path);
@@ -101,8 +102,8 @@ static bool has_etcd_wal(const char *directory)
 
 bool data_dir_belongs_to_etcd(const struct config *config)
 {
-    /* If Coracle's data exists, ignore etcd's files. An etcd that was started here by mistake, and exited because of
-       coracle.wal, may have left an empty database behind. */
+    /* If Coracle's data exists, ignore any etcd files. They may only be an empty database, left by an etcd that was
+       started here by mistake and exited when it found coracle.wal. */
     if (access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0) return false;
     char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *database = path_join(data, "snap/db"),
          *wal = etcd_wal_directory(config);

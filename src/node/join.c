@@ -89,9 +89,14 @@ static bool find_own_address(const struct addrinfo *other, bool must_connect, ch
     return good;
 }
 
-/* Chooses the address that this node advertises: the local address from which it can connect to a member. A name can
-   resolve to several addresses, and members may listen on only some of them. If no member is running, any local address
-   with a route to one is used. Returns false if there is none. */
+/*
+ * Chooses the address that this node advertises: the local address of a successful connection to one of the members. It
+ * really connects, because a member's host name can resolve to several addresses, and the member may listen on only
+ * some of them.
+ *
+ * If no member accepts a connection, any local address with a route to a member is used. Returns false if there is
+ * none.
+ */
 static bool choose_own_address(const struct configuration *members, char out[static ADDRESS_BYTES_MAX + 1])
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
@@ -257,15 +262,16 @@ static void choose_listen_host(const struct config *config, const struct configu
     } else if (same && is_numeric_address(host)) {
         snprintf(listen_host, capacity, "%s", host);
     } else {
-        /* A host name doesn't identify a local interface, so listen on all interfaces. "::" also accepts IPv4. */
+        /* This node's URLs have a host name or several addresses, which don't identify one local interface. So listen
+           on all interfaces; "::" also accepts IPv4. */
         snprintf(listen_host, capacity, "%s", listen_failure_reason("::") == NULL ? "::" : "0.0.0.0");
     }
 }
 
 /*
- * Reads the initial members according to the join mode. Returns false if the list is incomplete. The cause is then in
- * `problems`, added by this function or by the earlier validation of the settings. Members whose names are known are
- * listed anyway.
+ * Reads the initial members from cluster_config_path, according to the join mode. Returns false if the list is
+ * incomplete; *out still has the members whose names could be read. The cause is then in `problems`, added either here
+ * or by the earlier validation of the settings.
  */
 static bool read_initial_members(const struct config *config, struct configuration *out, struct buffer *problems)
 {
@@ -330,8 +336,8 @@ static void assume_https_client_urls(const struct config *config, struct configu
     }
 }
 
-/* Applies and validates --witness. The flag is meant for a joining node; an initial member must be marked as a witness
-   in the cluster file. */
+/* Applies and validates --witness. The flag makes only a joining node a witness. An initial member must be marked as a
+   witness in the cluster configuration file instead. */
 static void apply_witness_setting(const struct config *config, const struct configuration *members,
                                   struct configured_member *self, struct buffer *problems)
 {
@@ -377,7 +383,8 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
         if (self == NULL && good) self = add_scaled_up_pod(config, out);
         if (self == NULL) report_unlisted_node(config, out, problems);
     }
-    /* A node with a join token is new, so the listed members are only addresses to contact. */
+    /* A node with a join token joins an existing cluster. The listed members are then only addresses to contact, not
+       the initial members of a new cluster. */
     if (listed && config_text(config, SETTING_JOIN_TOKEN) != NULL) out->joins = true;
     if (good && self != NULL) {
         adopt_listed_port(config, SETTING_RPC_PORT, self->peer_urls.items[0].port);

@@ -18,8 +18,8 @@
  */
 bool join_resolve(struct config *config, struct configuration *out, char *listen_host, struct buffer *problems);
 
-/* Adds a problem if listen_host isn't currently an address of this host. May block on DNS. Use it only for --check: a
-   starting node must not fail permanently because DNS is down. */
+/* Adds a problem if listen_host isn't currently an address of this host. May block on DNS. Call it only for --check,
+   not at a normal startup, where a temporary DNS outage must not be treated as a configuration error. */
 void join_check_listen_host(const struct config *config, struct buffer *problems);
 
 /* The addresses on which a node accepts connections. */

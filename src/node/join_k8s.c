@@ -31,8 +31,8 @@ static void add_k8s_problem(struct buffer *problems, const char *where, const ch
     buffer_append_format(problems, "cluster_config_path: %s: %s (\"%.100s\"); %s\n", where, what, value, remedy);
 }
 
-/* Kubernetes writes values as quoted Go strings. Valid label characters are never escaped, so a backslash is an
-   error. */
+/* Strips the quotes from a label value, which Kubernetes writes as a quoted Go string. No character of a valid label
+   needs escaping, so a backslash is rejected. */
 static bool unquote_label(struct bytes text, char *out)
 {
     if (text.size < 2 || text.size - 2 > LABEL_BYTES_MAX) return false;
@@ -134,7 +134,8 @@ bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t 
         add_k8s_problem(problems, "labels", "raft-cluster/svcName isn't valid in a DNS name", service,
                         "give the headless service's name");
     }
-    /* List the pods' names even if there are other problems. */
+    /* Fill in the members even if problems were found above, unless the id from which their names are built is
+       invalid. */
     if (!named) size = 0;
     out->count = size;
     for (uint32_t i = 0; i < size; i++) {

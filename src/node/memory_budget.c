@@ -26,7 +26,7 @@ static void apply_witness_budgets(const struct config *config, struct server_con
     if (!is_setting_given(config, SETTING_CACHE_BYTES)) member->cache_bytes_max = 256 * KIB;
     if (!is_setting_given(config, SETTING_LOG_TAIL_BYTES)) member->log_tail_bytes = 0;
     member->inflight_bytes_max = member->unapplied_bytes_max = MIB;
-    /* A witness only serves health checks, and rejects other requests. */
+    /* A witness needs few client connections, since it serves only health checks and rejects other requests. */
     if (!is_setting_given(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
     server->quota_bytes = 0;
@@ -58,7 +58,8 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
         server->member.memory_budget = MIN(server->member.memory_budget, limit_bytes / HISTORY_SHARE);
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {
         server->connection_memory_max = MIN(server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
-        /* Leave space for the largest request, which may arrive base64-encoded in a buffer that grows by doubling. */
+        /* Keep the limit high enough for one request of the maximum size. That takes up to four times the size, since
+           the value may arrive base64-encoded, in a buffer that grows by doubling. */
         uint64_t minimum = 4 * server->value_bytes_max;
         if (server->connection_memory_max < minimum) server->connection_memory_max = minimum;
     }

@@ -178,7 +178,8 @@ struct os_tls *tls_config_load(const struct config *config, enum tls_port port, 
 
 /* ---- validation ---- */
 
-/* Reports TLS settings on a port without a certificate. They would appear to restrict access, but have no effect. */
+/* Called for a port that has no certificate. Reports each other TLS setting given for that port, since it would appear
+   to restrict access but have no effect. */
 static void check_rules_need_certificate(const struct config *config, const struct tls_setting_ids *ids,
                                          struct buffer *problems)
 {
@@ -257,7 +258,7 @@ void tls_config_check(const struct config *config, struct buffer *problems)
         config_problem(config, problems, SETTING_TLS_MIN_VERSION, "is above tls_max_version", "lower it");
         return;
     }
-    /* Stop here, or the check of each port would report the same error. */
+    /* If the cipher suites are invalid, skip the checks of the two ports, which would each report that error again. */
     if (!check_cipher_suites(config, problems)) return;
     check_tls_port(config, TLS_CLIENT_PORT, problems);
     check_tls_port(config, TLS_PEER_PORT, problems);

@@ -33,7 +33,8 @@ void rejection_append_range(struct bytes key, struct bytes end, struct buffer *o
 
 /* ---- describing the denied operation ---- */
 
-/* Each client that waits for a lock or an election owns a key with the prefix "NAME/". */
+/* Appends the access that a lock or an election requires: reading and writing the prefix "NAME/", under which each
+   waiting client creates a key. */
 static void append_lock_prefix(ProtobufCBinaryData name, struct buffer *out)
 {
     struct buffer key = {0}, end = {0};

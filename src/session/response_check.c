@@ -5,8 +5,8 @@
 #include "kv/lessor.h"
 #include "store/store_request.h"
 
-/* Limits the parsed tree of a REST response to a few hundred MiB. Legitimate responses are paginated, and far
-   smaller. */
+/* The maximum number of JSON values in a REST response, which limits its parsed tree to a few hundred MiB. Legitimate
+   responses are paginated, and far smaller. */
 #define RESPONSE_VALUES_MAX (1024u * 1024)
 
 #define BAD_HEADER "its header is missing, or has an invalid revision"
@@ -88,7 +88,8 @@ static const char *check_status_response(Etcdserverpb__StatusResponse *response)
     sanitize_all(response->errors, response->n_errors);
     if (response->downgradeinfo != NULL) utf8_sanitize(response->downgradeinfo->targetversion);
 
-    /* `endpoint status` multiplies this size by 100 to print a percentage. */
+    /* Reject a database size that would overflow when `coracle endpoint status` multiplies it by 100 to print a
+       percentage. */
     return response->dbsizeinuse >= 0 && response->dbsizeinuse <= INT64_MAX / 100 ? NULL
                                                                                   : "it has an invalid database size";
 }

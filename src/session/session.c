@@ -324,8 +324,8 @@ bool session_failed_permanently(const struct session *session)
     return session_error_is_permanent(session->error, session->status);
 }
 
-/* Returns session->text if it is more informative than the standard text of the error code, and otherwise that standard
-   text. */
+/* Returns the message to show for the last error: session->text if it adds information, and otherwise the standard text
+   of the error code. */
 static const char *choose_error_text(const struct session *session)
 {
     if (session->explained) return session->text;
@@ -470,7 +470,7 @@ bool session_can_serve(struct session *session)
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string("any"));
     request.count_only = true;
-    /* A denied read also shows that the cluster is serving. */
+    /* A permission error also counts as success, since it shows that the cluster is serving requests. */
     return session_call(session, ETCD_RANGE, &request.base, 0) != NULL || session->error == ERR_DENIED;
 }
 

@@ -47,8 +47,8 @@ struct session_options {
 #define SESSION_UNREACHABLE_TEXT "no node could be reached"
 
 /* A long-running command, such as the archiver, exits once it has had only permanent errors
-   (session_error_is_permanent) for this long. The delay allows for a rotation of credentials, during which the cluster
-   and the credential files briefly disagree. */
+   (session_error_is_permanent) for this long. It doesn't exit at once, because such errors also occur briefly while
+   credentials are being rotated. */
 #define SESSION_PERMANENT_ERROR_GRACE CLIENT_CREDENTIALS_GRACE
 
 struct session;
@@ -62,8 +62,8 @@ struct session *session_new(const struct session_options *options, bool signals,
 const struct session_options *session_options_of(const struct session *session);
 void session_free(struct session *session);
 struct os_loop *session_loop(struct session *session);
-/* Creates an additional client with the session's network and credentials. The caller drives it from its background
-   work, and frees it before the session. */
+/* Creates an additional client with the session's network and credentials. The caller must call client_process on it
+   from a session_background_work callback, and free it before the session. */
 struct client *session_connect(struct session *session, const struct client_endpoint *endpoints,
                                uint32_t endpoint_count);
 
@@ -127,8 +127,9 @@ const char *session_explain_error(const struct session *session, const char *wha
 /* Returns the session's current auth token, which is empty if there is none. It is valid until the session's next
    request. */
 struct bytes session_token(const struct session *session);
-/* Records the cancel reason `text` from a stream's message as the session's last error. Returns true if the server
-   requires a new auth token. The session's next request then fetches one, and the caller may reopen the stream once. */
+/* Call this if a message on a stream reports that the server has canceled it. Records the cancel reason `text` as the
+   session's last error. Returns true if the reason is that a new auth token is needed. The session's next request then
+   fetches one, and the caller may reopen the stream once. */
 bool session_record_cancellation(struct session *session, enum client_method method, const ProtobufCMessage *request,
                                  const char *text);
 
@@ -154,8 +155,8 @@ void session_stream_free(struct session_stream *stream);
    Spurious wakeups are possible, so the caller must check its condition in a loop. */
 void session_wait(struct session *session, time_ns until);
 void session_wake(struct session *session);
-/* Returns the first signal that arrived, or 0. After a signal, no function blocks until session_clear_signal is
-   called. */
+/* Returns the number of the first signal that arrived, or 0. After a signal, the session's blocking functions return
+   immediately until session_clear_signal is called. */
 int session_signal(const struct session *session);
 void session_clear_signal(struct session *session);
 time_ns session_now(struct session *session);

@@ -9,13 +9,14 @@
 #define MARKER_BYTES_MAX 1024u
 #define READ_AHEAD_COUNT 64u
 #define READ_AHEAD_BYTES (32u << 20)
-/* A download may exceed the object's listed size by this much. An object that was replaced is then usually reported for
-   its wrong content, not for its size. */
+/* A download may exceed the object's listed size by this much. If an object was replaced by a slightly larger one, the
+   error then reports its wrong content instead of its size. */
 #define LISTED_SIZE_SLACK_BYTES (1u << 20)
-/* Maximum attempts of a scan or read while an archiver is modifying the target. */
+/* Maximum attempts to scan or read the archive. An attempt can fail because an archiver is modifying the archive at the
+   same time. */
 #define ATTEMPTS_MAX 4u
-/* Release 0.4 wrote empty end markers, which can't be authenticated. Such a marker is trusted only this close to the
-   newest change file. */
+/* An end marker (end-N) records that change file N exists. Release 0.4 wrote empty markers, which can't be
+   authenticated, so one is trusted only if N exceeds the newest change file's number by at most this much. */
 #define END_MARKER_DISTANCE_MAX_0_4 1000u
 
 struct archive_cache {
@@ -118,8 +119,8 @@ enum error archive_relist(struct archive *archive)
     archive->listing_count = 0;
     for (size_t i = 0; i < listing.count; i++) {
         struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
-        if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0)
-            continue; /* skip an empty merged object, which would hide the change files that it claims to replace */
+        /* Skip an empty merged-N-M object: readers would choose it over the individual change files N to M. */
+        if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0) continue;
         if (listed.object.kind != OBJECT_UNKNOWN) archive->listing[archive->listing_count++] = listed;
     }
     mem_free(listing.files);
@@ -163,8 +164,8 @@ static const struct listed_object *find_unmerged_file(const struct archive *arch
     return listed->object.kind == OBJECT_CHANGES && listed->object.first == number ? listed : NULL;
 }
 
-/* Merged objects take precedence over individual files. After a merge has removed changes-N, a paused archiver may
-   resume and create a stale file with that name. */
+/* A merged object takes precedence over an individual changes-N file, because the individual file may be stale: after a
+   merge has removed changes-N, a paused archiver may resume and create that name again. */
 const struct listed_object *archive_locate(const struct archive *archive, uint64_t number)
 {
     const struct listed_object *merged = next_merged_with(archive, number, NULL);
@@ -185,8 +186,8 @@ uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uin
 
 /* ---- reading change files ---- */
 
-/* Returns the download limit for an object. Without it, a faulty server could send the maximum size for each object of
-   a prefetch. An object that is newer than the listing has no known size. */
+/* Returns the download limit for an object, based on its listed size. Without this limit, a faulty server could send
+   CHANGE_FILE_BYTES_MAX for every prefetched object. An object that isn't in the listing gets that maximum. */
 static size_t object_bytes_max(const struct archive *archive, struct archive_object object)
 {
     for (size_t i = archive_listed_from(archive, object.kind, object.first); i < archive->listing_count; i++) {
@@ -318,7 +319,8 @@ static enum error load_change_file(struct archive *archive, uint64_t number, boo
     if (error != ERR_CORRUPT_FILE || (has_tried && !is_listed)) return error;
 
     error = load_object(archive, archive_object_of(OBJECT_CHANGES, number), archive->read_ahead_to);
-    /* A listing isn't atomic: during a merge, it may have neither the old object nor the new one. */
+    /* Even a file that was never listed may mean a stale listing. A listing isn't atomic, so during a merge it may show
+       neither the individual file nor the merged object. */
     *is_stale |= archive->missing.kind != OBJECT_UNKNOWN && (is_listed || !archive->has_changed);
     return error;
 }
@@ -368,7 +370,8 @@ static enum error archive_read_identity(struct archive *archive)
 
     bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
     archive->id_marker = is_intact ? ID_MARKER_INTACT : error == ERR_NO_FILE ? ID_MARKER_MISSING : ID_MARKER_CORRUPT;
-    /* The id marker is the oldest object, so a bucket's lifecycle rule moves it to cold storage first. */
+    /* ERR_CONFIG can mean that the object is in cold storage. That is likely for the archive-id object: it is the
+       oldest one, so a bucket's lifecycle rule moves it there first. */
     if (error == ERR_CONFIG) archive->id_marker = ID_MARKER_UNREADABLE;
     archive->identity = is_intact ? marker : (struct archive_marker){0};
     return ERR_OK;
@@ -414,8 +417,8 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
     return ERR_OK;
 }
 
-/* The end markers were listed before the change files. So the file that a marker names already existed when the change
-   files were listed. */
+/* Finds the highest authentic end marker (end-N, which records that change file N exists). `markers` was listed before
+   the change files were, so a marker can't refer to a file that is newer than the listing of change files. */
 static enum error find_end_marker(struct archive *archive, const struct target_listing *markers)
 {
     for (size_t i = markers->count; i > 0 && markers->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
@@ -425,8 +428,8 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
         struct archive_marker marker;
         enum error error = archive_read_marker(archive, markers->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
-        /* The encryption key and the permissions have just worked for the newest change file. So if this marker can't
-           be decrypted or accessed, it is a stray object. */
+        /* The same encryption key and credentials have just read the newest change file. So a marker that can't be
+           decrypted or accessed doesn't belong to this archive, and isn't an error. */
         if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_CONFIG && error != ERR_NO_PERMISSION)
             return error;
 
@@ -465,7 +468,8 @@ static void classify_trailing_objects(struct archive *archive)
     }
 }
 
-/* Starting a new archive among the remains of an old one could overwrite or expire the only copy of some data. */
+/* Fails if the target has objects left from an old archive. Starting a new archive among them could overwrite or expire
+   the only copy of some data. */
 static enum error check_target_is_empty(struct archive *archive)
 {
     for (size_t i = 0; i < archive->listing_count; i++) {
@@ -493,7 +497,8 @@ static enum error archive_scan_once(struct archive *archive)
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_MERGED);
     if (error == ERR_OK && archive->id_marker == ID_MARKER_UNREADABLE && archive->newest.archive_id == 0) {
-        /* The id marker is unreadable, and no change file contains the archive id, so read the marker again. */
+        /* Neither the archive-id object nor a change file has provided the archive id. Read the object again: fail if
+           it is still unreadable, and otherwise restart the scan. */
         error = archive_read_identity(archive);
         if (error == ERR_OK) error = archive->id_marker == ID_MARKER_UNREADABLE ? ERR_CONFIG : ERR_PRECONDITION;
     }
@@ -559,7 +564,8 @@ static enum error follow_listing(struct archive *archive, const struct target_li
 
     for (size_t i = 0; i < listing->count; i++) {
         struct archive_object object = archive_object_parse(listing->files[i].name);
-        /* A file that was missing during the scan may appear later, and may start another timeline. */
+        /* A change file that was missing during the scan has appeared. It may belong to another history, so request a
+           full scan. */
         if (object.first > known && object.first <= archive->last_number &&
             find_unmerged_file(archive, object.first) == NULL) {
             return ERR_PRECONDITION;

@@ -16,9 +16,9 @@
 #include "backup/observer.h"
 #include "backup/storage/target.h"
 
-/* If the archiver had no contact with the cluster just before the time that a restore requests, changes from that
-   period may be missing. A gap of up to ARCHIVE_EXACT_MS counts as exact. A gap of up to ARCHIVE_UNOBSERVED_MS_MAX,
-   such as during an election, causes a warning. */
+/* Limits for a restore by time. If the archiver had no contact with the cluster just before the requested time, changes
+   from that gap may be missing. A gap of up to ARCHIVE_EXACT_MS is ignored. A gap of up to ARCHIVE_UNOBSERVED_MS_MAX,
+   such as an election, causes a warning. A longer gap fails the restore. */
 #define ARCHIVE_EXACT_MS 2000u
 #define ARCHIVE_UNOBSERVED_MS_MAX 10000u
 
@@ -42,7 +42,7 @@ struct archive {
     struct change_header newest; /* the newest intact change file; all zero if the archive is empty */
     struct catalog catalog;      /* from the newest change file */
     uint64_t last_number; /* the highest file number; above newest.number if the last files are corrupt or missing */
-    uint64_t end_marker;  /* number of the highest authentic end marker; 0 if there is none */
+    uint64_t end_marker;  /* the N of the highest authentic end-N marker; 0 if there is none */
     uint64_t stray_count; /* objects that are named like archive objects, but don't belong to this archive */
 
     struct listed_object *listing; /* sorted by name */
@@ -62,7 +62,7 @@ struct archive {
     struct archive_cache *cache;
 };
 
-/* Returns true if the archiver must write ARCHIVE_ID_NAME. */
+/* Returns true if the archive-id object is missing or corrupt, so that the archiver must write it. */
 static inline bool archive_lacks_id_marker(const struct archive *archive)
 {
     return archive->id_marker == ID_MARKER_MISSING || archive->id_marker == ID_MARKER_CORRUPT;
@@ -98,8 +98,8 @@ enum error archive_read_object(struct archive *archive, struct archive_object ob
    ERR_CORRUPT_FILE. */
 enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem);
 enum error archive_fail_missing(struct archive *archive, struct archive_object object);
-/* Call this after ERR_CORRUPT_FILE. Returns true if the object is missing only because it has expired since the scan.
-   Each call scans the target, so avoid calling it for many files. */
+/* Call this after ERR_CORRUPT_FILE. Returns true if archive->missing was removed by the retention policy since the
+   scan, and so isn't corruption. Each call rescans the whole archive, so avoid calling it for many files. */
 bool archive_has_expired(const struct archive *archive);
 
 /* Refreshes archive->listing without rescanning the archive. */
@@ -133,7 +133,7 @@ struct archive_check {
     /* Restorable ranges: each is an intact base backup plus the intact change files after it. */
     struct archive_spans spans;
     struct archive_spans untimed; /* ranges that can be restored by revision, but not by time */
-    const char *gap_after;        /* static text: why the last span stops before the archive's end; or NULL */
+    const char *gap_after; /* static text: why the last restorable range stops before the archive's end; or NULL */
     uint64_t file_count, size_bytes;
     struct buffer corruption; /* one line for each corrupt object, up to ARCHIVE_CORRUPT_FILES_MAX */
     uint64_t corrupt_count;

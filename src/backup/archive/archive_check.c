@@ -15,8 +15,8 @@ struct archive_checker {
     uint64_t total_bytes;
     size_t next_backup;                    /* index of the first base backup that hasn't been read */
     const struct base_backup *last_backup; /* the newest intact base backup so far */
-    /* The kind of span (restorable range) that the next change file extends. After a clock step, the revisions
-       continue, but their timestamps are unusable. */
+    /* Which kind of restorable range the next change file extends. EXTENDS_UNTIMED follows a step of the archiver's
+       clock: the changes can still be restored by revision, but not by time. */
     enum { EXTENDS_NOTHING, EXTENDS_SPAN, EXTENDS_UNTIMED } extends;
 };
 
@@ -77,8 +77,8 @@ static void begin_span(struct archive_checker *archive_checker, const struct bas
     archive_checker->extends = EXTENDS_SPAN;
 }
 
-/* Ends the current span at a corrupt file. If the last base backup is newer than the changes read so far, it can be
-   restored without them, so it gets a span of its own. */
+/* Ends the current span (restorable range) at a corrupt file. If the last base backup is newer than the changes read so
+   far, that backup can still be restored by itself, so it gets a span of its own. */
 static void end_span_at_corruption(struct archive_checker *archive_checker)
 {
     static const char gap[] = "a file is corrupt or missing";
@@ -170,8 +170,9 @@ static enum error check_objects(struct archive_checker *archive_checker)
         has_previous = error == ERR_OK;
         if ((error = record_corrupt_object(archive_checker, error)) != ERR_OK) return error;
         if (is_unlinked) {
-            /* The checksum link may be broken because the previous file was replaced. This file may then be intact, and
-               a base backup may start at it. */
+            /* The read may have failed only because the previous file was replaced, which breaks the checksum link.
+               Read this file again without checking the link: it may be intact, and a base backup's replay may start at
+               it. */
             end_span_at_corruption(archive_checker);
             has_previous = archive_read(archive, number, NULL) == ERR_OK;
         }

@@ -9,11 +9,11 @@
 
 /* A change file is written early once this many bytes of changes are buffered. */
 #define EARLY_WRITE_BYTES (16u << 20)
-/* A change file that another archiver should write counts as overdue this long after it was due. */
+/* A change file that another archiver should have written counts as overdue once it is this late. */
 #define OVERDUE_MS 2000u
-/* If the cluster is at least this many revisions ahead of its archive, assume that it was restored with a revision
-   bump. This test works even if the cluster doesn't report its log index. etcd's documentation suggests a bump of one
-   billion. */
+/* If the cluster is at least this many revisions ahead of its archive, assume that it was restored from a backup with
+   --bump-revision. etcd's documentation suggests a bump of one billion. This heuristic works even if the cluster
+   doesn't report its Raft log index. */
 #define REVISION_BUMP_MIN 500000000u
 #define CLOCK_WARNING_MS 3600000u
 /* If no archiver ran for longer than this, the gap in the timestamps can't be distinguished from a forward step of the
@@ -98,10 +98,14 @@ static bool is_clock_far_after_head(const struct archiver *archiver)
     return archiver->now.wall_ms > head->position.cutoff_ms + head->heartbeat_ms + DOWNTIME_MS_MAX;
 }
 
-/* An archiver that starts usually begins writing at once, because the previous archiver may have crashed. But an
-   archiver with a wrong clock must not displace an active one, or the archive would get wrong timestamps. So if the
-   local clock disagrees with the newest change file, this archiver starts as a standby, unless the file's interval
-   would make the wait long. */
+/*
+ * Returns true if a newly started archiver should write immediately instead of standing by. Usually it should, because
+ * the previous archiver may have crashed.
+ *
+ * The exception is a local clock that disagrees with the newest change file. This clock may be wrong, so this archiver
+ * must not displace an active one. The exception doesn't apply if the previous archiver has stopped, or if its
+ * --interval is so long that a takeover would be slow.
+ */
 static bool takes_over_at_once(const struct archiver *archiver)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -245,8 +249,9 @@ static void reject_cluster(struct archiver *archiver, const struct feed_status *
     }
 }
 
-/* After `etcdutl snapshot restore --bump-revision --mark-compacted`, a cluster has the same id, and appears to have
-   been compacted. Unlike after a real compaction, its Raft log is too short to have produced the missing revisions. */
+/* Returns true if the cluster was restored with `etcdutl snapshot restore --bump-revision --mark-compacted`. Such a
+   cluster keeps its id, and appears to have been compacted. The difference is that its Raft log is too short to have
+   produced the revisions that the archive lacks. */
 static bool is_revision_bump(const struct archiver *archiver, const struct feed_status *feed)
 {
     const struct archive_position *position = &archiver->archive->newest.position;
@@ -254,9 +259,9 @@ static bool is_revision_bump(const struct archiver *archiver, const struct feed_
     return feed->log_start_revision > position->revision || missed >= REVISION_BUMP_MIN;
 }
 
-/* Handles a cluster that can't continue the newest change file. Two running clusters may have the same id, so the
-   archive may belong to the other cluster. Therefore, even after a compaction, this archiver starts a new chain only if
-   no other archiver is writing to the archive. */
+/* Handles a cluster whose changes can't be appended to the archive, because its history differs or was compacted. Even
+   an apparent compaction may mean that the archive belongs to another running cluster with the same id. Therefore this
+   archiver starts a new chain of change files only if no other archiver is writing. */
 static void step_diverged(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -393,7 +398,8 @@ static void build_change_file(struct archiver *archiver)
         .timeline = MAX(previous->timeline, 1) + (archiver->begins_chain && archiver->cause == CHAIN_OTHER_CLUSTER),
         .uptime_ms = archiver_archive_uptime_ms(archiver),
         .interval_ms = interval_ms,
-        /* The heartbeat interval grows with the time since the last change. */
+        /* While the cluster is idle, files are written less often: the heartbeat interval grows with the time since the
+           last change. */
         .heartbeat_ms = MAX(interval_ms, MIN(now_ms - archiver->changed_ms, ARCHIVE_HEARTBEAT_MS)),
     };
     if (previous->number == archive->last_number) memcpy(head->previous, previous->checksum, sizeof head->previous);
@@ -406,7 +412,8 @@ static void build_change_file(struct archiver *archiver)
     }
     archiver->write.expires = archiver->may_expire && retention_apply(&archiver->options->retention, head->uptime_ms,
                                                                       archiver->boundary, &catalog);
-    /* Discard the pending base backup: it may have come from a restored cluster with the same id. */
+    /* If the cluster's history has diverged, discard the pending base backup. It may have been downloaded from a
+       restored cluster with the same id. */
     if (feed.state == FEED_OTHER_HISTORY) archiver->has_backup = false;
     archiver->write.lists_backup = add_backup_to_catalog(archiver, head, &catalog);
     archiver->write.built_ms = now_ms;
@@ -431,8 +438,8 @@ static enum error create_marker(struct archive *archive, const char *name, struc
     return error;
 }
 
-/* Pins the target (see target_pin). Returns ERR_PRECONDITION if the change file that this archiver read last is now
-   missing or different. */
+/* Prepares a write: pins the storage directory (see target_pin), and checks that it still holds the expected archive.
+   Returns ERR_PRECONDITION if the newest known change file is now missing or different. */
 static enum error pin_known_archive(struct archive *archive)
 {
     enum error error = target_pin(archive->target, archive->text);
@@ -470,7 +477,8 @@ static void create_identity(struct archiver *archiver)
     }
 }
 
-/* Writes an end marker if one is due, so that readers can detect removal of the newest files. A failure isn't fatal. */
+/* Writes an end marker (end-N) if one is due. It records that change file N exists, so that readers can detect removal
+   of the newest files. A failure isn't fatal. */
 static void write_end_marker(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -507,7 +515,8 @@ static void write_change_file(struct archiver *archiver)
         return;
     }
     if (error != ERR_OK && error != ERR_EXISTS) {
-        /* Run the maintenance job now. It may free space, and it shows whether a restore would fail too. */
+        /* On a new kind of storage error, schedule the maintenance job now. The job may free space, and its audit shows
+           whether the archive can still be read. */
         if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
         archiver_record_target_failure(archiver, "can't write a change file; retrying", error);
         return;
@@ -515,8 +524,8 @@ static void write_change_file(struct archiver *archiver)
 
     if (!follow_archive(archiver)) return;
     if (archive->newest.number < archiver->write.head.number) {
-        /* The listing lacks the new file, but may be temporarily stale. The file is lost only if it can't be read
-           either. */
+        /* The upload succeeded, but the listing lacks the new file. Listings can lag, so read the file directly: it is
+           lost only if that read doesn't find it either. */
         error = archive_read_object(archive, archive_object_of(OBJECT_CHANGES, archiver->write.head.number));
         bool is_lost = error == ERR_CORRUPT_FILE && archive->missing.kind != OBJECT_UNKNOWN;
         snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but %s", archive->location, name,

@@ -13,18 +13,19 @@
 #define REOPENS_MAX 4u
 /* If the wall clock shifts by more than this relative to the monotonic clock, it was stepped. */
 #define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
-/* A longer gap between two clock readings may be a jump of both clocks, so it isn't counted as uptime. */
+/* If two consecutive clock readings are further apart than this, both the wall clock and the monotonic clock may have
+   jumped, so the gap isn't counted as uptime. */
 #define UPTIME_STEP_MS_MAX 60000u
-/* The period between audits grows with the number of objects in the archive, and the period between scrubs with its
-   size. This keeps their traffic constant. */
+/* Audits (which list the archive) become less frequent as the number of objects grows. Scrubs (which read the objects)
+   become less frequent as their size grows. This keeps the storage traffic constant. */
 #define AUDIT_OBJECTS_PER_PERIOD 250u
 #define AUDIT_PERIOD_MS_MAX 300000u
-/* If audits keep failing for this long, no revision is reported as safe. */
+/* If audits of the archive keep failing for this long, no revision is reported as restorable. */
 #define AUDIT_FAILURE_MS_MAX 10000u
 #define SCRUB_BYTES_PER_INTERVAL 16384u
 #define SCRUB_PERIOD_MS_MAX 86400000u
-/* The pause after a base backup is a multiple of the backup's duration. Changes to users and roles trigger base
-   backups, and must not cause a constant load. */
+/* After a base backup, the next one waits for a minimum pause plus a multiple of the backup's duration. Otherwise,
+   frequent changes to users and roles, each of which triggers a base backup, would cause a constant load. */
 #define BACKUP_PAUSE_MS_MIN 1000u
 #define BACKUP_PAUSE_FACTOR 4u
 #define JOB_RETRY_MS_MAX 60000u
@@ -142,8 +143,8 @@ void archiver_record_probe(struct archiver *archiver, const struct feed_status *
     struct cluster_probe probe = {feed->cluster.monotonic_ms, feed->cluster.id, feed->cluster.revision};
     struct cluster_probe *last = &archiver->probes[(archiver->probe_count - 1) % PROBES_MAX];
     if (probe.monotonic_ms > last->monotonic_ms && probe.revision < last->revision) {
-        /* The revision has decreased, so the cluster was restored or wiped. It may reach the verified revision again
-           with different changes, so discard the verification. */
+        /* The cluster's revision has decreased, so the cluster was restored or wiped. It may reach the archive's
+           revision again with different changes, so stop assuming that the archive matches its history. */
         archiver->verified = (struct change_header){0};
         memset(archiver->probes, 0, sizeof archiver->probes);
         *last = probe;
@@ -203,7 +204,8 @@ void archiver_update_problem(struct archiver *archiver)
     const struct retry *retries[] = {&archiver->retry, &archiver->reopen_retry, &archiver->backup_slot.retry,
                                      &archiver->maintenance_slot.retry};
     for (size_t i = 0; i < ARRAY_COUNT(retries); i++) {
-        /* An isolated failure is only logged, and shouldn't raise an alert. */
+        /* Report only errors that have repeated until the retry pause reached RETRY_PAUSE_MS_MAX. An isolated failure
+           shouldn't raise an alert. */
         if (retries[i]->error == ERR_OK || retries[i]->pause_ms < RETRY_PAUSE_MS_MAX) continue;
         snprintf(problem, ERROR_TEXT_BYTES, "%s", retries[i]->text);
         return;
@@ -284,8 +286,9 @@ void archiver_start_due_jobs(struct archiver *archiver)
         backup != NULL && (backup->first_file != archiver->intact_backup || now_ms >= archiver->scrub_at_ms);
     maintenance_slot->job.maintenance.frees_space = frees_space;
     maintenance_slot->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
-    /* An archiver may add a base backup to the catalog only if it has written every change file since that backup
-       started. */
+    /* Tell the job which uploaded base backups can never enter the catalog, and so may be removed. An archiver adds a
+       backup only if it has written every change file since that backup started. So if this archiver wrote the newest
+       file, no other archiver can still add a backup that started earlier. */
     bool has_pending_backup = backup_slot->is_running || archiver->has_backup;
     maintenance_slot->job.maintenance.first_pending_backup =
         !archiver_wrote_head(archiver)
@@ -379,8 +382,8 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
         break;
     }
 
-    /* An audit checks the newest known change file, but doesn't advance to newer ones. So it can replace the periodic
-       read-back only on the archiver that writes the files. */
+    /* On the archiver that writes, a successful audit counts as the periodic read-back of the newest change file. On a
+       standby it doesn't, because an audit doesn't advance to the files that another archiver has added. */
     if (job->maintenance.is_writer)
         archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintenance_slot.started_ms);
     archiver->status.size_bytes = job->maintenance.size_bytes;

@@ -15,7 +15,8 @@
 #define END_MARKER_INTERVALS 10u
 #define AUDIT_INTERVALS 10u
 #define READ_BACK_INTERVALS 15u
-/* The number of cluster probes that are remembered. Up to three are stored in each --interval. */
+/* How many results of probes (periodic reads of the cluster's revision) are remembered. Up to three are stored per
+   --interval. */
 #define PROBES_MAX 64u
 
 /* The result of a probe, which is a linearizable read: at `monotonic_ms`, the cluster's revision was at most
@@ -40,7 +41,7 @@ struct job_slot {
     struct retry retry;
 };
 
-/* Times are monotonic, unless they come from a change file. The "head" is the newest change file. */
+/* Times are monotonic, unless they come from a change file. In field names, "head" means the newest change file. */
 struct archiver {
     const struct archiver_options *options;
     struct archiver_port *port;
@@ -69,8 +70,10 @@ struct archiver {
     uint64_t read_back_ms;
     struct change_header verified; /* the newest change file that is known to match the cluster's history */
     uint64_t verified_ms;
-    uint64_t complete_ms; /* the archive up to `verified` has every change from before this time; 0 if unknown */
-    /* The base backups that a scrub last found intact and broken, identified by their first_file; 0 for none. */
+    /* The change files up to `verified` contain every change from before this time; 0 if unknown. */
+    uint64_t complete_ms;
+    /* The base backup that the maintenance job last found restorable, and the one that it last found broken. Each is
+       identified by its first_file; 0 for none. */
     uint64_t intact_backup, broken_backup;
 
     /* Used in VERIFYING, DIVERGED and STANDBY. */
@@ -132,19 +135,21 @@ void archiver_record_target_failure(struct archiver *archiver, const char *event
 
 void archiver_reset_retry(struct retry *retry);
 
-/* Records a successful storage request. After an outage, also cancels the backoff of the maintenance job, since
-   reporting a safe point may require a successful audit. */
+/* Records a successful storage request. If this ends an outage, the maintenance job may retry immediately, since no
+   revision may be reported as restorable until its audit succeeds. */
 void archiver_record_target_success(struct archiver *archiver);
 
-/* Returns true if `position` includes `revision`, and has version `users` of the users and roles. */
+/* Returns true if `position` is at or after `revision`, and its version of the users and roles equals `users`. If
+   `users` is 0 (unknown), only the revision is compared. */
 bool archive_position_covers(const struct archive_position *position, uint64_t revision, uint64_t users);
 
-/* Stores the result of the change feed's latest probe, unless it was sent less than `spacing_ms` after the previous
-   stored probe. */
+/* Remembers the result of the latest probe, which is a periodic read of the cluster's revision. A new revision is
+   skipped if its probe was sent less than `spacing_ms` after the previous remembered one. */
 void archiver_record_probe(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms);
 
-/* Records that the newest change file matches the cluster's history. The file's age is derived from this process's
-   probes, because the file's timestamps may come from another host's clock. */
+/* Records that the newest change file matches the cluster's history, and computes the time up to which the archive is
+   complete. That time comes from this process's own reads of the cluster's revision, because the file's timestamps may
+   come from another host's clock. */
 void archiver_mark_verified(struct archiver *archiver);
 
 void archiver_update_safe_point(struct archiver *archiver, const struct feed_status *feed);

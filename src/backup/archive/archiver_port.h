@@ -1,8 +1,9 @@
 /*
- * archiver_port.h - the interface between the archiver's core (archiver.h) and its host: options, port and status.
+ * archiver_port.h - the interface between the archiver's state machine (archiver.h) and the code that runs it: options,
+ * port and status.
  *
- * The port provides everything that the core needs except storage. archiver_service.c implements it with threads and a
- * real cluster, and the simulator with a model.
+ * The port provides everything that the state machine needs except storage. archiver_service.c implements it with
+ * threads and a real cluster, and the simulator with a model.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
@@ -18,8 +19,10 @@ struct archiver_options {
     const char *location; /* the target's path or URL, for messages */
     struct retention retention;
     uint64_t copy_interval_ms;
-    uint64_t interval_ms;      /* from 1 s to ARCHIVE_INTERVAL_MS_MAX */
-    uint64_t new_timeline;     /* the only timeline that this archiver may start; 0 for none */
+    uint64_t interval_ms; /* from 1 s to ARCHIVE_INTERVAL_MS_MAX */
+    /* --new-timeline: the number of the timeline (layout.h) that this archiver may start for a restored or replaced
+       cluster; 0 for none */
+    uint64_t new_timeline;
     uint32_t merge_file_count; /* from 2 to ARCHIVE_MERGED_FILES_MAX */
 };
 
@@ -32,15 +35,15 @@ struct archiver_clocks {
 struct archiver_port {
     /* Background jobs also call read_clocks and download_snapshot, so these two must be thread-safe. */
     struct archiver_clocks (*read_clocks)(struct archiver_port *port);
-    /* Appends a snapshot with all acknowledged writes to `out`. Fails if the responding node isn't in cluster
-       `cluster_id`. Returns ERR_NO_PERMISSION for a permanent error. */
+    /* Downloads a snapshot of the cluster that includes all acknowledged writes, and appends it to `out`. Fails if the
+       responding node isn't in cluster `cluster_id`. Any permanent error is returned as ERR_NO_PERMISSION. */
     enum error (*download_snapshot)(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
                                     char text[static ERROR_TEXT_BYTES]);
 
     uint64_t (*random)(struct archiver_port *port);
 
-    /* These operate on the change feed. They call change_feed_reset, set its clock_offset_ms, and call
-       change_feed_take, respectively. */
+    /* Access to the change feed (change_feed.h): reset_feed calls change_feed_reset, set_clock_offset sets the feed's
+       clock_offset_ms, and read_feed calls change_feed_take. */
     void (*reset_feed)(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position);
     void (*set_clock_offset)(struct archiver_port *port, int64_t offset_ms);
     struct feed_status (*read_feed)(struct archiver_port *port, struct buffer *records);
@@ -73,8 +76,8 @@ struct archiver_status {
     enum backup_report_kind safety; /* VERIFYING, SAFE or UNRESTORABLE */
     bool is_writer;
 
-    /* The safe point: the newest revision that is known to be restorable. All 0 if there is none. The fields keep their
-       values while a new chain waits for its first base backup. */
+    /* The safe point: the newest revision that is known to be restorable, and its timeline (layout.h). Both are 0 if
+       there is none. After a gap in the archive, they keep their old values until the next base backup is complete. */
     uint64_t safe_revision, safe_timeline;
     int64_t safe_monotonic_ms; /* every change from before this time can be restored */
     uint64_t backup_ms;        /* Unix time of the base backup that a restore of safe_revision would use */

@@ -23,21 +23,23 @@
 /* ---- the feed client ---- */
 
 /*
- * The feed client supplies a change feed (change_feed.h) from a real cluster: one watch of all keys, two probes per
- * second, and the TTLs of leases. It switches to another endpoint if a node stops responding. It writes no keys, and
- * uses only etcd's API.
+ * The feed client supplies a change feed (change_feed.h) from a real cluster. It watches all keys, sends two probes
+ * (linearizable reads) per second, and queries the TTLs of leases. It switches to another endpoint if a node stops
+ * responding. It writes no keys, and uses only etcd's API.
  *
- * The client runs as background work of the session. Any thread may call its functions, except feed_client_new,
- * feed_client_free and feed_client_report_now.
+ * The client runs as background work of the client session (session.h). Any thread may call its functions, except
+ * feed_client_new, feed_client_free and feed_client_report_now.
  */
 
-/* If more bytes of changes than this are buffered, the watch is closed. It later resumes from the cluster's history. */
+/* If more bytes of changes than this are buffered, the watch is closed. Once the buffer has drained, a new watch
+   resumes at the same revision. */
 #define FEED_CLIENT_BYTES_MAX (64u << 20)
 
 #define TICK_INTERVAL (50 * TIME_NS_PER_MS)
 #define PROBE_INTERVAL (500 * TIME_NS_PER_MS)
 #define REOPEN_PAUSE (100 * TIME_NS_PER_MS)
-/* etcd logs each AuthStatus request, so it is sent less often than a probe. */
+/* How often AuthStatus is requested, to detect changes to users and roles. The interval is long because etcd logs each
+   such request. */
 #define USERS_INTERVAL (2 * TIME_NS_PER_S)
 #define STATUS_INTERVAL (60 * TIME_NS_PER_S)
 #define REQUEST_TIMEOUT (10 * TIME_NS_PER_S)
@@ -62,7 +64,8 @@ struct feed_client {
     struct client *client;
     struct logger *logger;
 
-    /* Held during each tick and each callback. Other threads use only the fields up to `watch_rejection`. */
+    /* Held during each tick and each callback. It protects the fields from `feed` to `watch_rejection`, which are the
+       only ones that other threads use. */
     pthread_mutex_t lock;
     struct change_feed feed;
     bool was_reset;                /* the feed was reset, so the watch and the probe in flight are out of date */
@@ -268,7 +271,8 @@ static void feed_client_users_message(void *user, struct bytes message)
 {
     struct feed_client *feed_client = user;
     const Etcdserverpb__AuthStatusResponse *response = feed_client_unpack(feed_client, ETCD_AUTH_STATUS, message);
-    /* etcd's auth revision doesn't change when authentication is enabled, so include that flag. */
+    /* Turning authentication on doesn't change etcd's auth revision, so combine the revision with the `enabled`
+       flag. */
     feed_client->users = response != NULL ? 2 * response->authrevision + (response->enabled != 0) : 0;
 }
 
@@ -311,7 +315,8 @@ static void feed_client_lease_closed(void *user, const struct client_outcome *ou
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
     feed_client->lease_requests--;
-    /* Clear the cache of known leases, so that the next put with this lease triggers another TTL query. */
+    /* If the TTL query failed, clear the cache of known leases, so that the next put with this lease triggers another
+       query. */
     if (outcome->error != ERR_OK) feed_client->known_leases_until = 0;
     pthread_mutex_unlock(&feed_client->lock);
 }
@@ -414,7 +419,8 @@ static void cancel_call(struct client_call **call)
     *call = NULL;
 }
 
-/* Closes the watch. A new watch is opened only after another probe has confirmed the cluster's identity. */
+/* Closes the watch. A new watch is opened only after a probe (a linearizable read) has confirmed the cluster's identity
+   again. */
 static void feed_client_close_watch(struct feed_client *feed_client)
 {
     cancel_call(&feed_client->watch);
@@ -578,7 +584,8 @@ struct archiver_service {
 static struct archiver_clocks service_read_clocks(struct archiver_port *port)
 {
     (void)port;
-    /* Retry if the thread was descheduled between the two readings, which would be mistaken for a clock step. */
+    /* Retry if the thread was descheduled between reading the two clocks. The delay would be mistaken for a step of the
+       wall clock. */
     for (;;) {
         struct timespec wall;
         uint64_t monotonic_ms = feed_client_monotonic_ms();
@@ -718,8 +725,8 @@ static struct archiver_status read_service_status(struct archiver_service *servi
     return status;
 }
 
-/* Returns the age of the newest restorable point. If there is none, returns the time since startup, so that one alert
-   rule covers both cases. */
+/* Returns the age of the newest restorable point. If nothing is restorable yet, returns the time since startup, so that
+   an alert on this age also fires if the archive never becomes restorable. */
 static uint64_t safe_age_ms(const struct archiver_service *service, const struct archiver_status *status,
                             uint64_t monotonic_ms)
 {

@@ -23,8 +23,8 @@ struct archiver_service_options {
 
 struct archiver_outcome {
     bool has_failed;
-    /* A thread is blocked in I/O, and still uses the options. The caller must end the process with _exit, which can't
-       harm the archive. */
+    /* If set, a thread is still blocked in I/O and still uses the options, so the caller must end the process with
+       _exit. Exiting can't corrupt the archive. */
     bool must_exit;
     char text[ERROR_TEXT_BYTES]; /* the error message */
 };

@@ -203,8 +203,8 @@ enum error base_backup_store(struct archive *archive, const struct scratch_file 
     close(compressed.fd);
     if (error != ERR_OK && error != ERR_EXISTS) return error;
 
-    /* Remove a corrupt upload. The next attempt may produce the same content and therefore the same name, and objects
-       can't be overwritten. */
+    /* Read the upload back, and remove it if it is corrupt. Objects can't be overwritten, so it would block a retry
+       that produces the same content and therefore the same name. */
     error = base_backup_verify(archive, backup);
     if (error == ERR_CORRUPT_FILE) target_remove(archive->target, name, ignored);
     return error;

@@ -33,8 +33,8 @@ static bool feed_is_active(const struct change_feed *feed)
     return feed->status.state == FEED_VERIFYING || feed->status.state == FEED_FOLLOWING;
 }
 
-/* Returns the timestamp for `monotonic_ms`. Timestamps within a chain never decrease: if the clock offset is corrected
-   slightly backward, they stay constant until the clock catches up. */
+/* Converts `monotonic_ms` to a Unix timestamp for the archive. The results never decrease: if the clock offset is
+   corrected slightly backward, they stay constant until the clock catches up. */
 static uint64_t next_timestamp(struct change_feed *feed, uint64_t monotonic_ms)
 {
     int64_t now_ms = (int64_t)monotonic_ms + feed->clock_offset_ms;
@@ -82,8 +82,9 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     feed->may_watch = true;
     if (users != 0) position->users = users;
 
-    /* After a reconnect, a matching revision proves nothing, because a restored cluster may happen to be at the same
-       revision. Only the events of the new watch can reveal a different history. */
+    /* After a reconnect, the probe's revision may equal the archive's by coincidence, even though the cluster was
+       restored. So don't count the archive as up to date until the new watch has had time to reveal a different
+       history. */
     bool has_waited = feed->watch_created_ms != 0 && probe.monotonic_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
     bool is_in_doubt = status->state == FEED_FOLLOWING && revision == position->revision && !has_waited &&
                        (feed->watch_created_ms == 0 || feed->expects_repeat);
@@ -153,8 +154,9 @@ static void append_watch_events(struct change_feed *feed, struct bytes response,
             change_append_times(&feed->records, after_ms, seen_ms);
         }
 
-        /* A compaction at this revision may drop its deletions, but not its puts, so the digest covers only the puts if
-           there are any. Release 0.4 hashed all events. */
+        /* Compute a digest of this revision's events, to recognize the revision if a later watch resends it. A
+           compaction at this revision may drop its deletions but not its puts, so the digest covers only the puts if
+           there are any. A digest from release 0.4 covers all events, so `of_all` is accepted too. */
         uint32_t of_puts = 0, of_all = 0;
         for (; more && change.revision == revision; more = next_watch_event(&reader, &event, &change)) {
             of_all = crc32c(of_all, event.data, event.size);

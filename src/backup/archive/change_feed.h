@@ -18,7 +18,7 @@
 #include "backup/archive/change_file.h"
 
 enum feed_mode {
-    FEED_IDLE,   /* sends only probes */
+    FEED_IDLE,   /* no watch; the caller only sends probes (linearizable reads) */
     FEED_RESUME, /* continues after the given position */
     FEED_SKIP,   /* starts at the cluster's current revision, which must not be below the given position */
 };
@@ -41,8 +41,9 @@ struct feed_status {
         uint64_t id, revision, users;
         uint64_t monotonic_ms; /* when the probe was sent */
     } cluster;
-    /* A lower bound for the revision at which the cluster's Raft log began; 0 if unknown. The caller sets it after
-       FEED_COMPACTED to the revision minus the log index, since each log entry creates at most one revision. */
+    /* A lower bound for the revision at which the cluster's Raft log began; 0 if unknown. After FEED_COMPACTED, the
+       caller computes it as the cluster's revision minus its log index. That is a lower bound because each log entry
+       creates at most one revision. */
     uint64_t log_start_revision;
     bool awaits_log_start;
 };

@@ -14,9 +14,9 @@
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
 #define VERSION_0_4 1u
-/* Release 0.4 recorded no uptime, so the age of its base backups must be estimated. The lower of two estimates is used:
-   one from the timestamps, and one from the number of later change files. With few exceptions, 0.4 wrote those files at
-   least 900 ms apart. */
+/* Release 0.4 didn't record the archivers' uptime, by which retention measures age. So the age of its base backups is
+   the lower of two estimates: the difference of the timestamps, and the number of later change files times
+   FILE_MS_MIN_0_4. The latter is conservative, since release 0.4 rarely wrote files less than 900 ms apart. */
 #define UPTIME_MS_0_4 (UINT64_C(1) << 40)
 #define FILE_MS_MIN_0_4 500u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
@@ -27,8 +27,8 @@ const char change_file_unknown_format[] = "its format is too new for this versio
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
-/* Describes a u64 field of a struct, and its maximum valid value. The tables below list the fields in file order.
-   Format version 1 has only the first NUMBER_COUNT_0_4 fields of each table. */
+/* Describes a u64 field of a struct, and its maximum valid value. The tables below list the fields in file order. Files
+   written by release 0.4 have only the first NUMBER_COUNT_0_4 fields of each table. */
 struct number {
     size_t offset;
     uint64_t max;
@@ -73,7 +73,8 @@ static const struct number backup_numbers[] = {
     {BACKUP(until_revision), ARCHIVE_REVISION_MAX},
     {BACKUP(ends_with_clock_step), 1},
 };
-#define NUMBER_COUNT_0_4 10u /* the number of fields that format version 1 has in each table */
+/* Files written by release 0.4 have only this many fields of header_numbers and of backup_numbers. */
+#define NUMBER_COUNT_0_4 10u
 #define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
 
 const char *chain_cause_text(enum chain_cause cause)
@@ -311,7 +312,8 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
     return check_records(head, out->records);
 }
 
-/* Derives the fields that release 0.4 didn't record. A chain is assumed to end where the next one starts. */
+/* Derives the catalog fields that release 0.4 didn't record. Each chain of change files is assumed to end at the time
+   that the next one starts. */
 static void complete_catalog_0_4(const struct change_file *file, struct catalog *catalog)
 {
     const struct change_header *head = &file->head;
@@ -375,7 +377,8 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
     if (reader_u32(&reader) != PACK_MAGIC) return "it isn't a change file";
     if (reader_u32(&reader) != VERSION) return change_file_unknown_format;
 
-    /* ZSTD_CONTENTSIZE_UNKNOWN and ZSTD_CONTENTSIZE_ERROR are larger than any `bytes_max`. */
+    /* If zstd can't determine the size, it returns ZSTD_CONTENTSIZE_UNKNOWN or ZSTD_CONTENTSIZE_ERROR. Both exceed any
+       `bytes_max`, so the size check rejects them too. */
     struct bytes frame = reader_bytes(&reader, reader_left(&reader));
     unsigned long long size = ZSTD_getFrameContentSize(frame.data, frame.size);
     if (size == 0 || size > bytes_max) return "its uncompressed size is invalid";

@@ -31,17 +31,19 @@
 #include "backup/archive/layout.h"
 #include "base/bytes.h"
 
-/* A file holds at most the feed's buffered changes, plus one watch response of the maximum size. */
+/* The size limit of a change file. It fits the archiver's full buffer of changes, plus one watch response of the
+   maximum size. */
 #define CHANGE_FILE_BYTES_MAX ((size_t)1280 << 20)
 
-/* Leaves headroom for the revision bump of a restore. */
+/* The highest valid revision. It is far below INT64_MAX, so that a restore can still bump the revision. */
 #define ARCHIVE_REVISION_MAX ((uint64_t)1 << 62)
 
 /* The longest time between two change files on an idle cluster, unless --interval is longer. */
 #define ARCHIVE_HEARTBEAT_MS 60000u
 #define ARCHIVE_INTERVAL_MS_MAX 3600000u
 
-/* Why a chain was started. These values are part of the file format. */
+/* Why the archiver started a new chain, which is a gapless series of change files (layout.h). These values are part of
+   the file format. */
 enum chain_cause {
     CHAIN_FIRST,
     CHAIN_COMPACTED,
@@ -75,8 +77,9 @@ struct change_header {
     /* The total time that archivers have been running since the archive was created. Retention uses only this time: it
        can lag behind real time, but a wrong clock can't advance it. */
     uint64_t uptime_ms;
-    uint64_t interval_ms;  /* the archiver that wrote this file stores each change within this time */
-    uint64_t heartbeat_ms; /* that archiver writes its next file within this time, if it can reach the cluster */
+    uint64_t interval_ms; /* --interval of the archiver that wrote this file: it stores each change within this time */
+    /* The archiver that wrote this file writes the next one within this time, if it can reach the cluster. */
+    uint64_t heartbeat_ms;
 
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES]; /* checksum of the previous change file; zeros if unknown */
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* checksum of this file; set by encoding and decoding */
@@ -87,7 +90,7 @@ struct change_file {
     struct change_header head;
     struct bytes all, records;
     struct bytes catalog; /* for change_file_read_catalog */
-    uint64_t oldest_0_4;  /* in format version 1, the number of the oldest retained file; otherwise 0 */
+    uint64_t oldest_0_4;  /* in a file of release 0.4, the number of the oldest retained file; otherwise 0 */
 };
 
 /* The content of the marker objects archive-id and end-N. */
@@ -108,8 +111,8 @@ struct archive_change {
 /* Returns the cause as a static clause for messages, such as "the archive was empty". */
 const char *chain_cause_text(enum chain_cause cause);
 
-/* Returns true if the file's revisions continue those of the previous chain, so that only the timestamps are
-   discontinuous. */
+/* Returns true if the file's chain (layout.h) was started only because of a clock step or downtime. Its revisions then
+   continue those of the previous chain without a gap. */
 bool change_header_continues_revisions(const struct change_header *head);
 
 /* Decodes an mvccpb.Event, and leaves the times in `out` unchanged. Returns false if the event is malformed. */
@@ -133,7 +136,8 @@ void change_file_encode(struct change_header *head, const struct catalog *catalo
                         struct buffer *out);
 /* Appends a decoded file to the uncompressed content of a pack. */
 void change_file_append(const struct change_file *file, struct buffer *out);
-/* Decodes and validates the next file of a pack's content. */
+/* Decodes and validates the next change file in the uncompressed content of a pack (a changes-N or merged-N-M
+   object). */
 const char *change_file_decode(struct reader *content, struct change_file *out);
 /* Decodes the file's catalog, replacing the content of `out`. */
 void change_file_read_catalog(const struct change_file *file, struct catalog *out);

@@ -68,7 +68,7 @@ static enum error scan_own_archive(struct archive_job *job)
     if (is_own && !catalog_is_obsolete(&archive->catalog, archive_object_of(OBJECT_CHANGES, job->head.number))) {
         error = archive_read(archive, job->head.number, NULL);
         if (error != ERR_OK && error != ERR_CORRUPT_FILE) return error;
-        /* A corrupt file is left for the scrub to report. */
+        /* If the file is corrupt, assume that the archive is the expected one. The scrub will report the corruption. */
         is_own =
             error != ERR_OK || memcmp(archive->file.head.checksum, job->head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
     }
@@ -136,8 +136,8 @@ static enum error audit_archive(struct archive_job *job)
 {
     struct archive *archive = job->archive;
     enum error error = scan_own_archive(job);
-    /* The archiver normally repairs a corrupt last file or a lost id marker first. On a full target, it may be unable
-       to, so those problems must not stop this job from freeing space. */
+    /* If the last file is corrupt or the archive-id object is lost, the job normally stops, so that the archiver
+       repairs the archive first. But repairs need free space, so a job that is freeing space continues. */
     bool is_unexpected = error == ERR_OK && job->maintenance.is_writer && !job->maintenance.frees_space &&
                          (archive->last_number != archive->newest.number || archive_lacks_id_marker(archive));
     if (error == ERR_PRECONDITION || is_unexpected) {
@@ -166,8 +166,8 @@ static enum error audit_archive(struct archive_job *job)
     return ERR_OK;
 }
 
-/* Counts the missing objects that precede the newest base backup. Uses the catalog from this job's scan, so that
-   objects that expired before the listing don't count as missing. */
+/* Counts the missing objects that precede the newest base backup. An object counts only if both `expected` and the
+   freshly scanned catalog retain it, since expired objects are removed on purpose. */
 static uint64_t count_missing(const struct archive *archive, const struct catalog *expected)
 {
     uint64_t count = 0;
@@ -194,8 +194,8 @@ static bool is_known_corrupt(const struct archive_job *job, const struct base_ba
 
 static enum error find_verified_boundary(struct archive_job *job)
 {
-    /* While change files can't be written, an expiry can't be recorded, so the retention boundary may have been
-       verified long ago. Check that its base backup still exists. */
+    /* job->maintenance.boundary is the base backup before which change files may expire. An earlier run verified it,
+       possibly long ago if no change file could be written since. Check that the backup still exists. */
     const struct base_backup *backup = catalog_find(&job->catalog, job->maintenance.boundary);
     if (backup != NULL && !is_backup_listed(job->archive, backup)) job->maintenance.boundary = 0;
 
@@ -231,7 +231,8 @@ static bool remove_object(struct archive_job *job, struct archive_object object)
         job->maintenance.removal.error = error;
         snprintf(job->maintenance.removal.text, ERROR_TEXT_BYTES, "%s", text);
     }
-    /* Attempt no more removals in this run of the job, since each one could wait for a timeout. */
+    /* After a network error, attempt no more removals in this run of the job, since each one could wait for a
+       timeout. */
     if (error == ERR_NETWORK) job->maintenance.removal.failed_count = FAILED_REMOVALS_PER_RUN_MAX;
     return false;
 }
@@ -315,8 +316,9 @@ static enum error collect_singles(struct archive_job *job, uint64_t last, struct
     return ERR_OK;
 }
 
-/* Returns ERR_EXISTS if another archiver has merged any of these files in the meantime. In that case, a file that was
-   just read may be a stale one from a paused archiver (see archive_locate). */
+/* Returns ERR_EXISTS if another archiver has merged any of the files in `merged` in the meantime. The caller must then
+   abandon its merge: a paused archiver may have recreated one of the original files with stale content (see
+   archive_locate). */
 static enum error check_not_merged(struct archive *archive, struct archive_object merged)
 {
     struct target_listing listing;

@@ -57,11 +57,12 @@ struct archive_job {
 
     struct {
         bool scrubs, is_writer;
-        /* The target is full, so remove expired objects without waiting for a change file to record the expiry. */
+        /* The storage is full. Remove expired objects immediately, instead of first recording their expiry in a change
+           file. */
         bool frees_space;
         uint64_t uptime_ms;
-        /* A base backup is abandoned if it isn't in the catalog and its first_file is below this number. 0 if
-           unknown. */
+        /* An uploaded base backup that isn't in the catalog may be removed if its first_file is below this number,
+           because no archiver can still add it. 0 if unknown. */
         uint64_t first_pending_backup;
 
         enum audit_result audit;
@@ -78,7 +79,8 @@ struct archive_job {
 
         /* These fields persist across runs of the job, until the archiver clears them. They identify base backups by
            first_file. */
-        uint64_t boundary; /* the verified retention boundary; 0 if there is none */
+        /* The verified base backup before which change files may expire (retention.h); 0 if there is none. */
+        uint64_t boundary;
         uint64_t corrupt_backups[JOB_CORRUPT_BACKUPS_MAX];
         uint32_t corrupt_backup_count;
     } maintenance;

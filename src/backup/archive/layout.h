@@ -91,7 +91,8 @@ static inline bool archive_owns_backup_id(uint64_t archive_id, uint64_t backup_i
  */
 
 #define ARCHIVE_CHECKSUM_BYTES 32u
-/* A full catalog blocks new base backups; it never causes a deletion. See retention_backup_spacing_ms. */
+/* When the catalog is full, no new base backups are taken; old ones are never deleted to free a slot.
+   retention_backup_spacing_ms keeps the catalog from filling up. */
 #define CATALOG_BACKUPS_MAX 4096u
 
 struct base_backup {
@@ -99,7 +100,7 @@ struct base_backup {
     uint64_t chain;
     uint64_t first_file; /* the first change file to replay; the backup includes the changes of all earlier files */
     uint64_t revision;
-    uint64_t users;                      /* see struct archive_position */
+    uint64_t users;                      /* the version of the users and roles; see struct archive_position */
     uint64_t size_bytes;                 /* the size of the stored object */
     uint64_t started_at_ms, finished_ms; /* the snapshot was taken between these times */
     /* The time and revision of the first change file whose catalog lists this backup. */
@@ -108,7 +109,7 @@ struct base_backup {
     uint64_t plain_bytes; /* uncompressed size; 0 for release 0.4, which didn't compress */
     uint64_t timeline;
     uint64_t cluster_id;       /* 0 if release 0.4 didn't record it */
-    uint64_t listed_uptime_ms; /* see struct change_header */
+    uint64_t listed_uptime_ms; /* change_header.uptime_ms of the first change file whose catalog lists this backup */
     /* The range of change files retained for this backup; kept_from is 0 once they have expired. */
     uint64_t kept_from, kept_to;
     /* Where the backup's chain of change files ends; both 0 while the chain is still being written. */
@@ -135,7 +136,8 @@ const struct base_backup *catalog_find(const struct catalog *catalog, uint64_t f
 
 /* Appends a base backup, and updates the retained ranges. Its first_file must be the highest in the catalog. */
 void catalog_add(struct catalog *catalog, const struct base_backup *backup);
-/* Records the end of the newest chain in each of its base backups. */
+/* Records in each base backup of `chain`, which must be the newest chain, the time and revision at which its change
+   files end. */
 void catalog_end_chain(struct catalog *catalog, uint64_t chain, uint64_t until_ms, uint64_t until_revision,
                        bool by_clock_step);
 
@@ -145,10 +147,11 @@ uint64_t catalog_next_kept(const struct catalog *catalog, uint64_t number);
 uint64_t catalog_previous_kept(const struct catalog *catalog, uint64_t number);
 
 /*
- * Returns true if no reader needs the object, provided that a change file with this catalog has been written. An
- * obsolete object stays obsolete, so an archiver that resumes with an old catalog deletes nothing that is needed. A
- * base backup that isn't in the catalog is obsolete only if the catalog has a later backup, because until then it may
- * still be added.
+ * Returns true if no reader needs the object. The catalog must come from a change file that has been written.
+ *
+ * An obsolete object stays obsolete, so an archiver that resumes with an old catalog deletes nothing that is needed. A
+ * base backup that isn't in the catalog may still be added to it, so it becomes obsolete only once the catalog has a
+ * later backup.
  */
 bool catalog_is_obsolete(const struct catalog *catalog, struct archive_object object);
 

@@ -46,7 +46,7 @@ enum replay_end {
 struct replay {
     struct archive *archive;
     struct archive_state *state;
-    uint64_t revision_max, before_ms; /* the recovery target; UINT64_MAX means no limit */
+    uint64_t revision_max, before_ms; /* the revision or time at which the replay stops; UINT64_MAX means no limit */
     uint64_t timeline, chain;         /* the timeline and chain to restore from; 0 means any */
     bool allows_unlisted_backup;      /* see can_start_from_backup */
     uint64_t revision;
@@ -84,7 +84,7 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
         state->loader = NULL;
         return store_loader_finish(loader) == ERR_OK;
     }
-    default: /* alarms and revision times were valid only at the time of the backup */
+    default: /* drop alarms and revision timestamps, which were valid only at the time of the backup */
         return true;
     }
 }
@@ -160,9 +160,9 @@ static bool replay_change_file(struct replay *replay)
     return fits;
 }
 
-/* A watch reports neither the expiry nor the renewal of leases, so every lease restarts with its full TTL. A lease
-   granted after the base backup is known only from the keys attached to it, and is revoked if none of those keys is
-   left. */
+/* Sets the restored leases' TTLs, and revokes leases that have probably expired. A watch reports neither expiry nor
+   renewal, so every lease restarts with its full TTL. A lease granted after the base backup is known only from the keys
+   attached to it, so it is revoked if none of those keys is left. */
 static void finalize_leases(struct archive_state *state)
 {
     struct buffer expired_ids = {0};
@@ -185,7 +185,8 @@ static const char *format_time_ms(uint64_t time_ms, char out[static CALENDAR_TEX
     return timestamp_format((int64_t)(time_ms / 1000), out);
 }
 
-/* archive->file is the first file of a new chain. Returns true if the replay can continue into that chain. */
+/* Called when archive->file starts a new chain of change files. Returns true if the replay can continue: no revision
+   may be missing between the chains, and the restore must not be by time. */
 static bool enter_next_chain(struct replay *replay)
 {
     const struct change_header *head = &replay->archive->file.head;
@@ -264,10 +265,15 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
 
 /* ---- choosing the timeline, the chain and the base backup ---- */
 
-/* Returns true if the replay may start from this base backup. Normally, the backup must have entered the catalog before
-   the recovery target, so that an upload that finishes between two restores doesn't change their result. If no older
-   backup can be used, it is enough that the backup was taken before the recovery target. That is the case if it is the
-   first of its chain, or if the older ones are expired or corrupt. */
+/*
+ * Returns true if the replay may start from this base backup.
+ *
+ * Normally, the backup must have entered the catalog before the point to restore. Otherwise, an upload that finishes
+ * between two restores could change their result.
+ *
+ * If no older backup can be used, it is enough that the backup's snapshot was taken before that point. This applies to
+ * the first backup of a chain, and if the older backups are expired or corrupt.
+ */
 static bool can_start_from_backup(const struct replay *replay, size_t index)
 {
     const struct base_backup *backup = &replay->archive->catalog.backups[index];
@@ -341,7 +347,8 @@ static bool choose_chain_by_time(struct replay *replay, struct buffer *problem)
     return true;
 }
 
-/* Returns the newest timeline that has the revision, and warns if an older one has it too. */
+/* Returns the newest timeline (the history of one cluster, see layout.h) that contains the requested revision. Warns if
+   an older timeline contains it too. */
 static uint64_t choose_timeline_by_revision(const struct replay *replay)
 {
     const struct archive *archive = replay->archive;
@@ -503,7 +510,8 @@ uint64_t archive_state_input_bytes(const struct archive *archive)
     const struct base_backup *backup = catalog_newest(&archive->catalog);
     if (backup == NULL) return 0;
 
-    /* Most changes overwrite existing keys, so the restored data grows much less than the change files do. */
+    /* Cap the contribution of the change files. Most changes overwrite existing keys, so the restored data grows much
+       less than those files do. */
     uint64_t backup_bytes = MAX(backup->plain_bytes, backup->size_bytes);
     return backup_bytes +
            MIN(archive_listed_bytes(archive, backup->first_file, archive->last_number), backup_bytes / 2 + (64u << 20));

@@ -6,13 +6,19 @@
 #define COUNT_DIGITS_MAX 6u
 #define MINUTE_MS UINT64_C(60000)
 #define HOUR_MS (60 * MINUTE_MS)
-/* The catalog's capacity is divided into four equal shares: for base backups taken at any rate, for rate-limited ones,
-   for those that the second and later durations of --keep retain, and for those of earlier timelines. */
+/*
+ * The catalog's capacity is divided into four equal shares:
+ *
+ * - base backups that may be taken at any rate (UNSPACED);
+ * - further ones, which are rate-limited (SPACED);
+ * - those that the second and later durations of --keep retain (SPAN);
+ * - those of earlier timelines.
+ */
 #define UNSPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 #define SPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 #define SPAN_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 
-/* Returns a pointer to the text after the span, or NULL if the span is malformed. */
+/* Parses one duration, such as "4w". Returns a pointer to the text after it, or NULL if it is malformed. */
 static const char *parse_span(const char *text, struct retention_span *out)
 {
     static const char units[] = "smhdw";
@@ -95,9 +101,9 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
     return boundary;
 }
 
-/* Returns true if the second or a later duration of --keep retains this base backup, because it is the first backup of
-   its day, week or other unit. Backups from release 0.4 were already thinned out, so each counts as the first of its
-   unit. */
+/* Returns true if the second or a later duration of --keep retains this base backup. Such a duration retains the first
+   backup of each of its units: 4w retains the first of each week. Release 0.4 had already thinned out its backups, so
+   each of those counts as a first one. */
 static bool represents_unit(const struct retention *retention, const struct base_backup *backup,
                             const struct base_backup *previous, uint64_t uptime_ms)
 {

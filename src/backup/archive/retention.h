@@ -37,14 +37,19 @@ uint64_t retention_parse_duration_ms(const char *text);
 bool retention_parse(const char *text, uint64_t copy_interval_ms, struct retention *out,
                      char problem[static ERROR_TEXT_BYTES]);
 
-/* Returns the retention boundary (the newest base backup that is older than the first span), considering only backups
-   whose first_file is below `below_file`. Returns NULL if there is none, or if no change files would expire. The caller
-   must verify the backup. If it is corrupt, the caller repeats the call to get an earlier one. */
+/*
+ * Returns the retention boundary: the newest base backup that is older than the first duration of --keep. Change files
+ * before it may expire. Returns NULL if there is no such backup, or if no change files would expire.
+ *
+ * Only backups whose first_file is below `below_file` are considered. The caller must verify the result. If it is
+ * corrupt, the caller passes its first_file as `below_file` to get an earlier one.
+ */
 const struct base_backup *retention_boundary(const struct retention *retention, const struct catalog *catalog,
                                              uint64_t uptime_ms, uint64_t below_file);
 
-/* Updates the catalog: expires the change files before the base backup whose first_file is `boundary` (0 for none), and
-   the backups that no span retains. The newest backup never expires. Returns true if the catalog changed. */
+/* Applies the retention policy to the catalog. `boundary` is the first_file of a base backup, or 0; the change files
+   before it expire. Base backups expire if no duration of --keep retains them, except for the newest one. Returns true
+   if the catalog changed. */
 bool retention_apply(const struct retention *retention, uint64_t uptime_ms, uint64_t boundary, struct catalog *catalog);
 
 /* Returns the minimum time between optional base backups, which keeps the catalog from filling up. It is 0 unless the

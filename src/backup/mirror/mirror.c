@@ -62,7 +62,8 @@ static struct session_stream *mirror_history_watch(struct session *source, store
     return session_stream_open(source, ETCD_WATCH, &request.base);
 }
 
-/* Returns the fingerprint of the last change at this revision, or 0 if the source doesn't send it in time. */
+/* Returns the fingerprint (a hash, see mirror_fingerprint) of the source's last change at this revision, or 0 if the
+   source doesn't send the change in time. */
 static uint64_t mirror_history_last_change(struct session *source, store_revision revision)
 {
     if (revision <= 1) return 0; /* the initial revision has no events */
@@ -95,8 +96,8 @@ struct evidence {
     uint64_t missing_count; /* keys of the destination that the source lacks, or has recreated */
 };
 
-/* If the mirror's position lists this key among the newest, checks that its create revision in the source matches.
-   Returns a description of the mismatch, or NULL. */
+/* If the mirror's position lists this key among the most recently created ones, checks that the key still has the
+   recorded create revision in the source. Returns a description of the mismatch, or NULL. */
 static const char *check_newest_key(struct evidence *evidence, const Mvccpb__KeyValue *original)
 {
     const struct mirror_position *position = &evidence->status->position;
@@ -113,8 +114,8 @@ static const char *check_newest_key(struct evidence *evidence, const Mvccpb__Key
     return NULL;
 }
 
-/* Compares a key's versions in the source and the destination; one may be NULL. Returns why they can't belong to the
-   same history, or NULL. */
+/* Compares a key in the source (`original`) with the same key in the destination (`copy`); one of them may be NULL.
+   Returns the reason why they can't belong to the same history, or NULL. */
 static const char *check_key_pair(struct evidence *evidence, const Mvccpb__KeyValue *original,
                                   const Mvccpb__KeyValue *copy)
 {
@@ -181,7 +182,8 @@ static struct session *mirror_history_check(struct session *source, struct sessi
     if (position->last_change != 0 && mirror_history_last_change(source, position->to) == position->last_change)
         return NULL;
 
-    /* Compare at the position's revision if it isn't compacted, since that gives the strongest evidence. */
+    /* First read the source at the revision that was last mirrored, since that gives the strongest evidence. If that
+       revision is compacted, read it at its current revision. */
     struct session *failed = compare_all_keys(source, position->to, destination, status, observer, reason);
     if (failed != source || session_error(source) != ERR_COMPACTED) return failed;
     return compare_all_keys(source, status->source_revision, destination, status, observer, reason);
@@ -189,8 +191,8 @@ static struct session *mirror_history_check(struct session *source, struct sessi
 
 /* ---- the state of a run ---- */
 
-/* With one more operation for the mirror's position, a transaction still fits the default operation limit of etcd and
-   Coracle. */
+/* Each transaction also writes the mirror's position, for a total of 128 operations. That is the default limit of etcd
+   and Coracle. */
 #define BATCH_KEYS_MAX 127u
 #define ATTEMPT_PAUSE TIME_NS_PER_S
 /* How often an idle mirror checks both clusters. Without this check, a wiped destination would stay empty until the
@@ -211,11 +213,12 @@ struct mirror_run_state {
     struct mirror_status status; /* status.position already includes the changes in `batch` */
     bool must_copy;
     bool discards_other_writes; /* the operator has requested a full sync, which hasn't started yet */
-    /* The operator's permission to mirror a source with another history; NULL once it is invalid. */
+    /* The token with which the operator allows mirroring from a source with a different history. NULL if none was
+       given, or after the mirror's first write. */
     const char *accept_token;
-    /* The number of the connection on which the source's history was verified; 0 for none. */
+    /* The session_connection_number of the source connection on which the source's history was verified; 0 for none. */
     uint64_t proven_connection;
-    /* End of the grace period for permanent errors; 0 if none has occurred since the last success. */
+    /* When the mirror stops retrying permanent errors; 0 if none has occurred since the last success. */
     time_ns grace_ends_at;
 
     struct mirror_batch batch;
@@ -262,7 +265,8 @@ static bool shrink_batches(struct mirror_run_state *mirror, size_t count, size_t
     return false;
 }
 
-/* Records that other clients wrote the destination's revisions after the mirror's last write, up to `last`. */
+/* Records that the destination's revisions from mirror->status.written_at + 1 to `last` were written by other clients,
+   not by this mirror. */
 static void record_other_writes(struct mirror_run_state *mirror, store_revision last)
 {
     struct mirror_position *position = &mirror->status.position;
@@ -292,8 +296,9 @@ static bool check_other_writes(struct mirror_run_state *mirror)
         if (!is_range || result->response_range->n_kvs == 0) continue;
         const Mvccpb__KeyValue *kv = result->response_range->kvs[0];
         if (mirror_owns_key(kv)) {
-            /* The stored position has changed, so a delayed request of this mirror may have written these keys.
-               Continue: the conditional write will fail, and the next attempt checks again. */
+            /* If the stored position has changed, a delayed request of this mirror may have written the batch's keys,
+               so skip the check. That is safe: the batch's conditional write will fail, and the next attempt checks
+               again. */
             if (kv->mod_revision != mirror->status.written_at) return true;
             continue;
         }
@@ -360,7 +365,8 @@ static bool copy_key(struct mirror_run_state *mirror, const Mvccpb__KeyValue *kv
     if (!has_capacity(mirror, 1, kv->key.len + (is_put ? kv->value.len : 0)) && !mirror_write_batch(mirror))
         return false;
 
-    /* etcd can change a key twice in one revision, if a transaction deletes an open-ended range. */
+    /* Replace an earlier operation on the same key. etcd can report two changes of one key in one revision, if a
+       transaction deletes an open-ended range. */
     struct bytes key = proto_bytes(kv->key);
     mirror_batch_set(&mirror->batch, mirror_batch_find(&mirror->batch, key), key, is_put ? &kv->value : NULL);
     mirror_newest_keys_update(&mirror->status.position.newest, kv, is_put);
@@ -412,7 +418,9 @@ static bool copy_revision(struct mirror_run_state *mirror, Mvccpb__Event **event
 {
     struct mirror_batch *batch = &mirror->batch;
     size_t bytes = 0;
-    bool repeats_key = false; /* if a key changes twice, write two transactions, so that readers see both changes */
+    /* If the batch already changes one of these keys, write the batch first, so that the destination's readers see both
+       changes. */
+    bool repeats_key = false;
     for (size_t i = 0; i < count; i++) {
         bytes += events[i]->kv->key.len + events[i]->kv->value.len;
         repeats_key |= mirror_batch_find(batch, proto_bytes(events[i]->kv->key)) < batch->count;
@@ -488,11 +496,12 @@ static void follow_changes(struct mirror_run_state *mirror)
     store_revision copied = mirror->status.position.from;
     logger_info(mirror->options->logger, "mirroring changes", "after_revision=%" PRId64, copied);
 
-    /* Start one revision early, since older etcd versions omit the deletions of the compacted revision. */
+    /* Start at the revision that was already copied, not at the next one. If the source was compacted at exactly a
+       watch's start revision, older etcd versions silently omit that revision's deletions. */
     struct session_stream *stream = mirror_history_watch(mirror->source, copied);
     const Etcdserverpb__WatchResponse *end = copy_stream(mirror, stream);
-    /* Coracle reports a revision that is too large to send as compacted, with a reason. If that is the revision that
-       was already copied, skip it. */
+    /* If a revision is too large to send, Coracle cancels the watch as if that revision were compacted, and sets
+       cancel_reason. If this happens for `copied`, which the mirror doesn't need, restart the watch after it. */
     if (end != NULL && end->compact_revision == copied + 1 && end->cancel_reason[0] != '\0') {
         session_stream_free(stream);
         stream = mirror_history_watch(mirror->source, copied + 1);
@@ -575,8 +584,8 @@ static bool prepare_attempt(struct mirror_run_state *mirror)
     if (failed != NULL) return fail_attempt(mirror, failed);
     if (!check_destination(mirror)) return false;
 
-    /* Keep the earlier verification of the source if only a compaction interrupted the mirror. After the compaction,
-       verifying again might be impossible. */
+    /* Skip verifying the source's history if it was already verified on this connection, and the stored position is
+       unchanged. This matters after a compaction, when verifying again might be impossible. */
     uint64_t connection = session_connection_number(mirror->source);
     bool is_proven = source_is_proven(mirror) && status->written_at == last_written_at &&
                      mirror->accept_token == NULL && status->source_id == status->position.source_id &&
@@ -606,7 +615,7 @@ static void run_attempt(struct mirror_run_state *mirror)
 /* Returns true if another attempt may succeed after this failure. */
 static bool mirror_may_retry(struct mirror_run_state *mirror, struct session *failed)
 {
-    /* Nothing has succeeded yet, so an address or a credential is probably wrong. */
+    /* If no request has ever succeeded, an address or a credential is probably wrong, so don't retry. */
     if (mirror->status.source_revision == 0) return false;
     if (session_failed_permanently(failed)) {
         if (mirror->grace_ends_at == 0) mirror->grace_ends_at = session_now(failed) + SESSION_PERMANENT_ERROR_GRACE;
@@ -644,7 +653,8 @@ enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_o
             bool is_source = out->failed == mirror.source;
             logger_warn(options->logger, "a request failed; retrying", "reason=\"%s\"",
                         session_explain_error(out->failed, is_source ? "the source" : "the destination", text));
-            /* Verify the source again. Behind a proxy, the connection may survive a replacement of the cluster. */
+            /* Make the next attempt verify the source's history again. An unbroken connection proves nothing here,
+               since the cluster behind a proxy may have been replaced. */
             if (is_source && session_error(mirror.source) != ERR_COMPACTED) mirror.proven_connection = 0;
         }
 

@@ -62,8 +62,8 @@ void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__
     if (newest->count == 0) keys[newest->count++] = (struct mirror_newest_key){0};
     index = 0;
     while (index < newest->count && keys[index].created > kv->create_revision) index++;
-    /* Ignore a key that is older than every listed key. Newer keys may have been dropped from the list, so appending it
-       could leave a gap. */
+    /* Don't append a key that is older than every listed key. The list must hold the newest keys without gaps, and keys
+       newer than this one may already have been dropped from it. */
     if (index == newest->count) return;
     if (newest->count < MIRROR_NEWEST_KEYS_MAX) newest->count++;
     memmove(&keys[index + 1], &keys[index], (newest->count - 1 - index) * sizeof keys[0]);

@@ -23,7 +23,7 @@
 
 /* These values are part of the stored position. */
 enum mirror_phase {
-    MIRROR_FIRST_COPY = 0, /* any key may still be missing */
+    MIRROR_FIRST_COPY = 0, /* the first full sync is in progress, so any key may still be missing */
     MIRROR_LATER_COPY = 1,
     MIRROR_FOLLOWING = 2,
 };
@@ -86,7 +86,7 @@ uint64_t mirror_hash(struct bytes bytes);
    range response. */
 uint64_t mirror_fingerprint(const Mvccpb__KeyValue *kv);
 
-/* Updates the list after a put or deletion of `kv` in the destination. */
+/* Updates the list of the most recently created keys after `kv` was put or deleted in the destination. */
 void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__KeyValue *kv, bool is_put);
 
 #endif

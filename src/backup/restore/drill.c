@@ -53,7 +53,8 @@ struct drill_directory {
     int lock_fd, snapshot_fd;
 };
 
-/* Directories with this prefix are removed automatically, so it must be one that no user would choose. */
+/* The name prefix of a restore drill's temporary directory. Abandoned directories with this prefix are removed
+   automatically, so it must be one that no user would choose. */
 #define NAME_PREFIX ".coracle-drill-"
 #define NAME_TEMPLATE NAME_PREFIX "XXXXXX"
 /* Creation is retried, because another drill's cleanup may remove a new directory before it is locked. */
@@ -225,8 +226,8 @@ static bool compare_lease(struct drill_comparison *comparison, const struct snap
     const struct lease *restored = store_lease_find(comparison->leases, item->lease);
     if (restored != NULL && restored->ttl_s == live->grantedttl) return true;
 
-    /* The TTLs differ, but leases have no history: the lease may have been revoked, and granted again with the same id.
-       Report a difference only if the key is unchanged, which rules that out. */
+    /* The TTLs differ. That may be legitimate: since the snapshot, the lease may have been revoked and granted again
+       with the same id. Revoking it would have deleted the key, so report a difference only if the key is unchanged. */
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(item->key);
     range.keys_only = true;
@@ -261,8 +262,9 @@ static bool compare_key_versions(struct drill_comparison *comparison, const stru
     return true;
 }
 
-/* Consumes the cluster's keys that sort before `key`, or all keys if `key` is NULL. The snapshot lacks these keys, so
-   those that should be in it are reported. Returns the cluster's next key, or NULL. */
+/* Consumes the cluster's keys that sort before `key`, or all remaining keys if `key` is NULL. The restored snapshot
+   lacks these keys, so each one that already existed at its revision is reported as a difference. Returns the cluster's
+   next key, or NULL. */
 static const Mvccpb__KeyValue *skip_missing_keys(struct drill_comparison *comparison, const struct bytes *key)
 {
     const Mvccpb__KeyValue *live;
@@ -312,10 +314,10 @@ static bool drill_comparison_feed(struct drill_comparison *comparison, const str
 
 /* ---- results ---- */
 
-/* How often the supervisor checks the host's resources, and the worker reports its progress. */
+/* How often the parent process checks the host's free resources, and the worker process reports its progress. */
 #define TICK_MS 50
-/* If a compaction leaves most keys unverified, the drill retries: by then the archive may be past the compacted
-   revision. */
+/* If the cluster has compacted the archive's revision, most keys may be unverifiable. The drill then tries again, since
+   the archive may have advanced past the compacted revision in the meantime. */
 #define ATTEMPTS_MAX 2u
 
 /* Returns false, so that a step can `return drill_stop(…)`. */
@@ -415,7 +417,7 @@ static bool worker_fail_request(struct worker *worker)
    returns NULL and sets worker->result. */
 static const Etcdserverpb__ResponseHeader *worker_read_cluster_header(struct worker *worker)
 {
-    /* Requesting all keys also detects missing permissions early. */
+    /* The range covers all keys, so that the drill fails early if the user may not read all of them. */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = request.range_end = proto_binary(bytes_of("", 1));
     request.limit = 1;
@@ -436,8 +438,8 @@ static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
     worker->result.memory_estimate_bytes = budget.memory_needed_bytes;
     if (!fits) return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_NO_SPACE, "%s", text);
 
-    /* Check now that the directory is writable. A later failure to store the base backup would be blamed on the
-       archive. */
+    /* Create and remove a directory, only to check that $TMPDIR is writable. Otherwise the download of the base backup
+       would fail there, and the drill would blame the archive. */
     if (!drill_directory_create(&worker->directory, text)) {
         return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "%s", text);
     }
@@ -461,7 +463,8 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
 
     worker->interval_ms = archive->newest.interval_ms;
 
-    /* Check resources only once: a retry reuses the first attempt's memory, which no longer appears as free. */
+    /* Check for free resources only in the first attempt. A later attempt reuses the memory that this process already
+       holds, which a second check wouldn't count as free. */
     struct archive_state *state = NULL;
     if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
         struct buffer problem = {0};
@@ -543,7 +546,8 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
 {
     (void)header;
     struct worker *worker = user;
-    drill_directory_remove(&worker->directory); /* all files are loaded before the first chunk arrives */
+    /* node_data_read has loaded all files before it passes the first chunk, so they can be removed now */
+    drill_directory_remove(&worker->directory);
     observer_progress(&worker->observer, "comparing", PROGRESS_KEYS, worker->result.tally.key_count,
                       worker->restored.key_count);
     return drill_comparison_feed(&worker->comparison, chunk);
@@ -643,8 +647,8 @@ static _Noreturn void worker_main(const struct drill_options *options, pid_t sup
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
 
-/* Blocks SIGINT, SIGTERM and SIGHUP. Signals that the process ignores are left alone, since blocking would let them
-   become pending. */
+/* Blocks SIGINT, SIGTERM and SIGHUP, except those that the process ignores. If an ignored signal were blocked, it would
+   become pending and abort the drill. */
 static void block_stop_signals(sigset_t *mask_before)
 {
     sigset_t signals;
@@ -703,7 +707,8 @@ static bool supervise_worker(int pipe_fd, const struct observer *observer, struc
 
 static void explain_lost_worker(int status, struct drill_result *out)
 {
-    /* A failed allocation aborts (base/mem.h), and the OOM killer sends SIGKILL. */
+    /* These two signals suggest a lack of memory: a failed allocation calls abort (base/mem.h), and the OOM killer
+       sends SIGKILL. */
     int signal_number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
     if (signal_number == SIGABRT || signal_number == SIGKILL) {
         drill_stop(out, DRILL_INCOMPLETE, ERR_NO_SPACE,

@@ -23,7 +23,7 @@
 
 /* All pointers are borrowed for the call. */
 struct drill_options {
-    const char *location; /* the archive's target */
+    const char *location; /* the archive's directory or s3:// URL */
     const char *key_file; /* NULL if the archive isn't encrypted */
     const struct session_options *cluster;
     const struct observer *observer; /* may be NULL */
@@ -36,7 +36,8 @@ struct drill_options {
 
 struct drill_stats {
     uint64_t key_count; /* restored keys */
-    /* Restored keys that can't be verified, because they changed later and the history is compacted. */
+    /* Restored keys that can't be verified, because the cluster has since changed them and compacted their earlier
+       versions. */
     uint64_t skipped_count;
     uint64_t lease_count; /* leases whose TTL was compared */
     uint64_t difference_count;
@@ -66,9 +67,9 @@ struct drill_result {
    are deferred until the child has exited and the temporary directory is removed. */
 void drill_run(const struct drill_options *options, struct drill_result *out);
 
-/* Reports the result to the cluster, for `coracle doctor` and the metrics; etcd ignores it. An incomplete drill is
-   reported as failed. Returns ERR_CONFIG or the session's error, with a message in `text`. etcd before 3.5 causes
-   ERR_UNSUPPORTED. */
+/* Sends the result to the cluster, for `coracle doctor` and the metrics; an etcd cluster ignores it. An incomplete
+   drill is reported as failed. On failure, returns ERR_CONFIG or the request's error, with a message in `text`. That
+   error is ERR_UNSUPPORTED for etcd before 3.5. */
 enum error drill_report(const struct drill_options *options, const struct drill_result *result,
                         char text[static SESSION_EXPLANATION_BYTES]);
 

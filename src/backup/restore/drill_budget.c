@@ -11,13 +11,15 @@
 #include "os/limits.h"
 #include "replog/snapshot/snapshot_format.h"
 
-/* The loaded keys use 1.0 to 1.3 times the size of the base backup, measured with values of 16 bytes to 1 MB
-   (memory_peak_bytes of `coracle archive check --restore --json`). Leases and replayed changes use more. */
+/* The drill's memory use is estimated as this multiple of the base backup's size. The keys alone take 1.0 to 1.3 times
+   that size, measured with values of 16 bytes to 1 MB (memory_peak_bytes of `coracle archive check --restore --json`).
+   The rest is for leases and replayed changes. */
 #define MEMORY_FACTOR 2u
-/* node_data_read reads up to four of the largest chunks ahead, into a buffer that grows by doubling. */
+/* node_data_read's read-ahead buffer holds up to four snapshot chunks of the maximum size. The buffer grows by
+   doubling, so the estimate counts it twice. */
 #define READ_AHEAD_BYTES_MAX (4ull * SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
 #define MEMORY_BASE_BYTES (64ull * 1000 * 1000)
-/* One file for the downloaded base backup, and one for the restored snapshot. */
+/* The drill needs disk space for two copies of the data: the downloaded base backup, and the restored snapshot. */
 #define DISK_FACTOR 2u
 /* Keeps the arithmetic from overflowing if a corrupt archive names an absurd size. */
 #define INPUT_BYTES_MAX (1ull << 56)

@@ -37,8 +37,9 @@ struct etcd_data_reader {
     char *error_text;
 };
 
-/* Since etcd 3.5, the WAL has the password's hash, in base64. Earlier versions logged the password itself, and each
-   member stored its own hash only in its database. */
+/* Returns the password hash from a WAL entry that adds a user or changes a password. Since etcd 3.5, the entry has the
+   hash in base64. Earlier versions logged the plaintext password instead; such an entry can't be converted, and sets
+   error_text. */
 static struct bytes password_hash(struct etcd_data_reader *reading, struct bytes user, ProtobufCBinaryData password,
                                   ProtobufCBinaryData hash)
 {
@@ -233,8 +234,8 @@ static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes
 {
     enum error error = etcd_db_read(database, load_etcd_chunk, reading, reading->error_text);
     if (error != ERR_OK) return error;
-    /* etcd's first entry adds a member, so a database with keys has a consistent index above 1. If such a database
-       reports index 1, its consistent index is missing. */
+    /* Detect a missing consistent index (the last Raft entry that the database has applied), which is reported as 1.
+       etcd's first entry always adds a member, so a database with keys must have applied more than one entry. */
     if (reading->header->index == 1 && reading->header->position > 1) {
         return error_format(reading->error_text, ERR_CORRUPT_FILE,
                             "the database is corrupt: it has no consistent index");
@@ -334,7 +335,8 @@ bool etcd_data_lacks_log(const char *database)
 {
     struct stat status;
     char *directory = find_wal_directory(database);
-    /* A backup ends with a SHA-256, so unlike a live database, its size isn't a multiple of SNAPSHOT_COPY_ALIGNMENT. */
+    /* Distinguish a backup from a member's database by size. A database's size is a multiple of
+       SNAPSHOT_COPY_ALIGNMENT, and a backup has a SHA-256 appended to that. */
     bool is_backup = stat(database, &status) != 0 || status.st_size % SNAPSHOT_COPY_ALIGNMENT != 0;
     bool lacks = directory == NULL && !is_backup;
     mem_free(directory);

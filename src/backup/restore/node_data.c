@@ -117,8 +117,9 @@ static bool chunks_next(struct chunk_scanner *chunks, struct snapshot_chunk *out
     return false;
 }
 
-/* Rewinds the scanner to the start of the file, because searching for a corrupt header may have consumed the entire
-   file. The header chunk's checksum uses snapshot id 0, so the scan with `snapshot_id` skips that chunk. */
+/* Prepares to scan the chunks after the header. The scan restarts at offset 0, because the search for a corrupt header
+   may have consumed the entire file. It won't return the header chunk: that chunk's checksum is computed with snapshot
+   id 0, not `snapshot_id`. */
 static void begin_after_header(struct chunk_scanner *chunks, uint64_t snapshot_id)
 {
     chunks->offset = 0;
@@ -214,8 +215,8 @@ static void visit_snapshot(void *user, const char *name)
     if (!snapshot_name_parse(own_name, &epoch)) return;
     struct found_snapshot found = {.path = path_join(search->directory, name)};
     bool known = examine_snapshot(search, epoch, &found);
-    /* A snapshot that is newer than the metadata and incomplete was being written when the node stopped. Ignore it: the
-       WAL still has all of its entries. */
+    /* If a snapshot is incomplete and is newer than the one that the metadata file names, the node stopped while
+       writing it. Ignore that snapshot: the WAL still has all entries that it would cover. */
     bool is_unfinished = !found.intact && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
     if (known && !is_unfinished) keep_if_newer(found.intact ? search->intact : search->corrupt, &found);
     found_snapshot_free(&found);
@@ -238,9 +239,11 @@ static void snapshots_find(struct disk *disk, const char *directory, const struc
 /* ---- loading a snapshot ---- */
 
 /*
- * The readable part of a corrupt snapshot is loaded without history: it has only the newest version of each key, and
- * everything before its revision is compacted. The store requires every change of that last revision
- * (store/store_snapshot.h), so lost changes are replaced by deletions of nonexistent keys.
+ * State for loading the readable part of a corrupt snapshot. The history is dropped: only the newest version of each
+ * key is kept, and everything before the snapshot's revision counts as compacted.
+ *
+ * The store still requires every change of that revision itself (store/store_snapshot.h). So each lost change of that
+ * revision is replaced by a deletion of a nonexistent key.
  */
 struct snapshot_salvage {
     struct replog *replog;
@@ -249,7 +252,8 @@ struct snapshot_salvage {
     store_revision revision;
     struct buffer kept;
     struct buffer last_key;
-    struct buffer subs;  /* one byte for each sub revision of the last revision: 1 if it was recovered */
+    /* One byte for each change (sub revision) of the snapshot's last revision: 1 if the change was recovered. */
+    struct buffer subs;
     struct buffer users; /* the encoded user chunks that were recovered */
     bool has_sessions;
     bool lost;       /* chunks were lost after `last_key` */
@@ -282,8 +286,8 @@ static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes pa
     while (snapshot_item_next(&reader, &item)) {
         if (item.key.size > 0) report_key_gap(salvage, &item);
         if (!snapshot_item_exists(&item)) continue;
-        /* Detach the key from a lease that was lost. Otherwise, a later lease with the same id would own the key on
-           members that load a snapshot, but not on the others. */
+        /* If the key's lease was lost, detach the key from it. Otherwise members could diverge when a lease with the
+           same id is granted later: that lease would own the key only on members that then load a snapshot. */
         if (store_lease_find(salvage->leases, item.lease) == NULL) item.lease = 0;
         snapshot_item_append(&salvage->kept, &item);
         if (item.mod_revision != salvage->revision) continue;
@@ -343,8 +347,8 @@ static enum error salvage_chunk(struct snapshot_salvage *salvage, const struct s
         buffer_append(&salvage->users, chunk->payload.data, chunk->payload.size);
         return ERR_OK;
     }
-    /* Drop the timestamps of revisions. If some of them were lost, later changes would appear older than they are, and
-       `coracle undo` wouldn't revert them. */
+    /* Drop the table of revision timestamps, since part of it may be lost. With a partial table, later changes would
+       appear older than they are, and `coracle undo` wouldn't revert them. */
     if (chunk->type == KV_CHUNK_TIMES) return ERR_OK;
     if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) salvage->has_sessions = true;
     if (chunk->type == KV_CHUNK_LEASES) {
@@ -416,7 +420,8 @@ static enum error found_snapshot_load(struct disk *disk, const struct found_snap
 
 /* ---- reading a node's files ---- */
 
-/* Each lost change is replaced by a put of this placeholder key, which is deleted at the end. */
+/* Each lost change is replaced by a put of this placeholder key, so that later changes keep their revision numbers. The
+   key is deleted after the replay. */
 static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\xb6\x3a";
 #define PLACEHOLDER_KEY bytes_of(placeholder_key, sizeof placeholder_key - 1)
 /* If more consecutive entries than this are lost, no placeholder puts are applied for them. */
@@ -506,8 +511,8 @@ static void report_missing_segments(uint64_t first, uint64_t end, struct buffer 
     }
 }
 
-/* Lists the segments, and reports those that are missing after the oldest one. Older segments may have been removed
-   after a snapshot. */
+/* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing one aren't
+   reported, since they may have been removed on purpose after a snapshot. */
 static void find_segments(struct node_data_reader *reading)
 {
     struct buffer file = {0}, *missing = &reading->report->missing;
@@ -529,7 +534,7 @@ static void find_segments(struct node_data_reader *reading)
         report_missing_segments(next, reading->segments[i].name.number, missing);
         next = reading->segments[i].name.number + 1;
     }
-    /* A node that was just restored from a backup has no segment yet. */
+    /* last_segment is 0 if the node was just restored from a backup, and has no WAL segment yet. */
     if (metadata.last_segment > 0) report_missing_segments(next, metadata.last_segment + 1, missing);
 }
 
@@ -614,8 +619,9 @@ static bool load_found_snapshot(struct node_data_reader *reading, struct found_s
 }
 
 /*
- * Loads the newest intact snapshot if the WAL continues directly after it. Otherwise prefers the readable part of a
- * newer, corrupt snapshot. Without any snapshot, only the WAL is used.
+ * Chooses the snapshot on which the WAL is replayed, and loads it. The first choice is the newest intact snapshot, if
+ * the WAL continues directly after it. Otherwise, the order of preference is: the readable part of a newer corrupt
+ * snapshot, the intact snapshot despite the gap, and an empty state.
  */
 static void load_node_state(struct node_data_reader *reading)
 {
@@ -666,8 +672,8 @@ static void set_alarms(struct offline_log *log, const struct alarms *alarms, boo
     }
 }
 
-/* Applies a command that isn't from the WAL, `count` times. It runs as root with the alarms cleared, since permissions
-   and alarms are meant to restrict only clients. */
+/* Applies a command that the salvage itself has created, `count` times. Permissions and alarms must not reject it, so
+   it runs as root, with the alarms temporarily cleared. */
 static void apply_synthetic_command(struct offline_log *log, struct command command, uint64_t count)
 {
     offline_log_revision(log); /* applies pending entries, so that users and alarms are up to date */
@@ -713,7 +719,8 @@ static void replay_salvaged_log(struct node_data_reader *reading)
     struct node_data_report *report = reading->report;
     report->first_index = wal_salvage_first_index(salvage);
     report->last_index = wal_salvage_last_index(salvage);
-    /* A single member commits every entry in its log. In a larger cluster, only entries on a majority are committed. */
+    /* In a single-member cluster, every entry in the log counts as committed. In a larger cluster, rely on the commit
+       index that the WAL recorded. */
     report->commit_index = reading->identity.members.count > 1 ? wal_salvage_commit(salvage) : report->last_index;
     if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
         report_lost_entries(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
@@ -744,9 +751,10 @@ static void replay_salvaged_log(struct node_data_reader *reading)
     }
 }
 
-/* Returns true if the files are from a witness that has dropped entries that no snapshot covers
-   (replog/running_member_internal.h). Replaying the remaining entries would produce a state that never existed. In that
-   case, also records the end of the log in the report. */
+/* Returns true if the node was a witness that dropped log entries without taking a snapshot of them
+   (replog/running_member_internal.h). Its files then don't contain the data: replaying the remaining entries would
+   produce a state that never existed. Before returning true, records the log's last index, last term and commit index
+   in the report. */
 static bool lacks_state(const struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
@@ -780,7 +788,7 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
     }
     store_revision revision = report->revision = offline_log_revision(log);
     report->last_term = log->term;
-    /* After a loss, the history contains changes that never happened, so compact it. */
+    /* If anything was lost, the history may contain placeholder changes that never happened, so compact all of it. */
     if (report->missing.size > 0 && revision > 1) {
         apply_synthetic_command(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
     }

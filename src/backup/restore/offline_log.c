@@ -49,7 +49,8 @@ void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term t
 void offline_log_apply_command(struct offline_log *log, const struct command *command)
 {
     struct entry *entry = command_encode(command);
-    /* Use the id of a nonexistent member as the origin, so that the entry can't be mistaken for a duplicate. */
+    /* Name a nonexistent member as the entry's origin. Entries are deduplicated per origin, so with a real member's id,
+       this one could be skipped as a duplicate. */
     uint64_t self = replog_settings(log->replog)->raft.self;
     struct entry_identity identity = {.origin = random_mix(self) | 1, .incarnation = 1, .sequence = log->next_index};
     entry_set_identity(entry, &identity);

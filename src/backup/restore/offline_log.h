@@ -27,8 +27,8 @@ struct offline_log {
 void offline_log_open(struct offline_log *log, const struct snapshot_header *header);
 /* Finishes loading. The first new entry gets index header->index + 1. */
 void offline_log_begin(struct offline_log *log, const struct snapshot_header *header);
-/* Takes ownership of `entry`, and reseals it with the next index. Entries are applied in batches; offline_log_revision
-   applies the pending ones. */
+/* Appends `entry` to the log, and takes ownership of it. The entry is renumbered to the next index, and its checksum is
+   recomputed. Applying it may be deferred; offline_log_revision applies all pending entries. */
 void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term term);
 void offline_log_apply_command(struct offline_log *log, const struct command *command);
 /* Applies all entries, and returns the revision after them. */

@@ -38,9 +38,10 @@
 
 #define EPOCH 1u
 
-/* The revision bump exceeds the number of revisions that any cluster creates after its last backup: it would take 116
-   days at 100,000 changes per second. It is a power of ten, so the old revision stays recognizable. Even after 9,000
-   successive restores, revisions stay below 2^53, up to which all JSON parsers are exact. */
+/* How far a restore advances the revision. It must exceed the number of revisions that the old cluster created after
+   its last backup; reaching it would take 116 days at 100,000 changes per second. It is a power of ten, so the old
+   revision stays recognizable. Even after 9,000 successive restores, revisions stay below 2^53, and so are exact in
+   every JSON parser. */
 #define REVISION_BUMP 1000000000000
 
 struct restore {
@@ -62,7 +63,8 @@ struct restore {
 
 /* ---- rewriting the snapshot ---- */
 
-/* Derives the ids only from the backup, the members, the cluster token and the flags, so that all members agree. */
+/* Derives the new cluster id and snapshot id. They depend only on the backup, the member list, the cluster token and
+   the restore flags, so every restored member computes the same ids. */
 static void derive_ids(struct restore *restore, uint64_t backup_id)
 {
     const char *token = config_text(restore->request->config, SETTING_CLUSTER_TOKEN);
@@ -104,8 +106,8 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     mem_free(header);
 }
 
-/* The store requires a change in every revision from the compacted revision onward (store/store_snapshot.h). So this
-   writes the deletion of a nonexistent key as the change of the bumped revision. */
+/* Writes a dummy change for the new cluster's first revision: the deletion of a nonexistent key. It is needed because
+   the store requires a change in every revision from the compacted revision onward (store/store_snapshot.h). */
 static void write_bump_deletion(struct restore *restore)
 {
     struct buffer payload = {0};
@@ -141,9 +143,9 @@ static void write_live_keys(struct restore *restore, struct bytes payload)
     buffer_free(&kept);
 }
 
-/* Rewrites the sessions chunk (replog/command_sessions.h) without its deduplication sessions, which belong to the old
-   cluster's members. Keeps only the history budget that the chunk also stores. Returns false, with disk->error_text
-   set, if the format is unknown. */
+/* Rewrites the chunk that holds each member's state for deduplicating commands (replog/command_sessions.h). That state
+   belongs to the old cluster's members, and is dropped. The chunk also stores the history size limit, which is kept.
+   Returns false, with disk->error_text set, if the chunk's format is unknown. */
 static bool write_empty_sessions(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
@@ -184,9 +186,11 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
         return true;
     } else if (chunk->type == KV_CHUNK_TIMES && (restore->request->what & RESTORE_HISTORY) == 0) {
         return true;
-    } else if (chunk->type == KV_CHUNK_BACKUPS) { /* the old cluster's archives and backups don't protect this one */
+    } else if (chunk->type == KV_CHUNK_BACKUPS) {
+        /* Drop the status of the old cluster's archives and backups, which don't protect the new cluster. */
         return true;
-    } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) { /* the auth token secret stays with the old cluster */
+    } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) {
+        /* Copy all other chunks, except the old cluster's secret for auth tokens. */
         snapshot_write_chunk(&restore->writer, chunk->type, chunk->payload, &restore->encoded);
     }
     enum error error =
@@ -265,13 +269,14 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
-        /* If this member is restored a second time, its incarnation must exceed all earlier ones that the new cluster
-           has seen (raft_state.h). */
+        /* Derive the incarnation number from the clock. If this member is restored a second time, the number must
+           exceed all those that it used before in the new cluster (raft_state.h). */
         .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
     snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));
 
-    state.members = restore->cluster; /* the initial members, regardless of the node's flags at startup */
+    /* Store the initial members, so that they don't depend on the flags that the node is started with. */
+    state.members = restore->cluster;
     log.identity = state;
     char *path = path_join(config->snapshot_directory, "metadata");
     snapshot_metadata_encode(&snapshot, 1, slot);

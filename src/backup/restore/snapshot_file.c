@@ -66,8 +66,8 @@ static enum error consume_file_chunks(struct snapshot_file_reader *reading)
     return error;
 }
 
-/* Checks the bytes after the end chunk. A snapshot has none. A backup has zero padding, and then the SHA-256 of all
-   preceding bytes. */
+/* Checks the bytes after the end chunk. A node's snapshot file must have none. A backup file has zero padding, and then
+   the SHA-256 of all preceding bytes. */
 static enum error check_backup_trailer(struct snapshot_file_reader *reading, uint64_t offset, struct bytes block)
 {
     uint64_t end = snapshot_reader_offset(reading->reader), sha_at = reading->size_bytes - SHA256_BYTES;

@@ -17,8 +17,9 @@ struct snapshot_summary {
     uint64_t chunk_count;
     uint64_t key_count; /* the number of keys that exist at the snapshot's revision */
     bool is_etcd;       /* an etcd database, converted to chunks while it is read (etcd_files/etcd_db.h) */
-    bool lacks_users;   /* a backup taken by a user without the root role (kv/kv_snapshot.h) */
-    bool lacks_log;     /* an etcd database without its WAL, which may have had newer writes */
+    /* The backup omits users and roles, since a user without the root role took it (kv/kv_snapshot.h). */
+    bool lacks_users;
+    bool lacks_log; /* an etcd database without its WAL, which may have had newer writes */
 };
 
 /*

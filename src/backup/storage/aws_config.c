@@ -109,7 +109,8 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
     if (strncmp(rest, "\xef\xbb\xbf", 3) == 0) rest += 3; /* a byte order mark */
 
     struct aws_section section = {SECTION_OTHER, ""};
-    const char *parent = ""; /* a setting without a value; lines that are indented further belong to it */
+    /* The latest setting without a value; settings that are indented further are nested in it. */
+    const char *parent = "";
     size_t parent_indent = 0;
     unsigned malformed_line = 0;
     for (unsigned number = 1; rest != NULL; number++) {
@@ -193,7 +194,8 @@ static enum error load_aws_file(struct aws_config *config, enum aws_file file, c
         unsigned line = aws_config_parse(config, file, buffer_bytes(&content));
         if (line > 0) error = error_format(text, ERR_CONFIG, "%.200s, line %u: expected NAME = VALUE", path, line);
     } else if (errno != ENOENT && errno != ENOTDIR && (named != NULL || errno != EACCES)) {
-        /* EACCES is tolerated for the default path, since a service often has no access to its home directory. */
+        /* An unreadable file is an error, with one exception: EACCES on the default path, since a service often has no
+           access to its home directory. */
         error = error_format(text, ERR_CONFIG, "%.200s can't be read: %s; check %s", path, strerror(errno), variable);
     }
     buffer_free(&content);
@@ -290,7 +292,8 @@ static const char *find_custom_endpoint(const struct aws_config *config, const s
     if (url == NULL) url = aws_variable("AWS_ENDPOINT_URL");
     struct aws_section section = {SECTION_SERVICES, aws_config_get(config, AWS_FILE_ANY, "services")};
     if (url == NULL && section.name != NULL) url = find_setting(config, AWS_FILE_CONFIG, section, service->setting);
-    /* The plugin awscli-plugin-endpoint reads this form, and many vendors' manuals still show it. */
+    /* Also accept a nested setting such as s3.endpoint_url in the profile itself. That form comes from
+       awscli-plugin-endpoint, and many vendors' manuals still show it. */
     if (url == NULL) url = aws_config_get(config, AWS_FILE_ANY, service->setting);
     return url != NULL ? url : aws_config_get(config, AWS_FILE_ANY, "endpoint_url");
 }

@@ -65,7 +65,8 @@ static bool drain_pipe(int fd, struct buffer *out)
     return count != 0;
 }
 
-/* Waits for the process to exit rather than for EOF: the command may leave a daemon behind that keeps the pipe open. */
+/* Reads the command's output until the process exits. Waiting for EOF instead could hang, since the command may leave a
+   daemon behind that keeps the pipe open. */
 static enum error collect_output(pid_t pid, int fd, unsigned timeout_ms, struct buffer *out, char *text)
 {
     int64_t deadline_ms = storage_monotonic_ms() + timeout_ms;
@@ -122,7 +123,8 @@ enum error credential_process_run(const char *command, unsigned timeout_ms, stru
 #define REQUEST_TIMEOUT_S 10L
 #define REQUEST_ATTEMPTS_MAX 3u
 #define RETRY_PAUSE_MS 100u
-#define RETRY_WINDOW_MS 2000 /* no retry starts after this time, so a timeout isn't retried */
+/* No retry starts this long after the first attempt began, so a request that timed out isn't retried. */
+#define RETRY_WINDOW_MS 2000
 #define RESPONSE_BYTES_MAX 65536u
 #define REDACTED_PART_BYTES 12u /* a message is redacted if it contains this many consecutive bytes of a secret */
 #define SECRET_BYTES_MIN 8u     /* shorter secrets aren't redacted, since they would match ordinary words */
@@ -170,7 +172,8 @@ static enum error reject_unsupported_profile(const struct aws_config *config, ch
     return ERR_OK;
 }
 
-/* Without TLS, AWS's tools send the authorization token only to loopback addresses and to the ECS and EKS agents. */
+/* Returns true if the container authorization token may be sent to `host` without TLS. As in AWS's tools, that is
+   allowed only for loopback addresses and the ECS and EKS agents. */
 static bool is_container_host(const char *host)
 {
     static const char *const hosts[] = {"localhost", "[::1]", ECS_HOST, "169.254.170.23", "[fd00:ec2::23]"};
@@ -212,7 +215,8 @@ enum error aws_provider_choose(const struct aws_config *config, struct aws_provi
         return choose_keys("the environment", key_id, secret, aws_variable("AWS_SESSION_TOKEN"), out, text);
     }
 
-    /* If the profile assumes a role using other credentials, that takes precedence over a web identity. */
+    /* Use a web identity, unless the profile assumes a role through source_profile or credential_source. AWS's tools
+       give those settings precedence. */
     const char *token_file = aws_config_resolve(config, "AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file");
     bool chains_roles = aws_config_get(config, AWS_FILE_ANY, "source_profile") != NULL ||
                         aws_config_get(config, AWS_FILE_ANY, "credential_source") != NULL;
@@ -404,7 +408,8 @@ static enum error explain_sts_rejection(const struct credential_request *call, c
                         error == ERR_NETWORK ? "try again later" : "check the token, the role and its trust policy");
 }
 
-/* AssumeRoleWithWebIdentity needs no signature. */
+/* Exchanges a web identity token for credentials, with STS's AssumeRoleWithWebIdentity. That request needs no
+   signature. */
 static enum error fetch_web_identity(const struct aws_provider *provider, const struct aws_config *config,
                                      struct aws_credentials *out, char *text)
 {
@@ -476,7 +481,8 @@ static enum error fetch_from_container(const struct aws_provider *provider, cons
     return error;
 }
 
-/* Three requests: for a session token, for the name of the instance's role, and for that role's credentials. */
+/* Fetches credentials from the EC2 instance metadata service (IMDSv2). This takes three requests: for a session token,
+   for the name of the instance's role, and for that role's credentials. */
 static enum error fetch_from_imds(const struct aws_provider *provider, const struct aws_config *config,
                                   struct aws_credentials *out, char *text)
 {
@@ -624,8 +630,8 @@ static void cache_refresh(int64_t now_ms, bool is_forced)
     } else if (is_forced || is_due || config.files_hash != cache.files_hash) {
         cache.files_hash = config.files_hash;
         cache_fetch(&config, now_ms);
-        /* If the provider hangs, each attempt to refresh delays an S3 request. So retry less often while the cached
-           credentials are far from expiry. */
+        /* Schedule a retry in case this refresh failed. If the provider hangs, each retry delays an S3 request, so
+           retry less often while the cached credentials are far from expiry. */
         int64_t left_ms = cache_is_valid(now_ms) ? cache.current.expires_ms / 8 - now_ms / 8 : 0;
         cache.retry_at_ms = storage_monotonic_ms() + MIN(left_ms, RETRY_PAUSE_MS_MAX);
     }
@@ -670,8 +676,8 @@ enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials 
 {
     pthread_mutex_lock(&cache.refresh_lock);
     if (cache_holds(credentials)) {
-        /* If a permission is missing, S3 denies every request, and each denial would force a refresh. Rate-limit these
-           refreshes, which may call STS. */
+        /* Force a refresh at most once per CHECK_INTERVAL_MS. If a permission is missing, S3 denies every request, and
+           without this limit each denial could cause a call to STS. */
         bool is_forced = storage_monotonic_ms() >= cache.next_replacement_at_ms;
         cache_refresh(now_ms, is_forced);
         if (is_forced) cache.next_replacement_at_ms = storage_monotonic_ms() + CHECK_INTERVAL_MS;

@@ -46,7 +46,8 @@ static const char *object_key_of(const struct bucket *bucket, const char *name, 
     return key;
 }
 
-/* The query is signed as given, so callers must add parameters sorted by name. Frees `query`. */
+/* Sends the request with `query`, and frees `query`. The caller must have added the parameters in order of name, as
+   AWS's signature requires. */
 static enum error send_with_query(struct bucket *bucket, struct s3_request *request, struct buffer *query, char *text)
 {
     request->query = (const char *)query->data;
@@ -77,7 +78,7 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         struct buffer query = {0};
         if (page > 0) storage_add_parameter(&query, "continuation-token", paging.token);
         storage_add_parameter(&query, "delimiter", "/");
-        /* An unrelated object's name may have bytes that XML forbids. */
+        /* Request URL-encoded object names, since an unrelated object's name may have bytes that XML forbids. */
         storage_add_parameter(&query, "encoding-type", "url");
         storage_add_parameter(&query, "list-type", "2");
         storage_add_parameter(&query, "prefix", object_key_of(bucket, prefix, key));
@@ -192,8 +193,8 @@ static enum error bucket_create(struct storage *storage, const char *name, struc
                                  .size_bytes = source->size_bytes};
     error = source->size_bytes > PART_BYTES ? upload_in_parts(bucket, &request, text)
                                             : s3_client_send(bucket->client, &request, text);
-    /* If a response was lost, the retry fails because the object exists or the multipart upload is gone. Check whether
-       the object is ours. */
+    /* These errors can also mean that the upload succeeded, but its response was lost, so that a retry failed. To find
+       out, compare the random marker in the object's metadata with the one that this call generated. */
     if (error != ERR_EXISTS && error != ERR_IO) return error;
     request = (struct s3_request){.method = "HEAD", .key = key};
     enum error found = s3_client_send(bucket->client, &request, text);

@@ -123,7 +123,8 @@ static enum error write_content(int fd, struct storage_source *source, char *tex
 
 static enum error rename_unless_taken(int directory_fd, const char *temporary, const char *name, char *text)
 {
-    /* NFS doesn't support RENAME_NOREPLACE, and some other file systems have no hard links, so try both. */
+    /* Try renameat2 first, and fall back to a hard link. Neither works everywhere: NFS doesn't support
+       RENAME_NOREPLACE, and some other file systems have no hard links. */
     if (renameat2(directory_fd, temporary, directory_fd, name, RENAME_NOREPLACE) == 0) return ERR_OK;
     if (errno != EEXIST && linkat(directory_fd, temporary, directory_fd, name, 0) == 0) {
         unlinkat(directory_fd, temporary, 0);

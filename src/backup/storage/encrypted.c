@@ -288,8 +288,9 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
     return ERR_OK;
 }
 
-/* Fails if the key file no longer contains the key that this process uses, because nobody could decrypt the new files
-   later. A missing key file is accepted, since it may have been removed on purpose. */
+/* Fails if the key file no longer contains the encryption key that this process loaded at startup. Otherwise, the
+   archive would keep growing with a key that may no longer be stored anywhere. A missing key file is accepted, since it
+   may have been removed on purpose. */
 static enum error check_key_file(const struct encrypted *encrypted, char *text)
 {
     struct stat status;

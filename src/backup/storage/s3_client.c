@@ -118,7 +118,8 @@ static void aws_sign(const struct aws_request *request, const char *region, cons
 #define SLOWEST_BYTES_PER_S 1024L
 #define CONTINUE_TIMEOUT_MS 250L /* for servers that ignore "Expect: 100-continue" */
 #define RESPONSE_BYTES_MAX (8u << 20)
-#define CLOCK_SKEW_MS_MAX (4 * 60 * 1000) /* as in AWS's SDKs; servers accept 5 to 15 minutes */
+/* A larger difference from the server's clock counts as skew, as in AWS's SDKs; servers accept 5 to 15 minutes. */
+#define CLOCK_SKEW_MS_MAX (4 * 60 * 1000)
 #define MARKER_HEADER "x-amz-meta-coracle-upload"
 
 struct s3_client {
@@ -127,7 +128,7 @@ struct s3_client {
     char region[AWS_REGION_BYTES], ca_bundle[PATH_MAX];
     _Atomic int64_t clock_offset_ms; /* the server's time minus the local time */
 
-    pthread_mutex_t lock; /* guards the idle handles, each of which keeps its connection */
+    pthread_mutex_t lock; /* guards `idle`, the pool of unused libcurl handles; each keeps its connection open */
     CURL **idle;
     size_t idle_count, idle_capacity;
 };
@@ -309,7 +310,7 @@ static size_t exchange_on_send(char *data, size_t one, size_t count, void *user)
     return exchange->local_error == ERR_OK ? size : CURL_READFUNC_ABORT;
 }
 
-/* Rewinds the body. libcurl resends a request if the server has closed a reused connection. */
+/* Rewinds the request body. libcurl calls this to resend a request after the server has closed a reused connection. */
 static int exchange_on_seek(void *user, curl_off_t offset, int origin)
 {
     ((struct exchange *)user)->sent_bytes = (uint64_t)offset;
@@ -392,8 +393,8 @@ static enum error exchange_perform(struct exchange *exchange)
     LIBCURL_SET(curl, NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
     if (is_upload(request)) LIBCURL_SET(curl, UPLOAD, 1L);
     LIBCURL_SET(curl, INFILESIZE_LARGE, (curl_off_t)request->size_bytes);
-    /* Always request a range: Content-Range has the object's size, which reveals a truncated response even if its
-       Content-Length matches. */
+    /* Request a range even for an entire object. The response's Content-Range then gives the object's full size, which
+       reveals a truncated body even if Content-Length matches that body. */
     if (request->sink != NULL) LIBCURL_SET(curl, RANGE, range);
     LIBCURL_SET(curl, HTTPHEADER, headers);
     LIBCURL_SET(curl, LOW_SPEED_LIMIT, SLOWEST_BYTES_PER_S);
@@ -423,7 +424,7 @@ static const struct s3_error_class {
     const char *message, *code;
     long status;
     enum error error;
-    const char *remedy; /* NULL if the credentials are wrong */
+    const char *remedy; /* the advice for the operator; NULL means to check the credentials */
 } s3_error_classes[] = {
     /* Backblaze and others report these conditions with the code AccessDenied, so they are recognized by their
        message. */
@@ -484,12 +485,14 @@ static struct s3_error_class look_up_s3_error(long status, const char *code, con
 static struct s3_error_class classify_s3_error(const struct s3_request *request, long status, const char *code,
                                                const char *message)
 {
-    /* A response to HEAD has no body, and therefore no error code. An expired session token causes status 400. */
+    /* A response to HEAD has no body, and therefore no error code, so classify it by status. Status 400 is treated as a
+       denial, since that is how an expired AWS session token is reported. */
     bool is_head = strcmp(request->method, "HEAD") == 0;
     if (is_head && status == 404) return (struct s3_error_class){.error = ERR_NO_FILE};
     if (is_head && status == 400) return (struct s3_error_class){.error = ERR_NO_PERMISSION};
 
-    /* ERR_NO_SPACE makes callers remove files, which doesn't help if the quota is on requests or traffic. */
+    /* Report ERR_NO_SPACE only for a storage quota, because it makes callers remove files. If the request isn't an
+       upload, or the status is 429, the exceeded quota is on requests or traffic instead. */
     struct s3_error_class rejection = look_up_s3_error(status, code, message);
     if (rejection.error == ERR_NO_SPACE && (!is_upload(request) || status == 429)) {
         return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the account's quotas"};

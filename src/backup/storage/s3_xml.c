@@ -54,7 +54,8 @@ static void XMLCALL document_on_doctype(void *user, const XML_Char *name, const 
 
 static bool document_parse(struct document *document, struct bytes xml)
 {
-    /* While it completes a multipart upload, a server may send whitespace to keep the connection open. */
+    /* Skip leading whitespace, which a server may send to keep the connection open while it completes a multipart
+       upload. */
     while (xml.size > 0 && isspace(xml.data[0])) xml = bytes_of(xml.data + 1, xml.size - 1);
     if (xml.size == 0 || xml.size > INT_MAX) return false;
 
@@ -162,7 +163,8 @@ bool s3_xml_listing(struct bytes xml, const char *key_prefix, struct target_list
                     char next[static S3_CONTINUATION_TOKEN_BYTES])
 {
     char encoding[sizeof "url"], token[S3_CONTINUATION_TOKEN_BYTES] = "";
-    /* Read this element first, since it may come after the object keys. */
+    /* Find EncodingType in a separate pass. It is needed to decode the object keys, but may come after them in the
+       document. */
     s3_xml_text(xml, "EncodingType", encoding, sizeof encoding);
     struct s3_listing_page page = {.document.on_element = page_on_element,
                                    .key_prefix = key_prefix,

@@ -156,7 +156,8 @@ struct target_read_batch {
     struct target_read *reads;
     size_t count;
     atomic_size_t next;
-    const struct target_read *_Atomic unreachable; /* a read whose retries have all failed, or NULL */
+    /* A read that failed with ERR_NETWORK, or NULL; once set, the remaining reads fail at once. */
+    const struct target_read *_Atomic unreachable;
 };
 
 static void *read_batch_work(void *user)

@@ -49,10 +49,14 @@ struct target *target_of_storage(const char *location, struct storage *storage);
 /* Accepts NULL. */
 void target_close(struct target *target);
 
-/* Pins the target's directory. Normally each operation resolves the directory's path again, and so follows a remount.
-   Between target_pin and target_unpin, all operations use the same directory. This lets a caller verify an archive and
-   then modify it without a race. Pins don't nest, and target_unpin without a pin does nothing. Returns ERR_CONFIG if
-   the key file now has a different encryption key. */
+/*
+ * Pins the archive's directory: until target_unpin, all operations use the same directory, even if another file system
+ * is mounted at its path. Without a pin, each operation resolves the path again. A pin lets a caller verify an archive
+ * and then modify it without a race.
+ *
+ * Pins don't nest, and target_unpin without a pin does nothing. Returns ERR_CONFIG if the encryption key in the key
+ * file has changed since target_open.
+ */
 enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES]);
 void target_unpin(struct target *target);
 
@@ -111,11 +115,14 @@ enum error target_remove(struct target *target, const char *name, char text[stat
 
 #define BACKUP_TARGET_SERVER_SEPARATOR '@'
 
-/* Writes the name under which the cluster tracks this target, and returns `out`. For a bucket, the name is
-   "s3://BUCKET/PREFIX", plus "@HOST:PORT" with a custom endpoint. For a directory, it is "HOST:/absolute/path". The
-   host is included because the same bucket or path on two hosts may hold two archives. In a container, a directory's
-   host name is omitted, since it changes with each start. Symbolic links aren't resolved, so the name doesn't depend on
-   what is mounted. */
+/*
+ * Writes the name by which status reports to the cluster identify this archive, and returns `out`. For a bucket, the
+ * name is "s3://BUCKET/PREFIX", plus "@HOST:PORT" with a custom endpoint. For a directory, it is "HOST:/absolute/path".
+ *
+ * The host is included because the same bucket or path on two hosts may hold two archives. In a container, a
+ * directory's host name is omitted, since it changes with each start. Symbolic links aren't resolved, so the name
+ * doesn't depend on what is mounted.
+ */
 const char *backup_target_name(const char *location, char out[static BACKUP_TARGET_BYTES]);
 
 #endif

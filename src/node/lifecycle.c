@@ -9,7 +9,7 @@ void lifecycle_error_add(struct lifecycle_error *error, const char *component, c
                          const char *text)
 {
     const uint32_t capacity = sizeof error->failures / sizeof error->failures[0];
-    /* shouldn't happen: there are two slots for each component, for a failed start and a failed stop */
+    /* The array shouldn't fill up: it has two slots for each component, for a failed start and a failed stop. */
     if (error->failure_count == capacity) return;
     struct lifecycle_failure *failure = &error->failures[error->failure_count++];
     failure->component = component;

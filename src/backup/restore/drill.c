@@ -546,7 +546,7 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
 {
     (void)header;
     struct worker *worker = user;
-    /* node_data_read has loaded all files before it passes the first chunk, so they can be removed now */
+    /* node_data_read has loaded all files before it passes the first chunk, so they can be removed now. */
     drill_directory_remove(&worker->directory);
     observer_progress(&worker->observer, "comparing", PROGRESS_KEYS, worker->result.tally.key_count,
                       worker->restored.key_count);

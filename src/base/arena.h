@@ -19,7 +19,7 @@ struct arena_chunk;
 struct arena_adopted;
 
 struct arena {
-    struct arena_chunk *chunks; /* the current chunk, which `at` points into, is first */
+    struct arena_chunk *chunks; /* a list whose head is the current chunk, which `at` points into */
     struct arena_adopted *adopted;
     uint8_t *at;
     uint8_t *end;

@@ -15,8 +15,9 @@ struct audit_sink_state {
 };
 
 struct audit_sink {
-    /* Queues one line. `fields` holds JSON object members, each preceded by a comma, and is borrowed. The sink adds the
-       time, the node name and a sequence number. Low-priority lines (`is_minor`) may fill only half of the queue. */
+    /* Queues one line of the audit log. `fields` is borrowed, and holds the members of a JSON object, each preceded by
+       a comma. The sink adds the time, the node name and a sequence number. Low-priority lines (`is_minor`) may fill
+       only half of the queue. */
     void (*write)(struct audit_sink *sink, struct bytes fields, bool is_minor);
     struct audit_sink_state (*state)(struct audit_sink *sink);
 };

@@ -11,7 +11,8 @@
 
 #define BUFFER_CAPACITY_MIN 64
 
-/* Longer strings are compared in chunks, so that only the bytes actually compared are charged as work. */
+/* Strings longer than this are compared in chunks of this size. A comparison that stops early is then charged
+   (base/work.h) only for the chunks that it has read. */
 #define COMPARED_BYTES_MAX 4096u
 
 static int bytes_compare_long(const uint8_t *a, const uint8_t *b, size_t size)
@@ -89,7 +90,7 @@ void buffer_append_byte(struct buffer *buffer, uint8_t byte)
 
 void buffer_append_vformat(struct buffer *buffer, const char *format, va_list arguments)
 {
-    /* vsnprintf also needs space for the terminating NUL. */
+    /* Reserve space first, so that even an empty buffer has memory for vsnprintf's terminating NUL. */
     buffer_reserve(buffer, BUFFER_CAPACITY_MIN);
     size_t available = buffer->capacity - buffer->size;
     va_list again;

@@ -33,11 +33,12 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-/* Compares in lexicographic order of unsigned bytes. A prefix sorts first. */
+/* Compares in lexicographic order of unsigned bytes. If one string is a prefix of the other, the shorter one sorts
+   first. */
 int bytes_compare(struct bytes a, struct bytes b);
 
-/* Hashes a key for an in-memory hash table. The secret seed prevents clients from choosing keys that collide. Hashes
-   are never stored or sent. */
+/* Hashes a key for an in-memory hash table. Keep `seed` secret, so that clients can't choose keys that collide. The
+   hashes are never written to disk or sent over the network. */
 uint64_t bytes_hash(struct bytes bytes, uint64_t seed);
 
 static inline uint16_t get_u16(const uint8_t *p)
@@ -82,7 +83,7 @@ struct buffer {
 void buffer_free_memory(struct buffer *buffer);
 static inline void buffer_free(struct buffer *buffer)
 {
-    if (buffer->data != NULL) buffer_free_memory(buffer); /* most buffers are empty */
+    if (buffer->data != NULL) buffer_free_memory(buffer); /* most buffers never allocate, so skip the function call */
 }
 /* Ensures that the buffer has capacity for `more` additional bytes. */
 void buffer_reserve(struct buffer *buffer, size_t more);
@@ -102,7 +103,8 @@ void buffer_append_for_url(struct buffer *buffer, struct bytes bytes);
 void buffer_set(struct buffer *buffer, struct bytes bytes);
 /* Removes the first `size` bytes, moving the rest to the front. */
 void buffer_consume(struct buffer *buffer, size_t size);
-/* Returns the content as a NUL-terminated string, which is valid until the buffer changes. The size stays the same. */
+/* Returns the content as a NUL-terminated string, which is valid until the buffer changes. The NUL isn't counted in the
+   buffer's size. */
 const char *buffer_string(struct buffer *buffer);
 static inline void buffer_clear(struct buffer *buffer)
 {
@@ -146,8 +148,8 @@ void buffer_append_u16(struct buffer *buffer, uint16_t value);
 void buffer_append_u32(struct buffer *buffer, uint32_t value);
 void buffer_append_u64(struct buffer *buffer, uint64_t value);
 
-/* Like snprintf and vsnprintf, which deterministic code must not call. The result is truncated to fit, and
-   NUL-terminated. */
+/* Replacements for snprintf and vsnprintf, for the deterministic modules, which must not call those functions. The
+   result is truncated to fit, and NUL-terminated. */
 void text_format(char *out, size_t out_size, const char *format, ...) __attribute__((format(printf, 3, 4)));
 void text_vformat(char *out, size_t out_size, const char *format, va_list arguments)
     __attribute__((format(printf, 3, 0)));

@@ -10,8 +10,8 @@
 #define HOUR_S 3600
 #define DAY_S 86400
 
-/* Date arithmetic uses OpenSSL. gmtime_r and timegm read the host's time zone file and count leap seconds if it lists
-   them (TZ=right/UTC), so two hosts could parse the same text as different times. */
+/* This file uses OpenSSL's date arithmetic instead of gmtime_r and timegm. Those functions count leap seconds if the
+   host's time zone file lists them (TZ=right/UTC), so two hosts could parse the same text as different times. */
 static const struct tm epoch = {.tm_year = 70, .tm_mday = 1};
 
 static void format_unix_time(int64_t seconds, const char *format, char out[static CALENDAR_TEXT_BYTES])
@@ -41,8 +41,9 @@ static uint8_t accept_digit(struct reader *reader)
     return accept_char(reader, "0123456789");
 }
 
-/* Parses `size` bytes with a strptime format, and returns the result in seconds. strptime also accepts spaces, missing
-   leading zeros and February 30, so the result must format back to the same text. */
+/* Parses `size` bytes with a strptime format, and returns the result in seconds. strptime is too lenient: it accepts
+   spaces, missing leading zeros and February 30. To reject those, this function formats the result again and compares
+   it with the input. */
 static int64_t parse_time_fields(struct reader *reader, const char *format, size_t size)
 {
     char text[CALENDAR_TEXT_BYTES] = "", again[CALENDAR_TEXT_BYTES];
@@ -78,7 +79,7 @@ static int64_t parse_rfc_3339(struct reader *reader)
     }
     if (accept_char(reader, "Zz") != 0) return seconds;
 
-    /* An unencoded '+' in a URL query is decoded as a space. */
+    /* Accept a space as a plus sign, because an unencoded '+' in a URL query is decoded as a space. */
     uint8_t sign = accept_char(reader, "+ -");
     if (sign == 0) return -1;
     int64_t offset_s = parse_time_fields(reader, "%H:%M", strlen("01:00"));

@@ -7,7 +7,8 @@
 uint32_t crc32c(uint32_t seed, const void *data, size_t size)
 {
     const uint8_t *at = data;
-    /* ASan can't see into ISA-L's assembly. This read lets it report a size that runs past the buffer. */
+    /* Read the last byte here, so that AddressSanitizer reports a `size` that runs past the buffer. It can't check the
+       reads in ISA-L's assembly code. */
     if (size > 0) (void)*(const volatile uint8_t *)&at[size - 1];
 
     uint32_t crc = ~seed;

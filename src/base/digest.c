@@ -53,8 +53,8 @@ struct digest *digest_new_sha256(void)
 
 struct digest *digest_new_md5(void)
 {
-    /* FIPS providers lack MD5. It is only used as a checksum here, so use a library context that ignores
-       openssl.cnf. */
+    /* OpenSSL's FIPS providers lack MD5. Coracle uses MD5 only as a checksum, so it is safe to bypass them with a
+       library context that ignores openssl.cnf. */
     OSSL_LIB_CTX *library = OSSL_LIB_CTX_new();
     CHECK(library != NULL);
     return digest_new("MD5", library);
@@ -107,8 +107,8 @@ void hmac_free(struct hmac *hmac)
 void hmac_compute(struct hmac *hmac, struct bytes key, const struct bytes *parts, size_t part_count,
                   uint8_t out[static SHA256_BYTES])
 {
-    /* Given a NULL key, OpenSSL would reuse the previous one, and a FIPS provider may reject an empty key. HMAC pads
-       keys with zeros, so an all-zero key gives the same result as an empty one. */
+    /* Replace an empty key with an all-zero key. HMAC pads keys with zeros, so the result is the same. OpenSSL would
+       treat a NULL key as "reuse the previous key", and a FIPS provider may reject an empty one. */
     static const uint8_t zeros[SHA256_BYTES];
     if (key.size == 0) key = bytes_of(zeros, sizeof zeros);
 

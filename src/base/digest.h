@@ -20,8 +20,8 @@ void digest_sha256(struct bytes data, uint8_t out[static SHA256_BYTES]);
 
 struct digest;
 
-/* The caller frees the result with digest_free, which accepts NULL. MD5 is only for protocols that use it as a
-   checksum, and creating its digest takes a millisecond or two. */
+/* The caller frees the result with digest_free, which accepts NULL. Use MD5 only where a protocol requires it as a
+   checksum. digest_new_md5 takes a millisecond or two. */
 struct digest *digest_new_sha256(void);
 struct digest *digest_new_md5(void);
 void digest_free(struct digest *digest);

@@ -46,17 +46,17 @@ void hash_table_free(struct hash_table *table);
    with equal hashes are ordered newest first. */
 struct hash_link *hash_table_chain(const struct hash_table *table, uint64_t hash);
 
-/* Inserts an entry that isn't in any table. The table borrows `link` until it is removed. `hash_of` is called with
-   `seed` for this entry and, on a split, for the entries of one bucket. An entry's hash must not change while it is in
-   the table. */
+/* Inserts an entry that isn't in any table. The table borrows `link` until the entry is removed. `hash_of(link, seed)`
+   must return an entry's hash. It is called for the new entry and, if a bucket is split, for that bucket's entries. An
+   entry's hash must not change while it is in the table. */
 void hash_table_insert(struct hash_table *table, struct hash_link *link,
                        uint64_t (*hash_of)(const struct hash_link *link, uint64_t seed), uint64_t seed);
 
 /* Removes an entry, which must be in the table with this hash. Moves no other entry, and frees no memory. */
 void hash_table_remove(struct hash_table *table, struct hash_link *link, uint64_t hash);
 
-/* Merges buckets until there are at most two per entry (or the minimum number), and frees the memory of an empty table.
-   Takes time proportional to the number of entries removed since the table was last shrunk. */
+/* Merges buckets until there are at most two buckets per entry, or the table has its minimum size. If the table is
+   empty, frees its memory. Takes time proportional to the number of entries removed since the table was last shrunk. */
 void hash_table_shrink(struct hash_table *table);
 
 /* Returns the next entry, or NULL after the last one. Between two calls, the caller may remove and free the entry that

@@ -36,8 +36,8 @@ static inline bool public_key_is_none(const struct public_key *key)
     return public_key_equal(key, &none);
 }
 
-/* A short identifier: the first half of a public key. Finding another key pair with the same id is as hard as breaking
-   Ed25519 (128 bits). All bytes are 0 if there is no key. */
+/* A short identifier of a key pair: the first half of its public key. Finding another key pair with the same id is as
+   hard as breaking Ed25519 (128 bits). An id whose bytes are all 0 means "no key". */
 #define KEY_ID_BYTES 16u
 struct key_id {
     uint8_t bytes[KEY_ID_BYTES];

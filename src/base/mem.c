@@ -23,7 +23,7 @@ void *mem_alloc(size_t size_bytes)
 
 void *mem_alloc_zero(size_t size_bytes)
 {
-    /* Fresh pages from the kernel are zero already. Unlike memset, calloc doesn't touch them. */
+    /* Use calloc rather than malloc and memset: it skips zeroing pages that come fresh from the kernel. */
     void *memory = calloc(1, size_bytes);
     if (__builtin_expect(memory == NULL && size_bytes > 0, 0)) out_of_memory(size_bytes);
     return memory;
@@ -32,7 +32,7 @@ void *mem_alloc_zero(size_t size_bytes)
 void *mem_realloc(void *memory, size_t size_bytes)
 {
     if (size_bytes == 0) {
-        /* The effect of realloc(p, 0) depends on the C library. */
+        /* Free the memory explicitly, because the effect of realloc(p, 0) depends on the C library. */
         free(memory);
         return NULL;
     }
@@ -62,7 +62,7 @@ char *mem_format(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    CHECK(format != NULL); /* without this, UBSan adds a path on which gcc warns of a null format */
+    CHECK(format != NULL); /* avoids a false gcc warning about a null format in UBSan builds */
     int size = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
     CHECK(size >= 0);

@@ -20,8 +20,9 @@ char *mem_copy_string(const char *text);
 char *mem_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void mem_free(void *memory);
 
-/* Grows `array`, which holds `count` of `capacity` items, if that is necessary to append one more. Both numbers can
-   have any unsigned type. Start with NULL, 0 and 0. */
+/* Makes sure that `array` has space for one more item, and reallocates it if it is full. `count` is the number of items
+   in use, and `capacity` the number allocated; both can have any unsigned type. An empty array is NULL, with a count
+   and a capacity of 0. */
 #define MEM_GROW(array, count, capacity)                                                                               \
     do {                                                                                                               \
         if ((count) < (capacity)) break;                                                                               \

@@ -168,7 +168,7 @@ static const struct option_row *find_letter(const struct option_table *table, ch
 struct parsed_flag {
     const char *name; /* without dashes */
     size_t size;
-    const char *value;            /* NULL without "=value"; the next argument may hold the value */
+    const char *value; /* the text after '='; NULL if there is none, and the value may then be the next argument */
     const struct option_row *row; /* NULL if the flag is unknown */
 };
 
@@ -181,7 +181,8 @@ static bool split_flag(const struct option_table *table, const char *argument, s
         *out = (struct parsed_flag){row->name, strlen(row->name), *value != '\0' ? value : NULL, row};
         return true;
     }
-    /* Treat "-word" as a mistyped flag. As a positional argument, it would silently become a key or a value. */
+    /* Treat "-word" as a mistyped flag. If it were parsed as a positional argument, a command such as put would
+       silently use it as a key or a value. */
     bool is_mistaken = (argument[1] >= 'a' && argument[1] <= 'z') || (argument[1] >= 'A' && argument[1] <= 'Z');
     if (argument[1] != '-' && !is_mistaken) return false;
     const char *name = argument + (is_mistaken ? 1 : 2);
@@ -291,7 +292,8 @@ static void append_command_help(const struct option_table *table, struct buffer 
     if (table->examples != NULL) buffer_append_format(out, "\nExamples:\n%s", table->examples);
 }
 
-/* Returns the number of arguments that precede the child command (see option_table.command). */
+/* Returns the number of arguments that belong to this command. Any later arguments are the command line of a child
+   process (see option_table.command). */
 static int count_own_arguments(const struct option_table *table, int count, char **arguments)
 {
     size_t positional_count = 0;

@@ -14,7 +14,7 @@
 
 enum option_kind {
     OPTION_TEXT,   /* const char *, borrowed from the arguments */
-    OPTION_NUMBER, /* uint64_t, from low to high */
+    OPTION_NUMBER, /* uint64_t, in the range from option_row.low to option_row.high */
     OPTION_SIZE,   /* uint64_t, in bytes; accepts KiB, MiB, GiB */
     OPTION_SWITCH, /* bool */
 };
@@ -22,12 +22,12 @@ enum option_kind {
 struct option_row {
     const char *name; /* without "--" */
     enum option_kind kind;
-    void *value;             /* holds the default; set if the flag is given */
+    void *value;             /* the flag's variable: holds the default, and is overwritten if the flag is given */
     const char *placeholder; /* the value's name in --help, such as "PORT"; NULL for a switch */
     const char *help;        /* one or two sentences; NULL if --help doesn't list the flag */
     uint64_t low, high;      /* range of a number or size; `high` = 0 means unlimited */
     const char *second_name; /* an alias, or NULL */
-    const char *mistaken;    /* a common wrong name, or NULL; the error suggests `name` */
+    const char *mistaken;    /* a wrong name that users often type, or NULL; the error message then suggests `name` */
     const char *implied;     /* the value of a text flag that is given without "=value"; NULL if a value is required */
     bool is_common;          /* the flag is shared by many subcommands, and listed on a separate help page */
 };
@@ -58,8 +58,9 @@ struct option_table {
     size_t row_count;
     size_t positional_min, positional_max; /* number of non-flag arguments */
     const char *environment;               /* help on environment variables, or NULL */
-    /* For a subcommand that runs a child process. Receives the child's unparsed argument vector, or NULL if none is
-       given. The vector starts after "--", or at the first positional argument beyond positional_max. */
+    /* Only for a subcommand that runs a child process. options_parse sets *command to the child's argument vector, or
+       to NULL if none is given. The vector starts after "--", or at the first positional argument beyond
+       positional_max. */
     char ***command;
 };
 

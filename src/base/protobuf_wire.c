@@ -1,7 +1,7 @@
 #include "base/protobuf_wire.h"
 
-/* Tags and lengths are 32-bit values, which need at most five varint bytes. Padded encodings are possible, but no
-   encoder produces them. */
+/* Tags and lengths are 32-bit values, which need at most five varint bytes. Longer, padded encodings are rejected,
+   since no encoder produces them. */
 #define VARINT32_BYTES_MAX 5u
 
 static bool protobuf_reader_fail(struct protobuf_reader *reader)

@@ -21,8 +21,8 @@ uint64_t random_mix(uint64_t value)
 
 void random_seed(struct random *random, uint64_t seed)
 {
-    /* An all-zero state would never change, but can't occur here: random_mix is a bijection, so at most one of four
-       different inputs gives 0. */
+    /* The generator would be stuck in an all-zero state. That state can't occur here: random_mix is a bijection, so it
+       maps at most one of the four different inputs to 0. */
     for (unsigned i = 0; i < 4; i++) random->state[i] = random_mix(seed += SPLITMIX_GAMMA);
 }
 

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Returns a number below 0 if `a` comes first. `a` and `b` are elements of the array. */
+/* Compares two of the array's pointers. Returns a negative number if `a` sorts before `b`. */
 typedef int (*sort_compare)(const void *a, const void *b, const void *user);
 
 /* Sorts an array of `count` pointers. O(n log n). */

@@ -39,8 +39,8 @@ uint64_t name_hash(const char *name);
 
 /* A cluster has at most this many voters. */
 #define VOTERS_MAX 7
-/* The maximum number of members: the voters, one replacement for a voter, and two learners. Sizes the arrays of
-   per-member state. */
+/* The maximum number of members: the voters, one replacement for a voter, and two learners. Arrays of per-member state
+   have this size. */
 #define MEMBERS_MAX (VOTERS_MAX + 3)
 
 /* Maximum lengths of a node id and of a host name with port, in bytes, excluding the terminating NUL. */
@@ -54,8 +54,8 @@ uint64_t name_hash(const char *name);
 void address_format(char *out, size_t size, const char *host, uint16_t port);
 /* Returns true if the host is an IPv6 address, without brackets. */
 bool address_is_ipv6(const char *host);
-/* Returns a hash that identifies the host of an address from address_format. IPv6 addresses in the same /64 get the
-   same hash, since one host can usually use any of them. */
+/* Returns a hash that identifies the host in a "host:port" string, as written by address_format. IPv6 addresses in the
+   same /64 get the same hash, since one host can usually use any of them. */
 uint64_t address_origin(const char *address);
 
 /* The etcd version whose API this server implements. */
@@ -68,8 +68,9 @@ static inline uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Returns the `type` that has `*pointer` as its `member`. The result is const if `*pointer` is. A pointer to anything
-   but the member's type doesn't compile. `pointer` is evaluated once, and must not be NULL. */
+/* Given a pointer to the field `member` of a struct `type`, returns a pointer to that struct. The result is const if
+   `*pointer` is. Compilation fails if `pointer` doesn't point to the field's type. `pointer` is evaluated once, and
+   must not be NULL. */
 #define CONTAINER_OF(pointer, type, member)                                                                            \
     _Generic((pointer),                                                                                                \
         __typeof__(((type *)0)->member) *: (type *)(void *)((char *)(pointer) - offsetof(type, member)),               \

@@ -17,9 +17,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Visiting one key or record, assuming a CPU cache miss. */
+/* The cost of visiting one store key or record, assuming a CPU cache miss. */
 #define WORK_KEY_VISIT 32u
-/* One comparison during a sort. Sorting revisits its items, so they are usually in the CPU cache. */
+/* The cost of one comparison during a sort. It is lower than a key visit, because the items being sorted are usually in
+   the CPU cache. */
 #define WORK_COMPARE 8u
 /* The fixed overhead of any request and its response. */
 #define WORK_REQUEST 2000u
@@ -30,11 +31,11 @@
 /* nghttp2's cost per frame, and its worst-case cost per byte of a header block. */
 #define WORK_HTTP2_FRAME 100u
 #define WORK_HPACK_BYTE 16u
-/* Charged for each HTTP/2 frame, multiplied by the number of open streams. nghttp2 looks up streams with a fixed hash
-   function, so a client can choose stream ids that collide. The worst case costs several times this amount. The charge
-   is kept lower because well-behaved clients pay it too. */
+/* The cost of each HTTP/2 frame per open stream of its connection. nghttp2 finds a frame's stream in a hash table with
+   a fixed hash function, so a client can slow that lookup down by choosing stream ids that collide. Such a client costs
+   several times this amount. The charge is kept lower because well-behaved clients pay it too. */
 #define WORK_HTTP2_STREAM 4u
-/* jansson's cost of building and freeing a tree. */
+/* The cost of parsing JSON into a jansson tree and freeing the tree: per input byte, and per JSON value. */
 #define WORK_JSON_PARSE_BYTE 25u
 #define WORK_JSON_PARSE_VALUE 400u
 

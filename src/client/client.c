@@ -10,14 +10,15 @@
 #include "codec/base64.h"
 #include "http/http2_client.h"
 
-/* The maximum number of retries with a new auth token. One may not suffice: a token that is valid on one server may
-   have expired on the next, whose clock differs. */
+/* The maximum number of times that a call is retried with a new auth token. One retry may not suffice: servers' clocks
+   differ, so a token that is valid on one server may have expired on the next. */
 #define NEW_TOKENS_MAX 5u
 
-/* The delay before a rejected password is reloaded and retried. Each attempt costs the server a password hash. */
+/* After a server rejects the password, the client waits this long before it reloads the password and logs in again.
+   Each attempt costs the server a password hash. */
 #define LOGIN_PAUSE TIME_NS_PER_S
 
-/* Limits both the size of one network write and the bytes queued on the stream. */
+/* Limits both the size of one network write and the bytes in the socket's send queue. */
 #define OUT_BYTES_MAX (256u * 1024)
 
 /* A connection to one endpoint. New calls use the client's `current` connection. Other connections are draining: they
@@ -29,8 +30,9 @@ struct endpoint_connection {
     struct net_stream *stream;
     uint32_t endpoint;
     bool connected, got_preface;
-    time_ns last_received_at; /* if nothing has been received: when the connection attempt started */
-    time_ns pinged_at;        /* 0 if no ping is outstanding */
+    /* Time of the last data from the server; initially, the start of the connection attempt. */
+    time_ns last_received_at;
+    time_ns pinged_at; /* 0 if no ping is outstanding */
 };
 
 TAILQ_HEAD(call_list, client_call);
@@ -39,12 +41,13 @@ struct client_call {
     struct client *client;
     const struct client_handler *handler; /* NULL after client_cancel */
     void *user;
-    TAILQ_ENTRY(client_call) in_all; /* client->timed or ->untimed */
+    TAILQ_ENTRY(client_call) in_all; /* links the call into client->timed or client->untimed */
     TAILQ_ENTRY(client_call) in_waiting;
     const char *method; /* the HTTP method of a REST request; NULL for a gRPC call */
     const char *path;   /* owned for a REST request, static for a gRPC call */
     time_ns deadline;
-    /* The call fails when the client's count of consecutive endpoint failures reaches this value. */
+    /* The call fails when client->endpoints.failures, the count of consecutive endpoint failures, reaches this
+       value. */
     uint32_t failures_max;
     struct endpoint_connection *connection;      /* NULL while the call is waiting to be sent */
     struct http2_stream *http2;                  /* NULL while the call is waiting to be sent */
@@ -55,7 +58,7 @@ struct client_call {
     bool ended;
     bool responded;        /* a response message has arrived */
     bool in_doubt;         /* an earlier attempt may have been executed */
-    uint32_t token_number; /* generation of the auth token that was sent */
+    uint32_t token_number; /* client->token_number at the time when the call was sent */
     unsigned new_tokens;   /* number of retries with a new auth token */
 
     /* The result of the last attempt, if there was one: */
@@ -65,7 +68,7 @@ struct client_call {
 };
 
 enum token_state {
-    TOKEN_VALID, /* presumed valid, or not needed */
+    TOKEN_VALID, /* the auth token is presumed valid, or none is needed */
     TOKEN_NEEDED,
     TOKEN_REQUESTED,
 };
@@ -87,8 +90,8 @@ struct client {
     const struct client_credential_source *source; /* NULL if there is none */
     void *source_user;
     uint64_t connection_number;
-    time_ns untrusted_until; /* end of the grace period for rejected certificates, or 0 */
-    time_ns login_until;     /* end of the grace period for a rejected password, or 0 */
+    time_ns untrusted_until; /* when to stop retrying after certificates were rejected; 0 if none were */
+    time_ns login_until;     /* when to stop retrying after the password was rejected; 0 if it wasn't */
     bool has_logged_in, password_can_change;
 
     char *user_name;             /* NULL if there is no user */
@@ -96,7 +99,7 @@ struct client {
     struct buffer token;         /* the auth token; may be empty */
     struct buffer authorization; /* Authorization header for REST requests; may be empty */
     enum token_state token_state;
-    uint32_t token_number;          /* generation of the current auth token */
+    uint32_t token_number;          /* incremented after each login attempt, to identify the current auth token */
     struct client_call *token_call; /* the Authenticate call in flight; other calls wait for it */
 };
 
@@ -107,7 +110,8 @@ static struct call_list *deadline_list_of(struct client_call *call)
     return call->deadline == TIME_NS_NEVER ? &call->client->untimed : &call->client->timed;
 }
 
-/* Searches backward: most calls have the same timeout, so a new call usually belongs at the end. */
+/* Inserts the call into its list, which is sorted by deadline. Searches from the end: most calls have the same timeout,
+   so a new call usually belongs there. */
 static void insert_by_deadline(struct client_call *call)
 {
     struct call_list *list = deadline_list_of(call);
@@ -157,7 +161,8 @@ static void record_endpoint_failure(const struct endpoint_connection *connection
     client_endpoints_record_failure(&connection->client->endpoints, connection->endpoint, trouble);
 }
 
-/* If an unsent call was waiting for an auth token, reports the login's error as the call's error. */
+/* If an unsent call is waiting for a login that has failed so far, copies the login's error to the call, since that
+   error explains the wait. */
 static void inherit_login_error(struct client_call *call)
 {
     const struct client_call *login = call->client->token_call;
@@ -250,7 +255,8 @@ static void reload_password(struct client *client)
     if (password != NULL) client_store_password(client, password);
 }
 
-/* Starts the grace period if *until is 0. Returns true if the grace period has expired. */
+/* Returns true if the grace period for rejected credentials, which ends at *until, has expired. If *until is 0, starts
+   the period first. */
 static bool grace_is_over(const struct client *client, time_ns *until)
 {
     time_ns now = loop_now(client->loop);
@@ -301,7 +307,8 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
         return;
     }
 
-    /* During a password rotation, the cluster and the credential source may briefly have different passwords. */
+    /* Keep retrying a rejected password if it may be in the middle of a rotation: the cluster and the credential source
+       then briefly have different passwords. */
     bool may_be_rotating = outcome->error == ERR_BAD_PASSWORD && client->has_logged_in && client->password_can_change &&
                            !grace_is_over(client, &client->login_until);
     if (may_be_rotating) client->resume_at = loop_now(client->loop) + LOGIN_PAUSE;
@@ -333,7 +340,7 @@ static bool needs_new_token(struct client_call *call, struct bytes text)
     struct client *client = call->client;
     if (client->login.size == 0 || call->new_tokens == NEW_TOKENS_MAX || !client_needs_auth_token(text)) return false;
     call->new_tokens++;
-    /* Another call may already have renewed the token. */
+    /* Renew the token only if this call used the current one. Otherwise another call has already renewed it. */
     if (call->token_number == client->token_number) client_renew_auth_token(client);
     return true;
 }
@@ -347,7 +354,7 @@ static void drain_current_connection(struct client *client)
     client->current = NULL;
 }
 
-/* Fails over to the next endpoint. Backs off first if all endpoints have failed in this round. */
+/* Fails over to the next endpoint. If every endpoint has now failed in turn, delays the next attempt. */
 static void fail_endpoint(struct client *client)
 {
     if (client_endpoints_count_failure(&client->endpoints)) {
@@ -375,9 +382,8 @@ static void unlink_connection(struct endpoint_connection *connection)
     }
 }
 
-/* Closes a connection. Its calls are retried on another connection, or fail. The endpoint counts as failed if it
-   never sent its HTTP/2 preface, even if no calls remain. Closing an idle, established connection doesn't count as a
-   failure. */
+/* Closes a connection. Its calls are retried on another connection, or fail. If it was the current connection, the
+   endpoint counts as failed, unless the connection was established (the server's HTTP/2 preface arrived) and idle. */
 static void client_close_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
@@ -405,12 +411,13 @@ static void client_call_message(void *user, struct http2_stream *http2_call, str
     call->handler->message(call->user, message);
 }
 
-/* Records the result of this attempt, in case the call times out before the next one. An earlier indeterminate result
-   is kept, since the server may have executed the call. */
+/* Records the result of this attempt, to be reported if the call times out before it is retried. If an earlier
+   attempt's outcome is unknown, keeps that result instead, since the server may have executed the call. */
 static void record_attempt(struct client_call *call, enum error error, enum grpc_status status, struct bytes text)
 {
     if (call->in_doubt) return;
-    if (error == ERR_WITNESS && call->error != ERR_NETWORK) return; /* another member's error is more informative */
+    /* don't replace another member's error with a witness's, which is less informative */
+    if (error == ERR_WITNESS && call->error != ERR_NETWORK) return;
     call->error = error;
     call->status = status;
     buffer_set(&call->text, text);
@@ -480,7 +487,7 @@ static const struct http2_client_handler http2_handler = {
 static void client_stream_received(void *user, struct bytes bytes)
 {
     struct endpoint_connection *connection = user;
-    /* An HTTP/2 server begins with SETTINGS (RFC 9113 §3.4, §4.1). */
+    /* Detect other protocols: an HTTP/2 server begins with a SETTINGS frame, whose type is 4 (RFC 9113 §3.4, §4.1). */
     if (!connection->got_preface && bytes.size > 3 && bytes.data[3] != 4) {
         record_endpoint_failure(connection, client_failure_of_bytes(bytes));
         client_close_connection(connection);
@@ -504,7 +511,8 @@ static void client_stream_closed(void *user, enum net_close_reason reason)
     client_close_connection(connection);
 }
 
-/* Only records the connection. client_process sends the waiting calls at the end of the loop iteration. */
+/* Only notes that the connection is established. client_process sends the waiting calls at the end of the loop
+   iteration. */
 static void client_stream_connected(void *user)
 {
     struct endpoint_connection *connection = user;
@@ -622,7 +630,8 @@ static time_ns connection_deadline(const struct endpoint_connection *connection)
     const struct client *client = connection->client;
     if (client->paused) return TIME_NS_NEVER;
     if (!connection->got_preface) {
-        /* Time out even with a single endpoint: the server may have lost power since it accepted the connection. */
+        /* Even with no other endpoint to try, time out eventually: the server may have lost power since it accepted the
+           connection. */
         time_ns timeout = CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT;
         return connection->last_received_at + (client->endpoints.count > 1 ? CLIENT_CONNECT_TIMEOUT : timeout);
     }

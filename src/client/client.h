@@ -54,8 +54,8 @@ struct client_outcome {
     /* ERR_NETWORK: no endpoint was reachable, and nothing was executed. ERR_TIMEOUT: the outcome is unknown. Other
        errors come from the server. */
     enum error error;
-    /* The server's status, or a local one. GRPC_UNAUTHENTICATED with ERR_NETWORK means that a certificate was
-       rejected. */
+    /* The gRPC status from the server, or one that the client has generated. GRPC_UNAUTHENTICATED together with
+       ERR_NETWORK means that a TLS certificate was rejected. */
     enum grpc_status status;
     /* A human-readable message, valid until `closed` returns. With ERR_NETWORK, it lists each endpoint's failure. */
     struct bytes text;
@@ -79,13 +79,13 @@ struct client_request {
     const struct client_handler *handler;
     void *user;
     time_ns timeout; /* for the whole call, retries included; above 0; TIME_NS_NEVER if there is none */
-    bool once;       /* fail once each endpoint has failed, instead of retrying */
+    bool once;       /* try each endpoint only once, instead of retrying until the timeout */
     bool idempotent; /* safe to execute twice */
-    bool has_leader; /* if the member has no leader, it must fail the call instead of queuing it */
+    bool has_leader; /* tells the server to fail the call, instead of queuing it, while the server has no leader */
 };
 
-/* `net` and `loop` are borrowed. The endpoints (1 to CLIENT_ENDPOINTS_MAX) are copied. `first` is the one that is tried
-   first. */
+/* `net` and `loop` are borrowed. The endpoints (1 to CLIENT_ENDPOINTS_MAX) are copied. `first` is the index of the
+   endpoint to try first. */
 struct client *client_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
                           uint32_t endpoint_count, uint32_t first);
 /* Can be called at any time outside of callbacks. Cancels all calls. */
@@ -106,7 +106,7 @@ struct client_credentials {
 
 /* Callbacks that let the application rotate credentials while the client runs. */
 struct client_credential_source {
-    /* Called before each connection, so that the network's certificates can be reloaded. */
+    /* Called before each connection attempt, so that the application can reload its TLS certificates. */
     void (*before_connect)(void *user);
     /* Called before each use of the password. Returns the current password, which the client copies, or NULL if the
        password never changes. */
@@ -132,14 +132,15 @@ void client_renew_auth_token(struct client *client);
  */
 time_ns client_process(struct client *client);
 
-/* Returns the number of connection attempts so far. While it is unchanged, all new calls go to the same server
-   process. */
+/* Returns the number of connection attempts so far. As long as this number stays the same, all new calls go to the same
+   server process. */
 uint64_t client_connection_number(const struct client *client);
 
 /* Fails over: later calls go to the next endpoint. Use it when an expected response is overdue. */
 void client_next_endpoint(struct client *client);
 
-/* Pauses or resumes reading. While paused, no messages are delivered, and backpressure soon stops the server. */
+/* Pauses or resumes reading from the network. While the client is paused, no messages are delivered, and backpressure
+   soon stops the server from sending. */
 void client_pause(struct client *client, bool paused);
 
 struct client_call *client_open(struct client *client, const struct client_request *request);

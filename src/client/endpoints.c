@@ -196,7 +196,8 @@ void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t 
     endpoints->untrusted[number][size] = '\0';
 }
 
-/* A TLS port responds to plaintext with an alert (RFC 8446 §6), or with an HTTP error that mentions TLS. */
+/* Returns true if a server's first bytes show that it expects TLS. A TLS port responds to plaintext with an alert (RFC
+   8446 §6), or with an HTTP error that mentions TLS. */
 static bool response_requires_tls(struct bytes first)
 {
     bool is_alert = first.size > 2 && first.data[0] == 21 && first.data[1] == 3;

@@ -12,11 +12,12 @@
 #define CLIENT_PORT_DEFAULT 7777u
 /* The initial backoff after a round in which every endpoint failed. */
 #define CLIENT_RETRY_PAUSE (20 * TIME_NS_PER_MS)
-/* The maximum backoff. Streams may retry indefinitely, so the backoff grows with the number of failed rounds to spare a
-   struggling cluster. */
+/* The maximum backoff. Streaming calls may retry indefinitely, so the backoff grows while all endpoints keep failing,
+   to reduce the load on a struggling cluster. */
 #define CLIENT_RETRY_PAUSE_MAX (500 * TIME_NS_PER_MS)
 #define CLIENT_UNTRUSTED_BYTES 400u /* buffer size for a TLS error message */
-/* With several endpoints, the time that each has to accept the connection and send its HTTP/2 preface. */
+/* If there are several endpoints, the client fails over unless an endpoint accepts the connection and sends its HTTP/2
+   preface within this time. */
 #define CLIENT_CONNECT_TIMEOUT (1 * TIME_NS_PER_S)
 
 struct client_endpoint {
@@ -86,24 +87,25 @@ struct client_endpoints {
 /* `count` is 1 to CLIENT_ENDPOINTS_MAX. `first` is taken modulo `count`. */
 struct client_endpoints client_endpoints_of(const struct client_endpoint *list, uint32_t count, uint32_t first);
 void client_endpoints_next(struct client_endpoints *endpoints);
-/* Counts a failure of the current endpoint. Returns true if all endpoints have now failed in this round. The caller
-   then backs off or aborts. */
+/* Counts a failure of the current endpoint. Returns true if this completes a round, in which every endpoint has failed
+   once. The caller then backs off or aborts. */
 bool client_endpoints_count_failure(struct client_endpoints *endpoints);
 /* Returns true if retrying is useless: certificate verification failed at every endpoint, and none has ever responded.
    A client that has connected before keeps retrying, since its certificate may be accepted again. */
 bool client_endpoints_never_trusted(const struct client_endpoints *endpoints);
-/* Returns true if certificate verification failed at more than half of the endpoints. A majority suffices, so that an
-   expired certificate is reported even while some member is down. */
+/* Returns true if certificate verification failed at more than half of the endpoints. It doesn't require all of them,
+   so that an expired certificate is reported even while some member is down. */
 bool client_endpoints_are_mostly_untrusted(const struct client_endpoints *endpoints);
-/* Returns the delay before all endpoints are tried again. The delay grows by CLIENT_RETRY_PAUSE only every eight failed
-   rounds, so the client reconnects quickly after a short outage. */
+/* Returns the delay before all endpoints are tried again. The delay grows slowly, so that the client reconnects quickly
+   after a short outage: it increases by CLIENT_RETRY_PAUSE after every endpoint has failed eight more times. */
 time_ns client_endpoints_backoff(const struct client_endpoints *endpoints);
 
 /* Classifies the failure of an endpoint whose stream closed before it responded. */
 enum client_failure client_failure_of_close(enum net_close_reason reason);
 /* Records why endpoint `number` failed. A timeout doesn't overwrite an earlier TLS error. */
 void client_endpoints_record_failure(struct client_endpoints *endpoints, uint32_t number, enum client_failure failure);
-/* Records a failure from a stream's close reason. `net` is the stream's network port, which holds the error text. */
+/* Records why endpoint `number` failed, given the reason for which its connection closed. For a TLS failure, also
+   copies net->error_text. */
 void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
                                    const struct net *net);
 /* Classifies a server that doesn't speak HTTP/2 by the first bytes that it sent. */

@@ -5,7 +5,8 @@
 #include "http/http2_client.h"
 
 #define MESSAGE_BYTES_MAX (64u * 1024 * 1024)
-/* Limits the output of one load_calls_out. The load generator sends that output before it requests more. */
+/* The maximum number of bytes that one call of load_calls_out produces. The load generator sends them before it calls
+   that function again. */
 #define OUT_BYTES_MAX (256u * 1024)
 
 struct load_calls {
@@ -27,7 +28,8 @@ static void load_open_call(struct load_calls *calls, struct load_caller *caller,
     caller->call = http2_client_open(calls->http2, path, TIME_NS_NEVER, &token, calls->token != NULL, caller);
 }
 
-/* Sends a message on the caller's stream, which stays open for all further messages. */
+/* Sends a message on the caller's gRPC stream. Opens the stream if necessary, and leaves it open for further
+   messages. */
 static void send_on_stream(struct load_calls *calls, struct load_caller *caller, enum client_method method,
                            const ProtobufCMessage *request)
 {
@@ -126,8 +128,8 @@ static uint64_t header_revision_in(struct bytes message)
     return protobuf_number_in(protobuf_bytes_in(message, 1), 3);
 }
 
-/* Returns the key's revision from a TxnResponse: the header's revision after a put, else the mod_revision that was
-   read. */
+/* Returns the key's current revision from the TxnResponse of load_call_update. If the put ran, that is the revision in
+   the header. Otherwise it is the mod_revision that the transaction has read. */
 static uint64_t revision_in(struct bytes message, bool updated)
 {
     if (updated) return header_revision_in(message);

@@ -36,7 +36,7 @@ struct load_response {
 typedef void load_response_callback(void *user, struct load_caller *caller, const struct load_response *response);
 
 /* Parses one response, and calls `on_response` once, or once per watch event. Exported so that
-   test/fuzz/fuzz_kv_responses.c can compare it with protobuf-c. */
+   test/fuzz/fuzz_kv_responses.c can compare this parser with protobuf-c. */
 void load_caller_handle_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
                                  void *user);
 

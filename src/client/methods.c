@@ -33,6 +33,7 @@ int64_t client_watch_next(int64_t start_revision, const Etcdserverpb__WatchRespo
 {
     if (response->n_events > 0) return response->events[response->n_events - 1]->kv->mod_revision + 1;
     if (response->canceled || (response->created && start_revision != 0)) return start_revision;
-    /* A newly created watch without a start revision, or a progress notification. */
+    /* The response is a progress notification, or confirms a new watch without a start revision. In both cases, the
+       watch is up to date with the header's revision. */
     return response->header->revision + 1;
 }

@@ -15,7 +15,7 @@
 #include "proto/etcd/v3lock.pb-c.h"
 
 enum {
-    CALL_IDEMPOTENT = 1, /* safe to execute twice; a repeated lock or campaign request is recognized by its lease */
+    CALL_IDEMPOTENT = 1, /* safe to execute twice; includes Lock and Campaign, where the lease id identifies a retry */
     CALL_NEEDS_LEADER = 2,
     CALL_STREAM = 4, /* the client may send more than one message */
 };
@@ -102,13 +102,13 @@ const struct client_method_row *client_method_row(enum client_method method);
 /* Returns a struct of `type`, which is entirely in `arena`. Returns NULL if the bytes are malformed. */
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena);
 
-/* Returns the request that creates this watch. It borrows `create`. */
+/* Wraps `create` in a WatchRequest, which borrows it. */
 Etcdserverpb__WatchRequest client_watch_request(Etcdserverpb__WatchCreateRequest *create);
 /*
- * Returns the revision from which to resume a watch whose stream closes after `response`, without missing or repeating
- * an event. `start_revision` is the watch's current start revision; 0 means now. Watches with `fragment` aren't
- * supported. The revision in the response header isn't always usable: it is the store's current revision, which a
- * lagging watch hasn't reached.
+ * Returns the revision from which to resume a watch if its stream closes after `response`, so that no event is missed
+ * or repeated. `start_revision` is the watch's current start revision; 0 means now. Watches with `fragment` aren't
+ * supported. Callers can't simply use the revision in the response header: that is the store's current revision, which
+ * a lagging watch hasn't reached.
  */
 int64_t client_watch_next(int64_t start_revision, const Etcdserverpb__WatchResponse *response);
 

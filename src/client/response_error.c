@@ -29,7 +29,7 @@ static const struct {
     {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
     {"etcdserver: permission denied", ERR_DENIED},
-    {"auth: permission denied", ERR_DENIED}, /* from etcd 3.4, for a snapshot */
+    {"auth: permission denied", ERR_DENIED}, /* etcd 3.4 sends this text when it denies a Snapshot RPC */
     {"etcdserver: authentication is not enabled", ERR_AUTH_DISABLED},
     {"etcdserver: invalid auth management", ERR_INVALID_AUTH_CHANGE},
     {"etcdserver: user name already exists", ERR_USER_EXISTS},
@@ -42,8 +42,8 @@ static const struct {
 
 enum error client_call_error(enum grpc_status status, struct bytes text)
 {
-    /* This text is sent for both an exceeded quota and a full disk. The status tells them apart
-       (api/etcd/etcd_error.h). */
+    /* Servers send NO_SPACE_TEXT both for an exceeded quota and for a full disk. The status UNAVAILABLE means a full
+       disk (api/etcd/etcd_error.h). */
     if (status == GRPC_UNAVAILABLE && bytes_equal(text, bytes_of_string(NO_SPACE_TEXT))) return ERR_NO_SPACE;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (bytes_equal(text, bytes_of_string(texts[i].text))) return texts[i].error;
@@ -66,7 +66,7 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
         return ERR_TOO_LARGE; /* one message was too large; "too many requests" has its own text */
     case GRPC_UNIMPLEMENTED:
         return ERR_UNSUPPORTED;
-    case GRPC_UNAVAILABLE: /* includes 'server stopped', which etcd may send after proposing the request */
+    case GRPC_UNAVAILABLE: /* outcome unknown: etcd may send 'server stopped' after it has proposed the request */
     case GRPC_DEADLINE_EXCEEDED:
     case GRPC_CANCELLED:
         return ERR_TIMEOUT;

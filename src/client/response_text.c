@@ -83,7 +83,8 @@ static bool is_zero_field(const ProtobufCFieldDescriptor *field, const uint8_t *
     return is_text_field(field) ? text_at(field, at).size == 0 : number_at(field, at) == 0;
 }
 
-/* Returns true if the field is a member or cluster id. Lease ids, which are signed, don't match. */
+/* Returns true if the field is a member or cluster id. Lease ids may also be named "ID", but they are signed, so the
+   type check excludes them. */
 static bool is_id_field(const ProtobufCFieldDescriptor *field)
 {
     static const char *const names[] = {"cluster_id", "member_id", "ID", "memberID"};
@@ -160,7 +161,8 @@ static void json_keys(const Etcdserverpb__LeaseTimeToLiveResponse *lease, struct
     buffer_append_string(out, lease->n_keys > 0 ? "]" : "null");
 }
 
-/* Appends a response for which etcd's Go client has its own struct. Returns false for all other responses. */
+/* Appends the JSON fields of a lease or watch response. etcdctl prints these from its Go client's own structs, whose
+   fields differ from the protobuf message's. Returns false for all other responses. */
 static bool json_of_library(const ProtobufCMessage *response, struct buffer *out)
 {
     const ProtobufCMessageDescriptor *type = response->descriptor;

@@ -14,8 +14,8 @@
    uses those only in member responses. */
 void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct buffer *out);
 
-/* Appends a line "Name" : value for each field. `endpoint` is the responding node for per-node responses, otherwise
-   NULL. */
+/* Appends a line of the form `"Name" : value` for each field. For a response that describes a single node, such as its
+   status, `endpoint` is that node's address. Otherwise it is NULL. */
 void response_text_fields(const ProtobufCMessage *response, const char *endpoint, bool hex_ids, struct buffer *out);
 
 /* Appends text in quotes, as Go's %q does. */

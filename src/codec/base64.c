@@ -20,8 +20,8 @@ size_t base64_decoded_bytes(struct bytes text)
     return text.size / 4 * 3 - (text.data[text.size - 2] == '=' ? 2 : 1);
 }
 
-/* Decodes groups of four digits. OpenSSL accepts '=' anywhere as a zero, and skips whitespace at both ends, which
-   shortens its result. Reject both. */
+/* Decodes groups of four base64 digits. OpenSSL accepts '=' anywhere, and skips whitespace at both ends. Reject the
+   first by searching for it, and the second by checking the decoded length. */
 static bool decode_groups(const uint8_t *digits, size_t count, uint8_t *out)
 {
     if (count == 0) return true;

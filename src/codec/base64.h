@@ -19,8 +19,8 @@ void base64_encode(struct bytes bytes, struct buffer *out);
 /* Returns the decoded size of `text`, computed from its length and padding, or SIZE_MAX if the length is invalid. */
 size_t base64_decoded_bytes(struct bytes text);
 
-/* Writes base64_decoded_bytes(text) bytes, which must not be SIZE_MAX, to `out`. Returns false if the text is invalid;
-   the contents of `out` are then undefined. */
+/* Decodes `text` into `out`. The caller must first check that base64_decoded_bytes(text), the output size, isn't
+   SIZE_MAX. Returns false if the text is invalid; the contents of `out` are then undefined. */
 bool base64_decode(struct bytes text, uint8_t *out);
 
 /*

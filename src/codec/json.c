@@ -19,8 +19,8 @@ static size_t plain_bytes(const uint8_t *at, size_t size)
         uint64_t word = get_u64(at + i);
         uint64_t quote = word ^ EACH_BYTE * '"';
         uint64_t backslash = word ^ EACH_BYTE * '\\';
-        /* Each subtraction sets the high bit of a byte that underflows. A borrow only affects bytes after the first
-           hit. */
+        /* Tests eight bytes at once: each subtraction sets the high bit of a byte that must be escaped. A borrow may
+           also set it in later bytes, but only the first hit is used. */
         uint64_t hits = ((word - EACH_BYTE * 0x20) | (quote - EACH_BYTE) | (backslash - EACH_BYTE) | word) & HIGH_BITS;
         if (hits != 0) return i + (size_t)__builtin_ctzll(hits) / 8;
     }
@@ -147,7 +147,7 @@ void json_append_lines(struct buffer *out, struct bytes lines)
 
 /* ---- setup of the parser ---- */
 
-/* Marks a string that holds a number's source text. 0xff is invalid UTF-8, so no parsed string starts with it. */
+/* The first byte of a JSON string that holds a number's source text. No real string has it: 0xff is invalid UTF-8. */
 #define SPELLING_MARKER 0xff
 
 void json_parse_init(uint32_t seed)
@@ -158,8 +158,8 @@ void json_parse_init(uint32_t seed)
 
 /* ---- the limits ---- */
 
-/* Returns the next byte outside a string, or 0 at the end. Validation is left to jansson, which stops at the first
-   error. Up to that point, both scanners agree on where the strings are. */
+/* Returns the next byte outside a string, or 0 at the end. This scanner doesn't validate. It finds the same strings as
+   jansson up to the first syntax error, where jansson stops. */
 static uint8_t next_outside_strings(struct reader *reader)
 {
     uint8_t byte = reader_u8(reader);
@@ -220,7 +220,7 @@ static bool multiply_by_power_of_ten(uint64_t *value, int64_t power)
 static bool to_integer(struct bytes number, bool *negative, uint64_t *magnitude)
 {
     const uint8_t *at = number.data + (number.data[0] == '-'), *end = number.data + number.size, *point = NULL;
-    int64_t zeros = 0; /* trailing zeros are deferred: a negative exponent may cancel them */
+    int64_t zeros = 0; /* zeros not yet multiplied in; a negative exponent may cancel them */
     *magnitude = 0;
     for (; at < end && *at != 'e' && *at != 'E'; at++) {
         if (*at == '.') {
@@ -241,7 +241,7 @@ static bool to_integer(struct bytes number, bool *negative, uint64_t *magnitude)
     }
     *negative = number.data[0] == '-' && *magnitude != 0;
 
-    /* No 64-bit number has more than 20 digits. protojson has the same limit, also for numbers like 0.00…1e25. */
+    /* Reject exponents above 20, the most digits in a 64-bit number. Like protojson, reject even 0.00…1e25. */
     return *magnitude == 0 ||
            (exponent <= 20 && power + exponent >= 0 && multiply_by_power_of_ten(magnitude, power + exponent));
 }
@@ -258,7 +258,7 @@ bool json_integer_of_text(struct bytes text, bool *negative, uint64_t *magnitude
     return is_number && to_integer(text, negative, magnitude);
 }
 
-/* Returns a new value for the next number in a valid text. */
+/* Finds the next number in valid JSON text, and returns it as a new value without rounding it. */
 static json_t *next_exact_number(struct reader *reader)
 {
     for (uint8_t byte = 0; byte != '-' && (byte < '0' || byte > '9');) {
@@ -282,8 +282,8 @@ static json_t *next_exact_number(struct reader *reader)
     return value;
 }
 
-/* Returns a new reference to `value`, with its numbers reparsed exactly from `text`, where they are in the same
-   order. */
+/* Returns a new reference to `value`, with each number that jansson has rounded replaced by its exact value from
+   `text`. This works because the traversal visits the numbers in the order in which the text lists them. */
 static json_t *restore_exact_numbers(json_t *value, struct reader *text)
 {
     if (json_is_real(value)) return next_exact_number(text);
@@ -314,7 +314,7 @@ static json_t *parse_within_limits(struct bytes text, size_t flags, size_t value
     if (used_bytes != NULL) text.size = *used_bytes = text.size - reader_left(&reader);
     work_add(text.size * WORK_JSON_BYTE);
     if (value_count > values_max) rejection = "the JSON has too many values";
-    /* jansson would overlook a zero byte that follows a number or a keyword. */
+    /* Check for NUL bytes here, because jansson overlooks one that follows a number or a keyword. */
     if (memchr(text.data, 0, text.size) != NULL) rejection = "the JSON contains a NUL byte";
     if (rejection != NULL) {
         if (problem != NULL) buffer_append_string(problem, rejection);

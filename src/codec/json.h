@@ -21,9 +21,9 @@
 
 /* Maximum nesting depth. Each nested transaction takes three levels, and 128 nested transactions are allowed. */
 #define JSON_DEPTH_MAX 512u
-/* Maximum names per object. This bounds the cost of hash collisions, even if a client has guessed the seed. */
+/* Maximum members per object. This bounds the cost of hash collisions, even if a client guesses jansson's seed. */
 #define JSON_NAMES_MAX 256u
-/* Maximum values per request. A value takes up to 350 bytes plus its text; a put in a transaction has four values. */
+/* Maximum JSON values per request. Each takes up to 350 bytes of memory plus its text. A put in a txn needs four. */
 #define JSON_REQUEST_VALUES_MAX 131072u
 
 /* Makes jansson allocate with base/mem.h, and seeds its hash function. Call it once, before any thread starts. */
@@ -34,8 +34,8 @@ void json_parse_init(uint32_t seed);
    not NULL), usually as "line 3, column 7: why". The reason never quotes a value, which might be a password. */
 json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *problem);
 
-/* Like json_parse, for a client request: allows at most JSON_REQUEST_VALUES_MAX values, and U+0000 in strings. If
-   `used_bytes` isn't NULL, any data may follow an object or array, and *used_bytes is set to the offset of its end. */
+/* Like json_parse, for client requests: allows U+0000 in strings, and at most JSON_REQUEST_VALUES_MAX values. If
+   `used_bytes` isn't NULL, parsing stops after the first object or array, and *used_bytes is set to its end offset. */
 json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem);
 
 /* Counts the values in a sequence of JSON texts without parsing them. An empty object or array counts twice. */

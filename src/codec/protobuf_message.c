@@ -143,7 +143,7 @@ enum protobuf_verdict protobuf_unpack(const ProtobufCMessageDescriptor *type, st
     if (verdict != PROTOBUF_OK) return verdict;
     ProtobufCAllocator allocator = {.alloc = unpack_alloc, .free = unpack_free, .allocator_data = arena};
     *out = protobuf_c_message_unpack(type, &allocator, message.size, message.data);
-    /* fuzz_protobuf shows that our validation is stricter than protobuf-c's, so unpacking shouldn't fail. The input is
+    /* Unpacking shouldn't fail: protobuf_check is stricter than protobuf-c, as fuzz_protobuf verifies. The input is
        untrusted, though, so return an error rather than assert. */
     return *out != NULL ? PROTOBUF_OK
                         : reject_protobuf(problem, PROTOBUF_MALFORMED, "malformed protobuf in a %s", type->name);

@@ -42,7 +42,7 @@ enum protobuf_verdict {
 enum protobuf_verdict protobuf_check(const ProtobufCMessageDescriptor *type, struct bytes message,
                                      size_t memory_bytes_max, size_t *memory_bytes, struct buffer *problem);
 
-/* Like protobuf_check, for a message that is read in place: memory is unlimited, and strings may contain NUL bytes. */
+/* Like protobuf_check, for a message that won't be unpacked: memory is unlimited, and strings may contain NULs. */
 bool protobuf_is_well_formed(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *problem);
 
 /*

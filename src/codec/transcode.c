@@ -103,8 +103,7 @@ static bool encode_json_value(struct json_transcoder *encoder, const ProtobufCFi
     return true;
 }
 
-/* Returns true if `name` is `field_name`, or the same in camelCase: without underscores, and the letter after each in
-   upper case. */
+/* Returns true if `name` equals `field_name` or its camelCase form, such as "rangeEnd" for "range_end". */
 static bool matches_field_name(const char *field_name, const char *name)
 {
     if (strcmp(name, field_name) == 0) return true;

@@ -15,8 +15,8 @@ bool utf8_valid(struct bytes text);
 /* Appends a code point, which must be at most U+10FFFF and not a surrogate. */
 void utf8_append(uint32_t point, struct buffer *out);
 
-/* Replaces control characters, including newlines, and invalid UTF-8 with '?'. Never writes to a clean string, so
-   protobuf-c's constant empty string may be passed. */
+/* Replaces control characters, including newlines, and invalid UTF-8 with '?'. It doesn't write to a string that has
+   none, so passing protobuf-c's read-only empty string is safe. */
 void utf8_sanitize(char *text);
 
 #endif

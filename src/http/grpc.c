@@ -21,7 +21,7 @@ void grpc_frame_prefix(uint8_t prefix[GRPC_PREFIX_BYTES], uint32_t length)
     put_u32(prefix + 1, __builtin_bswap32(length));
 }
 
-/* Returns the size of the first message in `bytes`, with its prefix; only the prefix size if that is incomplete. */
+/* Returns the size of the first message in `bytes`, prefix included. If the prefix is incomplete, returns its size. */
 static size_t framed_bytes(struct bytes bytes)
 {
     return GRPC_PREFIX_BYTES +
@@ -120,14 +120,14 @@ void grpc_text_encode(struct bytes text, struct buffer *out)
 
 /* ---- the state of a call ---- */
 
-/* A stream's grpc_state: a gRPC call, or a plain request whose body is still arriving. */
+/* Stored in http2_stream.grpc_state for a gRPC call, or for a non-gRPC request whose body is still arriving. */
 struct grpc_call {
     struct http2_stream *stream;
     size_t buffer_counted;
 
     struct grpc_frame frame;
     struct buffer paused; /* data received while the call was paused */
-    bool delivering;      /* the delivery loop is running; a resume must not reenter it */
+    bool delivering;      /* deliver_grpc_messages is running; grpc_resume must not reenter it */
     bool half_closed_due; /* the client half-closed while the call was paused */
     bool hidden;          /* the handler was never notified of this call */
     enum error rejection; /* see grpc_rejection */
@@ -135,10 +135,10 @@ struct grpc_call {
     struct buffer status_text; /* value of the grpc-message trailer */
 
     bool plain;
-    struct http1_request *head; /* of a plain request, without its body */
+    struct http1_request *head; /* a non-gRPC request's method, path and headers */
     size_t head_bytes;
     struct buffer body;
-    size_t expected_bytes; /* for a body without content-length: the size that flow control has been asked to allow */
+    size_t expected_bytes; /* for a body without content-length: flow-control credit requested so far */
 };
 
 static void account_call_buffers(struct grpc_call *call)
@@ -386,7 +386,7 @@ static void reject_plain(struct grpc_call *call, enum error error)
     free_call_buffers(call);
 }
 
-/* Requests flow-control credit for a body of unknown length, enough for it to double in size. */
+/* If a body of unknown length has used up its flow-control credit, requests enough for it to double in size. */
 static void request_body_window(struct grpc_call *call)
 {
     if (call->body.size < call->expected_bytes) return;
@@ -436,7 +436,7 @@ static void read_grpc_headers(const struct http2_request *request, struct call_h
     }
 }
 
-/* Rejects a request before it becomes a call. The error message is `before`, `quoted` in quotes, and `after`. */
+/* Rejects a request before the handler sees it. The error text is `before`, then `quoted` in quotes, then `after`. */
 static void reject_grpc_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
                              struct bytes quoted, const char *after)
 {

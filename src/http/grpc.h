@@ -84,7 +84,7 @@ struct http2 *grpc_new(const struct http2_limits *limits, const struct grpc_hand
 
 /* ---- calls ---- */
 
-/* Sends the response headers now instead of with the first message, since clients of a watch wait for them. */
+/* Sends the response headers now, rather than with the first message. Watch clients wait for the headers. */
 void grpc_begin(struct http2_stream *stream);
 
 /* Queues a message, after the headers if they weren't sent yet. Does nothing if the call is finished. */
@@ -97,9 +97,9 @@ struct buffer *grpc_message_begin(struct http2_stream *stream);
 void grpc_message_end(struct http2_stream *stream);
 
 /*
- * Starts a message of `size` bytes that is too large to buffer. Until it is complete, each send appends to this message
- * instead of starting a new one. If the call finishes early, the client receives a truncated message, which most
- * clients report as a local error.
+ * Starts a message of `size` bytes that is too large to buffer. Until all these bytes are sent, grpc_send appends to
+ * this message instead of starting a new one. If the call finishes early, the client receives a truncated message,
+ * which most clients report as a local error.
  */
 void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 
@@ -110,8 +110,8 @@ enum error grpc_rejection(const struct http2_stream *stream);
 
 /*
  * Backpressure on requests. While a call is paused, no message is delivered, and the client can send at most one
- * window. grpc_resume delivers the buffered data, and then a pending half_closed. If a callback pauses the call again,
- * the rest stays buffered.
+ * flow-control window of data. grpc_resume delivers the buffered messages, and then half_closed if it is pending. If a
+ * callback pauses the call again, the remaining messages stay buffered.
  */
 void grpc_pause(struct http2_stream *stream);
 void grpc_resume(struct http2_stream *stream);

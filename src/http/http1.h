@@ -59,9 +59,9 @@ struct http1_parser *http1_parser_new(size_t body_bytes_max);
 void http1_parser_free(struct http1_parser *parser);
 
 /*
- * Adds at most HTTP1_FEED_BYTES_MAX bytes of input. While a request is in progress (http1_parser_next has returned it
- * and hasn't been called again), at most HTTP1_AHEAD_BYTES_MAX + HTTP1_FEED_BYTES_MAX further bytes are buffered: the
- * caller must stop reading when http1_parser_full returns true. The parser is never full while a request is incomplete.
+ * Adds at most HTTP1_FEED_BYTES_MAX bytes of input. The caller must stop feeding while http1_parser_full returns true,
+ * which happens only between the return of a request and the next call of http1_parser_next. This limits the buffered
+ * pipelined input to HTTP1_AHEAD_BYTES_MAX + HTTP1_FEED_BYTES_MAX.
  */
 void http1_parser_feed(struct http1_parser *parser, struct bytes bytes);
 bool http1_parser_full(const struct http1_parser *parser);
@@ -106,8 +106,8 @@ bool http1_percent_decode(struct bytes encoded, struct buffer *out);
 /* Returns a parameter's value, still encoded, as a view into `query`. NULL data if there is no such parameter. */
 struct bytes http1_query_parameter(struct bytes query, const char *name);
 
-/* WWW-Authenticate challenges. For "Basic", browsers show their own login dialog, even for requests from scripts, so a
-   page with its own login form needs "Bearer" (RFC 6750). */
+/* WWW-Authenticate challenges. "Basic" makes browsers show their built-in login dialog, even for requests from scripts.
+   A page that has its own login form avoids that dialog with "Bearer" (RFC 6750). */
 #define HTTP_CHALLENGE_BASIC "Basic realm=\"coracle\""
 #define HTTP_CHALLENGE_BEARER "Bearer realm=\"coracle\""
 

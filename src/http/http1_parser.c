@@ -43,7 +43,7 @@ struct http1_parser {
 
 /* ---- characters (RFC 9110 §5.5, §5.6) ---- */
 
-/* Checks for an RFC 9110 token. Uses nghttp2's method check, because its header name check rejects uppercase. */
+/* Checks for an RFC 9110 token. nghttp2's check for methods does that; its check for header names rejects uppercase. */
 static bool is_http_token(struct bytes text)
 {
     return nghttp2_check_method(text.data, text.size);
@@ -110,21 +110,21 @@ static enum error check_http_version(struct bytes version)
 static enum error read_request_line(struct http1_parser *parser)
 {
     struct incoming *incoming = &parser->incoming;
-    /* TLS and other protocols may never send a line, so a first byte that can't begin a method is rejected at once. */
+    /* Reject at once a first byte that can't begin a method: TLS and other protocols may never send a line end. */
     struct bytes rest = unparsed(parser);
     if (rest.size > 0 && rest.data[0] != '\r' && !is_http_token(bytes_of(rest.data, 1))) return ERR_BAD_REQUEST;
 
     struct bytes line;
     enum error error = read_crlf_line(parser, HTTP1_REQUEST_LINE_BYTES_MAX, &line);
     if (error != ERR_OK) return error == ERR_HEADERS_TOO_LARGE ? ERR_URI_TOO_LONG : error;
-    /* Old clients send empty lines after a body (RFC 9112 §2.2). */
+    /* Skip a few empty lines, which old clients send after the previous request's body (RFC 9112 §2.2). */
     if (line.size == 0) return ++incoming->empty_line_count > HTTP1_EMPTY_LINES_MAX ? ERR_BAD_REQUEST : ERR_OK;
 
     struct bytes method = http_split(&line, ' ');
     struct bytes target = http_split(&line, ' ');
-    /* Other parsers treat the bytes after a CONNECT's headers as a tunnel, regardless of Content-Length. */
+    /* Reject CONNECT: other parsers treat the bytes after its headers as a tunnel, regardless of Content-Length. */
     if (!is_http_token(method) || bytes_equal(method, bytes_of_string("CONNECT"))) return ERR_BAD_REQUEST;
-    /* Accept unencoded characters that users type into URLs, but no fragment: clients never send one. */
+    /* Accept unencoded characters that users type into URLs. Reject a '#', since clients never send a fragment. */
     if (target.size == 0 || !nghttp2_check_path(target.data, target.size)) return ERR_BAD_REQUEST;
     if (memchr(target.data, '#', target.size) != NULL) return ERR_BAD_REQUEST;
     error = check_http_version(line);
@@ -138,7 +138,7 @@ static enum error read_request_line(struct http1_parser *parser)
     return ERR_OK;
 }
 
-/* Validates a host and port (RFC 3986 §3.2.2). With userinfo or a list, two parsers could see different hosts. */
+/* Validates a host and port (RFC 3986 §3.2.2). Rejects '@' and ',', with which parsers might see different hosts. */
 static bool is_valid_host(struct bytes host)
 {
     return nghttp2_check_authority(host.data, host.size) && memchr(host.data, '@', host.size) == NULL &&
@@ -210,8 +210,8 @@ static bool has_connection_close(const struct http1_request *request)
     return false;
 }
 
-/* Determines the body's length (RFC 9112 §6.3). At most one framing header is allowed: given two, a proxy might use the
-   other one (request smuggling). */
+/* Determines the body's length (RFC 9112 §6.3). Only one Content-Length or Transfer-Encoding header is allowed. Given
+   two, a proxy and this parser might obey different ones (request smuggling). */
 static enum error begin_body(struct http1_parser *parser)
 {
     struct incoming *incoming = &parser->incoming;
@@ -271,8 +271,8 @@ static enum error parse_header_line(struct http1_parser *parser)
     return ERR_OK;
 }
 
-/* Discards a trailer. Framing headers are forbidden as trailers (RFC 9110 §6.5.1), since other parsers might obey
-   them. */
+/* Reads and discards a trailer. Content-Length and Transfer-Encoding are rejected as trailers (RFC 9110 §6.5.1), since
+   other parsers might obey them. */
 static enum error read_trailer(struct http1_parser *parser)
 {
     struct bytes line;
@@ -310,8 +310,8 @@ static enum error read_body_data(struct http1_parser *parser, enum parse_stage n
     return ERR_OK;
 }
 
-/* Validates NAME, NAME=TOKEN or NAME="TEXT" (RFC 9112 §7.1.1). Escapes are rejected: a parser that missed the closing
-   quote would read into the chunk data. */
+/* Validates a chunk extension: NAME, NAME=TOKEN or NAME="TEXT" (RFC 9112 §7.1.1). Backslash escapes are rejected: they
+   could make another parser miss the closing quote and read into the chunk data. */
 static bool is_chunk_extension(struct bytes text)
 {
     if (!is_http_token(http_split(&text, '='))) return false;
@@ -427,7 +427,7 @@ enum error http1_parser_next(struct http1_parser *parser, struct http1_request *
         parser->parsed_bytes = parser->input.size;
         reset_message(incoming);
     }
-    /* Don't compact the input between pipelined requests: that would take quadratic time. */
+    /* Keep parsed input while pipelined requests remain: moving the rest after each one would take quadratic time. */
     if (error != ERR_OK || unparsed(parser).size == 0) drop_parsed(parser);
     if (error != ERR_OK) return error;
 

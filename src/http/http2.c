@@ -10,15 +10,15 @@
 #include "base/work.h"
 #include "http/http2_internal.h"
 
-/* Compact a send buffer once its sent prefix reaches this size and half of the buffer. */
+/* Sent bytes are removed from a send buffer once there are this many, and they fill at least half of the buffer. */
 #define COMPACT_BYTES_MIN (64u * 1024)
-/* nghttp2 silently drops outgoing header blocks above this size. It exceeds the largest encoded grpc-message. */
+/* nghttp2 silently drops outgoing header blocks above this size, so it must exceed the longest grpc-message header. */
 #define SENT_HEADER_BYTES_MAX (1024u * 1024)
 
 /* ---- memory ---- */
 
-/* Each RPC allocates a dozen small blocks, so many concurrent RPCs overflow malloc's thread cache. Free blocks are
-   therefore pooled by size until http2_sweep. Sanitized builds disable the pool, which would hide use after free. */
+/* Each RPC allocates a dozen small blocks, so many concurrent RPCs overflow malloc's thread cache. A connection thus
+   pools its free blocks until http2_sweep. Sanitized builds disable the pool, since it would hide use after free. */
 #define POOL_CLASS_BYTES 64u
 #define SEND_BUFFER_BYTES_MIN (HTTP2_POOL_CLASSES * POOL_CLASS_BYTES) /* the largest pooled size */
 #ifdef CORACLE_SANITIZED
@@ -243,8 +243,8 @@ bool http2_stream_finished(const struct http2_stream *stream)
     return stream->finished;
 }
 
-/* Closes the stream, which nghttp2 must no longer refer to. The `closed` callback is deferred, because the stream's
-   handler may be the caller. */
+/* Closes the stream. nghttp2 must already have dropped its pointer to it. The `closed` callback is deferred, because
+   this function may be called from within the stream's handler. */
 static void http2_close_stream(struct http2_stream *stream, uint32_t error)
 {
     struct http2 *http2 = stream->http2;
@@ -290,7 +290,7 @@ void http2_to_nv(const struct http2_field *fields, size_t count, nghttp2_nv *out
 {
     CHECK(count <= HTTP2_FIELDS_MAX);
     for (size_t i = 0; i < count; i++) {
-        /* Keep variable values out of HPACK's table: they would evict constant ones, and some are secrets. */
+        /* Index only constant fields in HPACK's table. Other values would evict them, and some are secrets. */
         uint8_t flags = fields[i].constant ? NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE
                                            : NGHTTP2_NV_FLAG_NO_INDEX;
         out[i] = (nghttp2_nv){(uint8_t *)fields[i].name.data, (uint8_t *)fields[i].value.data, fields[i].name.size,
@@ -377,7 +377,7 @@ int http2_on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, vo
 struct buffer *http2_send_buffer(struct http2_stream *stream)
 {
     CHECK(stream->begun || stream->finished);
-    if (stream->out.data == NULL) { /* reuse a pool block, including its header */
+    if (stream->out.data == NULL) { /* take a block from the pool, and use its header as buffer space too */
         struct http2_block *block = http2_alloc(stream->http2, SEND_BUFFER_BYTES_MIN - sizeof *block);
         stream->out = (struct buffer){.data = (uint8_t *)(block - 1), .capacity = SEND_BUFFER_BYTES_MIN};
         stream->http2->memory_bytes -= SEND_BUFFER_BYTES_MIN;
@@ -448,8 +448,8 @@ bool http2_out(struct http2 *http2, struct buffer *out, size_t bytes_max, time_n
 
 /* ---- the connection ---- */
 
-/* Feeds input up to the end of one frame, and returns the bytes consumed. nghttp2 can pause only at a header field or
-   within a body, and has no callback for frames that it ignores, so it would process a flood without yielding. */
+/* Feeds input up to the end of one frame, and returns the bytes consumed. This lets http2_feed yield between frames.
+   nghttp2 itself can pause only in headers and bodies, so it would process a flood of other frames without a break. */
 static size_t feed_frame(struct http2 *http2, const uint8_t *data, size_t size)
 {
     for (size_t i = 0; i < size && http2->frame_offset + i < sizeof http2->frame_head; i++) {
@@ -462,7 +462,7 @@ static size_t feed_frame(struct http2 *http2, const uint8_t *data, size_t size)
     uint8_t type = (uint8_t)http2->frame_head;
     work_add(WORK_HTTP2_FRAME + http2->stream_count * WORK_HTTP2_STREAM);
     if (type != NGHTTP2_DATA) work_add(size * WORK_HPACK_BYTE);
-    /* Abort on PUSH_PROMISE. Until the server acknowledges that push is off, nghttp2 would queue unlimited resets. */
+    /* Abort on PUSH_PROMISE. nghttp2 would queue a reset for each one until the server acknowledges our SETTINGS. */
     if (type == NGHTTP2_PUSH_PROMISE && size == missing_bytes) http2_abort(http2, NGHTTP2_PROTOCOL_ERROR, "push");
     if (nghttp2_session_mem_recv(http2->session, data, size) < 0) http2_abandon(http2);
     return size;
@@ -493,8 +493,8 @@ void http2_abort(struct http2 *http2, uint32_t error, const char *reason)
 {
     if (http2->state != HTTP2_OPEN) return;
     http2->state = HTTP2_ABORTING;
-    /* Terminating the session makes nghttp2 ignore its input, but queues a GOAWAY without debug data. So submit our own
-       GOAWAY first; nothing is sent after it. */
+    /* nghttp2_session_terminate_session makes nghttp2 ignore further input, but its GOAWAY can't carry `reason`. So
+       submit our own GOAWAY first. Nothing is sent after the first GOAWAY. */
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(http2->session);
     nghttp2_submit_goaway(http2->session, NGHTTP2_FLAG_NONE, last_id, error, (const uint8_t *)reason, strlen(reason));
     nghttp2_session_terminate_session(http2->session, error);

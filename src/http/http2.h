@@ -35,13 +35,13 @@
 #define HTTP2_PREFACE "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 #define HTTP2_PREFACE_BYTES (sizeof(HTTP2_PREFACE) - 1)
 
-/* Counts names, values, and 32 bytes for each field (RFC 9113 §6.5.2). */
+/* The limit on a request's headers: the sizes of all names and values, plus 32 bytes per field (RFC 9113 §6.5.2). */
 #define HTTP2_HEADER_LIST_BYTES_MAX HTTP1_HEADERS_BYTES_MAX
 #define HTTP2_HEADER_COUNT_MAX 100u /* excluding the four pseudo-headers */
 #define HTTP2_CONTINUATIONS_MAX 8u
 #define HTTP2_STREAMS_MAX_DEFAULT 1000u
 
-/* etcd's limit: 1.5 MiB for the request, and 512 KiB for the rest of the message. */
+/* etcd's limit on a gRPC message: 1.5 MiB for the request, plus 512 KiB for overhead. */
 #define GRPC_MESSAGE_BYTES_AROUND (512u * 1024)
 #define GRPC_MESSAGE_BYTES_MAX_DEFAULT (1536u * 1024 + GRPC_MESSAGE_BYTES_AROUND)
 
@@ -88,7 +88,7 @@ struct http2_handler {
     void (*end)(void *user, struct http2_stream *stream);
     /* See http2_stream_set_low_water_mark. */
     void (*drained)(void *user, struct http2_stream *stream);
-    /* The stream's last callback. `error` is the reset's code, CANCEL if the connection is freed, else NO_ERROR. */
+    /* The stream's last callback. `error` is the code of a reset, CANCEL if the connection is freed, or NO_ERROR. */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
     /* A request was rejected, and gets no other callback. May be NULL. */
     void (*rejected)(void *user, enum error error);
@@ -101,9 +101,9 @@ struct http2 *http2_server_new(const struct http2_limits *limits, const struct h
 void http2_free(struct http2 *http2);
 
 /*
- * Processes received bytes, and returns how many. It stops after the frame at which work_done() (base/work.h) reaches
- * `work_end`; the caller feeds the rest later. After a connection error, all bytes are discarded, http2_out returns a
- * GOAWAY, and then http2_done is true.
+ * Processes received bytes, and returns the number consumed. It stops between frames once work_done() (base/work.h)
+ * reaches `work_end`; the caller feeds the rest later. After a connection error, all input is discarded, http2_out
+ * produces a GOAWAY, and http2_done then returns true.
  */
 size_t http2_feed(struct http2 *http2, struct bytes bytes, uint64_t work_end, time_ns now);
 /* Appends frames until `out` holds `bytes_max` bytes; the last frame may exceed that. Returns true if more is ready to
@@ -134,7 +134,7 @@ size_t http2_memory_bytes(const struct http2 *http2);
 void *http2_stream_user(const struct http2_stream *stream);
 void http2_stream_set_user(struct http2_stream *stream, void *user);
 
-/* A header or trailer, with a lowercase name. If `constant` is set, it isn't copied and must outlive the connection. */
+/* A header or trailer, with a lowercase name. A `constant` field isn't copied, so it must outlive the connection. */
 struct http2_field {
     struct bytes name, value;
     bool constant;
@@ -142,8 +142,8 @@ struct http2_field {
 #define HTTP2_FIELDS_MAX 16u /* with the pseudo-headers */
 
 /*
- * A response is http2_begin, any number of http2_send, and http2_finish; or one of the http2_respond functions. All of
- * them do nothing on a stream that is finished or reset.
+ * To send a response, call http2_begin, then http2_send any number of times, then http2_finish. Alternatively, call one
+ * of the http2_respond functions. All of them do nothing on a stream that is finished or reset.
  */
 void http2_begin(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count);
 bool http2_stream_begun(const struct http2_stream *stream);
@@ -185,9 +185,9 @@ void http2_stream_set_low_water_mark(struct http2_stream *stream, size_t bytes);
 
 /* Reports that the handler has processed `bytes` of the body. The client gets that much flow-control credit back. */
 void http2_stream_consume(struct http2_stream *stream, size_t bytes);
-/* Reports that the handler needs `missing_bytes` more before it can consume anything. If the stream's window is too
-   small, the stream queues for a grant: extra window from the granted_bytes_max budget. The stream's previous grant is
-   always released, even if `missing_bytes` is 0. */
+/* Reports that the handler needs `missing_bytes` more of the body before it can consume anything. If the stream's
+   flow-control window is too small for that, the stream queues for a grant: extra window from the granted_bytes_max
+   budget. The stream's previous grant is always released, even if `missing_bytes` is 0. */
 void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
 /* Reports how much of an incomplete body the handler has buffered, which starts the request's timeout. Returns false,
    and changes nothing, if that would exceed buffered_bytes_max; the handler must then fail the request. */

@@ -53,7 +53,7 @@ static int client_on_header(nghttp2_session *session, const nghttp2_frame *frame
     struct bytes name = bytes_of(name_data, name_size), value = bytes_of(value_data, value_size);
     uint64_t number;
     if (BYTES_ARE(name, ":status")) {
-        if (http_length_of(value, &number)) call->http_status = (int)number; /* nghttp2 has checked it */
+        if (http_length_of(value, &number)) call->http_status = (int)number; /* nghttp2 has validated :status */
     } else if (!call->plain && BYTES_ARE(name, "grpc-status")) {
         call->status = http_length_of(value, &number) && number <= GRPC_UNAUTHENTICATED ? (int)number : GRPC_UNKNOWN;
     } else if (!call->plain && BYTES_ARE(name, "grpc-message")) {
@@ -109,7 +109,7 @@ static int client_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
     struct http2 *http2 = user;
     struct http2_stream *stream;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
-        /* nghttp2 closes the streams that the server has rejected, but not those still queued locally. */
+        /* On GOAWAY, nghttp2 closes the streams that the server has rejected, but not the unsent ones. Reset those. */
         while ((stream = TAILQ_LAST(&http2->streams, http2_queue)) != NULL && stream->queued) {
             http2_reset(stream, NGHTTP2_REFUSED_STREAM);
         }
@@ -195,7 +195,7 @@ static struct http2_field constant_field(const char *name, const char *value)
     return (struct http2_field){bytes_of_string(name), bytes_of_string(value), true};
 }
 
-/* `method` is NULL for a gRPC call. nghttp2 queues the request until the server's limit on streams allows it. */
+/* `method` is NULL for a gRPC call. nghttp2 queues the request while the server's stream limit is reached. */
 static struct http2_stream *http2_submit_request(struct http2 *http2, const char *method, struct bytes path,
                                                  time_ns timeout, const struct http2_field *metadata,
                                                  size_t metadata_count, void *user)

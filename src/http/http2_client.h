@@ -33,7 +33,7 @@ struct http2 *http2_client_new(const char *authority, bool secured, size_t messa
 /* Closes all calls as UNAVAILABLE; those that were still queued are `unprocessed`. Accepts NULL. */
 void http2_client_free(struct http2 *http2);
 
-/* Returns true if no stream can be opened, after a GOAWAY, an error, or the last stream id. Open ones may continue. */
+/* Returns true if no new stream can be opened (GOAWAY, error, or stream ids used up). Open streams may continue. */
 bool http2_client_is_draining(const struct http2 *http2);
 /* Returns true if the caller must close the socket. */
 bool http2_client_done(const struct http2 *http2);
@@ -44,8 +44,8 @@ void http2_client_ping(struct http2 *http2);
    server; TIME_NS_NEVER means none. `user` becomes the stream's user pointer. */
 struct http2_stream *http2_client_open(struct http2 *http2, struct bytes path, time_ns timeout,
                                        const struct http2_field *metadata, size_t metadata_count, void *user);
-/* Sends a complete plain request; the outcome has the response. `method` is static, the rest is copied.
-   `authorization` may be empty. */
+/* Sends a complete non-gRPC request. The `closed` callback receives the response. `method` must be a static string; the
+   other strings are copied. `authorization` may be empty. */
 struct http2_stream *http2_client_request(struct http2 *http2, const char *method, struct bytes path,
                                           struct bytes authorization, struct bytes body, void *user);
 /* Cancels the call. `closed` is called later, in http2_out. */

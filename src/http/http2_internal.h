@@ -15,11 +15,11 @@
 
 TAILQ_HEAD(http2_queue, http2_stream);
 
-/* A stream. It is the user data of nghttp2's stream until we close it; after a reset, nghttp2's stream lives longer. */
+/* A stream. It is the user data of nghttp2's own stream object, which may outlive it after a reset. */
 struct http2_stream {
     struct http2 *http2;
     void *user;
-    void *grpc_state;                        /* used by grpc.c and http2_client.c; `user` is the handler's */
+    void *grpc_state;                        /* private to grpc.c or http2_client.c */
     TAILQ_ENTRY(http2_stream) in_connection; /* links it into http2.streams or http2.closed */
     int32_t id;
     uint32_t error; /* for the callback `closed` */
@@ -31,10 +31,10 @@ struct http2_stream {
     bool sent;      /* END_STREAM was sent */
     bool closed;
 
-    /* Sending. out[out_sent..out_committed) is waiting. */
+    /* Sending. The bytes of `out` from out_sent up to out_committed are waiting to be sent. */
     struct buffer out;
     size_t out_sent, out_committed;
-    size_t out_counted; /* the part of http2.response_bytes that counts `out` */
+    size_t out_counted; /* how much `out` currently adds to http2.response_bytes */
     const struct http2_field *trailers;
     uint8_t trailer_count;
     bool sending; /* nghttp2 has a DATA item for the stream, and will read from `out` */
@@ -42,7 +42,7 @@ struct http2_stream {
     size_t low_water_mark;
     TAILQ_ENTRY(http2_stream) in_drained; /* linked while mark_state is MARK_REACHED */
     time_ns progressed_at;
-    uint32_t message_left; /* gRPC: missing bytes of a message that is sent in parts */
+    uint32_t message_left; /* gRPC: bytes still to be sent of a large message (grpc_begin_large_message) */
 
     /* Receiving, on the server. */
     enum { GRANT_NONE, GRANT_QUEUED, GRANT_GIVEN } grant_state;
@@ -56,7 +56,7 @@ struct http2_stream {
     bool paused; /* by grpc_pause; suspends the request timeout */
 };
 
-/* The order matters: pseudo-headers, then other fields that must be unique, then the rest. */
+/* Code compares these values, so keep the order: pseudo-headers, other fields that must be unique, the rest. */
 enum http2_field_kind {
     FIELD_METHOD,
     FIELD_SCHEME,
@@ -112,7 +112,7 @@ struct http2 {
     uint32_t field_count, cached_count, field_capacity;
     size_t header_list_bytes;
     uint32_t continuations;
-    time_ns deadline; /* for the preface, or for the end of the header block */
+    time_ns deadline; /* by when the client's preface, or the current header block, must be complete */
     int64_t bucket_tokens;
     time_ns refilled_at;
     time_ns ping_allowed_at;
@@ -120,7 +120,7 @@ struct http2 {
     enum { SHUTDOWN_NONE, SHUTDOWN_NOTICE, SHUTDOWN_FINAL } shutdown;
 };
 
-/* Creates a connection, and submits its SETTINGS. `configure` sets the side's callbacks and options. */
+/* Creates a connection, and submits its SETTINGS. `configure` sets the client's or server's callbacks and options. */
 struct http2 *http2_new(bool is_server, void (*configure)(nghttp2_session_callbacks *, nghttp2_option *),
                         const struct http2_limits *limits, const struct http2_handler *handler, void *user);
 /* Ends the connection with a GOAWAY whose debug data is `reason`. */
@@ -143,7 +143,7 @@ void http2_deliver_closed(struct http2 *http2);
 /* Converts at most HTTP2_FIELDS_MAX fields. */
 void http2_to_nv(const struct http2_field *fields, size_t count, nghttp2_nv *out);
 
-/* Callbacks common to client and server. Overrides must call them. */
+/* nghttp2 callbacks for both client and server. A side that installs its own callback must call these from it. */
 int http2_on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, void *user);
 int http2_on_stream_close(nghttp2_session *session, int32_t id, uint32_t error, void *user);
 

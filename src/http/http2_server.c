@@ -10,7 +10,7 @@
 #define FIELD_OVERHEAD_BYTES 32u                      /* RFC 9113 §6.5.2 */
 #define FIELD_COUNT_MAX (HTTP2_HEADER_COUNT_MAX + 4u) /* with the pseudo-headers */
 #define CACHED_LIST_BYTES_MAX 4096u
-/* The limit on queued acknowledgments, resets and window updates, for a client that causes but doesn't read them. */
+/* Limits the queued acknowledgments, resets and window updates, which pile up if a client doesn't read them. */
 #define QUEUED_FRAMES_MAX(limits) (4u * (limits).streams_max + 1000u)
 
 static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't', 'd', 'o', 'w', 'n'};
@@ -44,11 +44,11 @@ struct http2_limits http2_limits_default(void)
 #define TOKENS_MAX 10000
 #define TOKEN_INTERVAL TIME_NS_PER_MS
 #define COST_FRAME 1
-#define COST_RESET 10    /* a stream reset by either side: a burst of 1,000, then 100 per second */
-#define COST_SETTINGS 20 /* plus 1 per ten streams, since it may change all their windows */
+#define COST_RESET 10    /* per stream reset; allows a burst of 1,000 resets, then 100 per second */
+#define COST_SETTINGS 20 /* plus 1 per ten open streams, since SETTINGS may resize every window */
 #define REFUND_RESPONSE 20
 #define REFUND_DATA 4        /* pays for the window updates that a DATA frame causes */
-#define TINY_DATA_BYTES 256u /* smaller non-final DATA frames earn no refund and aren't progress */
+#define TINY_DATA_BYTES 256u /* a smaller non-final DATA frame earns no refund, and doesn't count as progress */
 #define PING_STRIKES_MAX 2u  /* as grpc-go's maxPingStrikes */
 
 static void rate_limit_refund(struct http2 *http2, int64_t bucket_tokens)
@@ -99,7 +99,7 @@ static int server_on_begin_frame(nghttp2_session *session, const nghttp2_frame_h
     default:
         rate_limit_charge(http2, COST_FRAME, "too_many_frames");
     }
-    /* RFC 9113 §6.3. nghttp2 skips these frames unchecked, since our SETTINGS turn priorities off. */
+    /* PRIORITY on stream 0 is an error (RFC 9113 §6.3). nghttp2 doesn't check it, since we turn priorities off. */
     if (frame->type == NGHTTP2_PRIORITY && frame->stream_id == 0)
         http2_abort(http2, NGHTTP2_PROTOCOL_ERROR, "priority");
     if (nghttp2_session_get_outbound_queue_size(session) > QUEUED_FRAMES_MAX(http2->limits)) {
@@ -122,8 +122,8 @@ static void reset_malformed_stream(struct http2_stream *stream)
 
 /* ---- flow control ---- */
 
-/* Extends the stream's window to stream_window_bytes beyond the consumed data, or to the end of the grant if that is
-   larger. */
+/* Sends a WINDOW_UPDATE if needed. The client may send stream_window_bytes beyond the data that the handler has
+   consumed, or the rest of the stream's grant (http2_stream_expect) if that is more. */
 static void update_window(struct http2_stream *stream)
 {
     nghttp2_session *session = stream->http2->session;
@@ -233,8 +233,8 @@ static int server_on_begin_headers(nghttp2_session *session, const nghttp2_frame
     return 0;
 }
 
-/* gRPC clients repeat their fields from the HPACK table, so nghttp2 passes the same immutable buffers as for the
-   previous request. The field cache still references those buffers, so they needn't be validated again. */
+/* Stores and validates a header field. A field that a client repeats from the HPACK table arrives in the same immutable
+   buffers as in its previous request. If this slot still holds those buffers, validation is skipped. */
 static void store_field(struct http2 *http2, nghttp2_rcbuf *name, nghttp2_rcbuf *value)
 {
     if (http2->field_count == http2->cached_count) {
@@ -352,7 +352,8 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
 {
     (void)flags;
     struct http2 *http2 = user;
-    nghttp2_session_consume_connection(session, size); /* buffered_bytes_max bounds the memory, not this window */
+    /* Always return connection credit; buffered_bytes_max bounds memory. */
+    nghttp2_session_consume_connection(session, size);
     struct http2_stream *stream = http2_lookup(http2, id);
     if (stream == NULL || size == 0 || http2->state != HTTP2_OPEN) return 0;
     if (size > stream->body_left) {
@@ -415,8 +416,8 @@ static int server_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
     return 0;
 }
 
-/* Called when nghttp2 rejects a frame. Only streams above the concurrency limit are charged to the rate limit here.
-   Other streams are charged when they close. */
+/* Called when nghttp2 rejects a frame. Charges the rate limit for a stream that was rejected for exceeding the
+   concurrency limit. Other failed streams are charged in server_on_stream_close. */
 static int server_on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int error, void *user)
 {
     (void)session, (void)frame;
@@ -475,7 +476,7 @@ static void submit_headers(struct http2_stream *stream, int status, const struct
 
 void http2_begin(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count)
 {
-    /* By default, nghttp2 sends one response after the other, so a snapshot would delay all later calls. */
+    /* Interleave the responses. By default nghttp2 sends them one by one, so a large one would delay all others. */
     static const nghttp2_extpri round_robin = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
     nghttp2_session_change_extpri_stream_priority(stream->http2->session, stream->id, &round_robin, 1);
     submit_headers(stream, status, fields, count, NGHTTP2_FLAG_NONE);
@@ -532,7 +533,7 @@ static void configure_server(nghttp2_session_callbacks *callbacks, nghttp2_optio
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, server_on_stream_close);
     nghttp2_option_set_no_auto_window_update(option, 1);
     nghttp2_option_set_no_http_messaging(option, 1);
-    /* Set nghttp2's limit above ours, because nghttp2 would end the session without sending a GOAWAY. */
+    /* Set nghttp2's CONTINUATION limit above ours, so that ours applies first: nghttp2's doesn't send a GOAWAY. */
     nghttp2_option_set_max_continuations(option, HTTP2_CONTINUATIONS_MAX + 1);
 }
 

@@ -16,15 +16,15 @@
 #define PRIORITY 10 /* a `nice` value */
 #define KEY_BYTES 32u
 #define DIGEST_BYTES 32u
-/* The size of the table that counts recent hashes per user and per client host; a power of two. Two users may collide
-   on a counter, but the index is keyed with a secret, so an attacker can't choose a collision. */
+/* The size of the table that counts recent password hashes per user and per client host; a power of two. Two users may
+   share a counter by chance. The index depends on a secret, so an attacker can't arrange that. */
 #define COUNTER_COUNT 4096u
-/* All counters are halved after this many hashes, so they decay with load rather than with time. */
+/* All counters of recent hashes are halved each time this many passwords have been hashed. */
 #define DECAY_INTERVAL_HASHES 1024u
 
 struct password_job {
     TAILQ_ENTRY(password_job) in_queue;
-    uint32_t *of_user, *of_origin; /* point into `counters` */
+    uint32_t *of_user, *of_origin; /* the user's and the client host's entries in os_passwords.counters */
     uint8_t digest[DIGEST_BYTES];
     passwords_done done;
     void *user;
@@ -147,7 +147,7 @@ static enum error run_bcrypt(struct password_job *job, unsigned cost)
     struct crypt_data *data = mem_alloc_zero(sizeof *data);
     const char *result = crypt_rn(job->password, compares ? job->hash : setting, data, (int)sizeof *data);
     if (result != NULL && compares) {
-        /* A constant-time comparison isn't needed, since both sides are hashes. */
+        /* A constant-time comparison isn't needed: both strings are hashes, so timing doesn't reveal the password. */
         error = strcmp(result, job->hash) == 0 ? ERR_OK : ERR_BAD_PASSWORD;
     } else if (result != NULL) {
         CHECK(strlen(result) < sizeof job->hash);
@@ -224,7 +224,8 @@ static void passwords_finished(uv_async_t *async)
     }
 }
 
-/* If the queue is full, evicts a job of lower priority. Returns false if there is none. */
+/* Queues the job. If the queue is full, evicts a job of lower priority to make space. Returns false if the queue is
+   full and has no such job. */
 static bool enqueue_password_job(struct os_passwords *passwords, struct password_job *job)
 {
     if (passwords->waiting_count == PASSWORDS_WAITING_MAX) {

@@ -79,8 +79,8 @@ static char *text_of_name(const X509_NAME *name)
     return bio_into_string(out);
 }
 
-/* Returns the common name exactly as the CA signed it, since it identifies a user, or "" if it is absent or invalid. If
-   the subject has several, the last one is used, as in etcd. */
+/* Returns the subject's common name, or "" if it is absent or invalid. The name identifies a user, so it is never
+   escaped or shortened. If the subject has several common names, the last one is used, as in etcd. */
 static char *read_common_name(const X509_NAME *subject)
 {
     int last = -1;
@@ -106,8 +106,8 @@ static char *text_of_address(const ASN1_OCTET_STRING *address)
     return mem_copy_string(text);
 }
 
-/* Returns NULL if the DNS name is really an IP address. Some certificates contain such names, but clients don't accept
-   them. */
+/* Returns a copy of a DNS subject alternative name, or NULL if its text is an IP address. Some certificates list
+   addresses as DNS names, but TLS clients don't accept those entries. */
 static char *text_of_host_name(const ASN1_IA5STRING *name)
 {
     uint8_t address[16];
@@ -141,8 +141,8 @@ static bool parse_asn1_time(const ASN1_TIME *time, int64_t *out)
     return true;
 }
 
-/* Returns true if the key or the signature is too weak. The signature of a self-signed certificate is ignored, since no
-   trust derives from it. */
+/* Returns true if the certificate's public key or signature is too weak. The signature of a self-signed certificate is
+   ignored, since no trust derives from it. */
 static bool is_weak(X509 *x509, bool is_self_signed)
 {
     int signature_bits = 0;
@@ -168,7 +168,7 @@ struct certificate *certificate_of_x509(X509 *x509)
     certificate->issuer = text_of_name(X509_get_issuer_name(x509));
     certificate->common_name = read_common_name(subject);
     read_subject_alt_names(certificate);
-    /* OpenSSL applies the same checks when it verifies a peer. */
+    /* Determine the allowed uses with the same checks that OpenSSL applies when it verifies a peer. */
     if (X509_check_purpose(x509, X509_PURPOSE_SSL_SERVER, 0) == 1) certificate->uses |= CERTIFICATE_SERVER;
     if (X509_check_purpose(x509, X509_PURPOSE_SSL_CLIENT, 0) == 1) certificate->uses |= CERTIFICATE_CLIENT;
     if (X509_check_ca(x509) > 0) certificate->uses |= CERTIFICATE_CA;
@@ -322,7 +322,7 @@ static enum error add_pem_block(const struct pem_block *block, const char *path,
     return ERR_OK;
 }
 
-/* Explains why a file without any usable block isn't a certificate or key file. */
+/* Writes the error for a file that has no usable PEM block, and says what the file seems to contain instead. */
 static enum error explain_empty_pem(struct bytes pem, const char *path, char *text)
 {
     if (pem.data[0] == 0x30) { /* the beginning of an ASN.1 sequence */
@@ -380,7 +380,7 @@ static enum error read_pem_file(const char *path, struct buffer *out, bool *is_p
     struct stat status;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) return certificate_errno_error(text, path, "read", errno);
-    /* Growing the buffer later would leave copies of a private key in freed memory. */
+    /* Reserve the maximum size now. Growing the buffer later could leave copies of a private key in freed memory. */
     buffer_reserve(out, CERTIFICATE_FILE_BYTES_MAX + 1);
     ssize_t got;
     do {
@@ -448,7 +448,8 @@ void certificate_pair_free(struct certificate_pair *pair)
 
 /* ---- creating certificates ---- */
 
-/* Returns false if the last label has only digits, since the name is then a mistyped IPv4 address. */
+/* Returns true for a valid DNS name, which may begin with "*.". A name whose last label has only digits is rejected as
+   a mistyped IPv4 address. */
 static bool is_dns_name(const char *name)
 {
     const char *label = name;

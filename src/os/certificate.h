@@ -43,7 +43,7 @@ struct certificate {
     unsigned uses;          /* a mask of enum certificate_use */
     int64_t begin_s, end_s; /* the validity period, in Unix time */
     bool is_self_signed;
-    bool is_weak; /* key or signature below 112 bits of security; Debian's OpenSSL rejects it */
+    bool is_weak; /* the key or signature has less than 112 bits of security, which Debian's OpenSSL rejects */
 };
 
 /* ---- reading ---- */
@@ -69,8 +69,8 @@ void certificate_file_free(struct certificate_file *file);
 struct certificate *certificate_of_x509(struct x509_st *x509);
 void certificate_free(struct certificate *certificate);
 
-/* Returns true if a subject alternative name matches `host`, a DNS name or an IP address with optional brackets.
-   "*.example.com" matches one label. The common name is ignored. */
+/* Returns true if a subject alternative name matches `host`, which is a DNS name or an IP address with optional
+   brackets. The wildcard in "*.example.com" matches exactly one DNS label. The common name is ignored. */
 bool certificate_covers_host(const struct certificate *certificate, const char *host);
 bool certificate_has_key(const struct certificate *certificate, const struct evp_pkey_st *key);
 /* Returns true if the certificate was signed with this CA's key. Doesn't check validity dates. */
@@ -92,10 +92,12 @@ struct certificate_request {
     const char *organization; /* NULL if there is none */
     const char *const *hosts; /* DNS names, also "*.example.com", and IP addresses */
     size_t host_count;
-    unsigned uses;           /* CERTIFICATE_CA alone, or CERTIFICATE_SERVER, CERTIFICATE_CLIENT or both */
-    int64_t now_s;           /* Unix time */
-    uint64_t days;           /* validity period; capped at the CA's expiry */
-    struct evp_pkey_st *key; /* the key to certify, borrowed; NULL generates one; self-signing needs a private key */
+    unsigned uses; /* CERTIFICATE_CA alone, or CERTIFICATE_SERVER, CERTIFICATE_CLIENT or both */
+    int64_t now_s; /* Unix time */
+    uint64_t days; /* validity period; capped at the CA's expiry */
+    /* The key pair whose public key goes into the certificate; borrowed. If it is NULL, a new key pair is generated.
+       Its private key is needed only for a self-signed certificate. */
+    struct evp_pkey_st *key;
 };
 
 /* Returns true if the host is a valid DNS name or IP address for a certificate. */

@@ -24,8 +24,8 @@ static void create_library(void)
     CHECK(own_library != NULL);
 }
 
-/* Returns a library context that openssl.cnf doesn't configure. The peer protocol has no alternative to Ed25519, which
-   many FIPS providers lack. */
+/* Returns an OpenSSL library context that ignores openssl.cnf. That file may select a FIPS provider without Ed25519,
+   which the peer protocol requires. */
 static OSSL_LIB_CTX *builtin_library_context(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -62,9 +62,9 @@ static void ed25519_sign(const struct key_pair *keys, struct bytes text, uint8_t
     EVP_PKEY_free(loaded);
 }
 
-/* Anyone can forge signatures for a point of small order, and OpenSSL accepts such keys. The table lists their y
-   coordinates, without the sign bit of x. OpenSSL also accepts coordinates that aren't reduced modulo p, so 0 and 1
-   have a second encoding. */
+/* Returns true if the public key is a curve point of small order. Anyone can forge signatures for such a key, yet
+   OpenSSL accepts it. The table lists the y coordinates of these points, without the sign bit of x. It also lists p and
+   p + 1, which OpenSSL accepts as unreduced encodings of 0 and 1. */
 static bool has_small_order(const struct public_key *key)
 {
     static const char *const points[] = {

@@ -187,13 +187,13 @@ struct disk_file {
     int direct_fd; /* with O_DIRECT, for uncached reads and writes; -1 if not used */
     bool uncached;
     bool obeys_dsync;  /* a write with RWF_DSYNC is durable when it returns */
-    uint64_t read_end; /* end of the last full uncached read; a read that begins here is sequential */
+    uint64_t read_end; /* where the last complete uncached read ended; used to detect sequential reads */
     char path[];
 };
 
 struct disk_lock {
     int fd;
-    int name_fd; /* the fallback lock socket; -1 if flock succeeded */
+    int name_fd; /* the socket that serves as the lock if flock is unsupported; otherwise -1 */
 };
 
 static enum error error_of_path(int number)
@@ -287,7 +287,7 @@ static enum error posix_open(struct disk *disk, const char *path, unsigned flags
 
     int fd = open_waiting_for_fds(disk, path, access);
     if (fd < 0) return path_failed(disk, "open", path);
-    /* Writes with O_DIRECT need a separate descriptor, since not every write is aligned. */
+    /* Open a second descriptor with O_DIRECT. The first one is still needed for writes that aren't aligned. */
     int direct_fd = -1;
     if (uncached && !CONTAINER_OF(disk, struct os_disk, port)->avoid_direct) {
         direct_fd = open_waiting_for_fds(disk, path, (access & O_ACCMODE) | O_DIRECT);
@@ -360,8 +360,9 @@ static void begin_read_ahead(struct disk *disk, struct disk_file *file, uint64_t
     if (os_disk->ahead != NULL) read_ahead_begin(os_disk->ahead, file->direct_fd, offset, size);
 }
 
-/* Copies the range from the read-ahead buffers, and returns true if all of it was there. Otherwise the caller reads the
-   range synchronously, because a short prefetch doesn't prove EOF. */
+/* Copies the range from the read-ahead buffers, and returns true if all of it was there. If it returns false, the
+   caller reads the range synchronously. That includes a short prefetch, which doesn't prove that the file ends
+   there. */
 static bool use_read_ahead(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
                            size_t *got)
 {
@@ -417,7 +418,7 @@ static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t
 {
     CHECK(offset <= INT64_MAX && size <= INT64_MAX - offset);
     struct read_ahead *ahead = CONTAINER_OF(disk, struct os_disk, port)->ahead;
-    if (ahead != NULL) read_ahead_end(ahead); /* the first write marks the end of startup's sequential reads */
+    if (ahead != NULL) read_ahead_end(ahead); /* read-ahead is only for startup, which is over by the first write */
     const uint8_t *at = data;
     while (size > 0) {
         bool direct = file->direct_fd >= 0 && is_aligned(at, offset, size);
@@ -430,7 +431,8 @@ static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t
             file->direct_fd = -1;
             continue;
         }
-        if (count < 0 && flags != 0 && (errno == EOPNOTSUPP || errno == EPERM)) { /* old kernels, gVisor, old Docker */
+        /* pwritev2 is unavailable: old kernels, gVisor, old Docker */
+        if (count < 0 && flags != 0 && (errno == EOPNOTSUPP || errno == EPERM)) {
             file->obeys_dsync = false;
             flags = 0;
             continue;
@@ -440,7 +442,7 @@ static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t
             errno = EIO;
             return file_failed(disk, "write", file);
         }
-        /* A short write isn't an error yet. The next write returns the reason. */
+        /* After a short write, continue with the rest. If an error caused it, the next write reports that error. */
         at += count;
         offset += (uint64_t)count;
         size -= (size_t)count;
@@ -458,8 +460,8 @@ static enum error posix_sync(struct disk *disk, struct disk_file *file)
     return sync_retrying(file->fd) == 0 ? ERR_OK : file_failed(disk, "fdatasync", file);
 }
 
-/* Writes durably with one system call (RWF_DSYNC) if possible, else with write and fdatasync. On devices with FUA
-   support, this also avoids flushing the device cache. */
+/* Writes durably. If possible, uses a single write with RWF_DSYNC, which also avoids flushing the device's cache if the
+   device supports FUA (force unit access). Otherwise uses write and fdatasync. */
 static enum error posix_write_through(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data,
                                       size_t size)
 {
@@ -481,7 +483,8 @@ bool os_disk_background_ended(struct disk_write *write, int64_t result)
     write->outcome.error = ERR_OK;
     if (result >= 0) return (uint64_t)result == write->size;
     int number = (int)-result;
-    /* Nothing was written in these cases. ECANCELED means that the kernel couldn't start a worker thread. */
+    /* With these errors nothing was written, so the write can be redone. ECANCELED means that the kernel couldn't start
+       an io_uring worker thread. */
     if (number == EAGAIN || number == EINTR || number == EINVAL || number == EOPNOTSUPP || number == ECANCELED) {
         return false;
     }
@@ -678,8 +681,8 @@ static enum error posix_lock(struct disk *disk, const char *path, struct disk_lo
         return error;
     }
 
-    /* Ignore write errors, so that locking works on a full disk. The process id only improves other processes' error
-       messages. */
+    /* Write this process's id to the lock file, where other processes read it for their error messages. Ignore write
+       errors, so that locking works on a full disk. */
     char text[24];
     int size = snprintf(text, sizeof text, "%ld\n", (long)getpid());
     if (ftruncate(fd, 0) == 0) {
@@ -711,7 +714,8 @@ static enum error posix_free_space(struct disk *disk, const char *path, uint64_t
     return ERR_OK;
 }
 
-/* Inode numbers are reused, and some file systems synthesize them, so the identity includes the file's birth time. */
+/* Returns a hash of the file's inode number and creation time, or 0 if either is unavailable. The inode number alone
+   doesn't identify a file: numbers are reused, and some file systems synthesize them. */
 static uint64_t posix_identity(struct disk *disk, const char *path)
 {
     (void)disk;
@@ -724,9 +728,9 @@ static uint64_t posix_identity(struct disk *disk, const char *path)
 
 /* ---- detecting file-level backups ---- */
 
-/* After another process lists the data directory, assume for COPY_TIME that it is copying the files. Repeated
-   listings extend that period, but at most to COPY_TIME_MAX, because continual listings suggest monitoring rather
-   than a backup. */
+/* When another process lists the data directory, it may be a backup tool, so assume for COPY_TIME that it is copying
+   the files. Further listings extend that period, up to COPY_TIME_MAX in total: a process that lists the directory for
+   longer is more likely a monitoring tool. */
 #define COPY_TIME (10 * 60 * TIME_NS_PER_S)
 #define COPY_TIME_MAX (3 * COPY_TIME)
 

@@ -21,11 +21,13 @@ struct os_disk {
     struct disk port;
     struct read_ahead *ahead;     /* for sequential uncached reads; NULL before the first one */
     struct logger *logger;        /* borrowed; for warnings; may be NULL */
-    _Atomic bool waits_for_files; /* on EMFILE or ENFILE, open waits instead of failing; needs `logger` */
+    _Atomic bool waits_for_files; /* if descriptors have run out, open waits instead of failing; requires `logger` */
     bool avoid_direct;            /* never use O_DIRECT, as if no file system supported it */
-    bool avoid_read_ahead;        /* disables read-ahead, to save memory or if files are closed after each read */
-    int listings;                 /* inotify descriptor that reports directory listings, or -1 */
-    /* When another process last listed the directory, and when it presumably began copying. */
+    /* Disables read-ahead, which costs memory and is useless if files are closed after each read. */
+    bool avoid_read_ahead;
+    int listings; /* inotify descriptor that reports directory listings, or -1 */
+    /* listed_at is when another process last listed the directory. copied_since is when that process presumably began
+       copying the files, or 0 if no copy is in progress. */
     time_ns listed_at, copied_since;
 };
 
@@ -38,11 +40,11 @@ void os_disk_destroy(struct os_disk *disk);
    backup in progress. From then on, this process must not list the directory itself. Requires `logger`. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 
-/* Returns the descriptor to use for an io_uring write, or -1 if the write isn't eligible. For os/disk_queue.c, and only
-   while no other thread uses the disk. */
+/* Returns the descriptor to use for an io_uring write, or -1 if the write can't use io_uring. Only os/disk_queue.c
+   calls this, and only while no other thread uses the disk. */
 int os_disk_background_fd(const struct disk_write *write);
-/* Sets the outcome of a background write. Returns false if it was short or never started, and must be redone with
-   disk_write_through. */
+/* Sets write->outcome from the result of an io_uring write. Returns false if the write was short or never started; the
+   caller must then redo it with disk_write_through. */
 bool os_disk_background_ended(struct disk_write *write, int64_t result);
 
 #endif

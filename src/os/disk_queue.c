@@ -20,7 +20,8 @@ struct background_write {
     struct io_uring ring;
     uv_poll_t ring_poll; /* readable when the write has completed */
     bool active;
-    bool submit_failed; /* the failed request may still be in the ring, so submit no more */
+    /* A submission failed, and its request may still be in the ring, so the ring is no longer used. */
+    bool submit_failed;
 };
 
 static void complete_background_write(struct background_write *write, struct io_uring_cqe *completion)
@@ -83,8 +84,8 @@ static bool background_write_begin(struct background_write *write, int fd, uint6
     CHECK(request != NULL);
     io_uring_prep_write(request, fd, data, (unsigned)size, offset);
     request->rw_flags = RWF_DSYNC;
-    /* Without this flag, the kernel would start the write on this thread, where some file systems block on their
-       journal. */
+    /* IOSQE_ASYNC passes the write to a kernel worker. Otherwise the kernel would start it on this thread, which some
+       file systems would block while they wait for their journal. */
     io_uring_sqe_set_flags(request, IOSQE_ASYNC);
     write->active = io_uring_submit(&write->ring) == 1;
     write->submit_failed = !write->active;
@@ -114,7 +115,7 @@ struct os_disk_queue {
     struct os_disk *disk;
     uv_async_t finished_async;
     struct background_write *background; /* NULL if io_uring is unavailable */
-    struct disk_job *writing;            /* the job whose background write is in flight */
+    struct disk_job *writing;            /* the job whose io_uring write is in flight, or NULL */
     struct disk_jobs deferred;           /* jobs for the writer thread, deferred while an io_uring write is in flight */
     size_t writer_job_count;             /* jobs passed to the writer thread whose `done` callback hasn't run yet */
     pthread_t writer;
@@ -139,7 +140,8 @@ static struct disk_job *pop_disk_job(struct disk_jobs *jobs)
     return job;
 }
 
-/* The caller holds the mutex. It is released during the measurement, because a file system may hang. */
+/* Measures the free disk space. The caller holds the mutex. This function releases the mutex during the measurement,
+   because a file system may hang. */
 static void measure_space(struct os_disk_queue *queue)
 {
     const char *log = queue->log_directory, *snapshots = queue->snapshot_directory;
@@ -156,7 +158,7 @@ static void measure_space(struct os_disk_queue *queue)
     queue->measure_at = clock_now() + MEASURE_INTERVAL;
 }
 
-/* Waits for a job, or until the next measurement is due. The caller holds the mutex. */
+/* Waits for a job, or until the next measurement of free space is due. The caller holds the mutex. */
 static void wait_for_work(struct os_disk_queue *queue)
 {
     queue->writer_waits = true;
@@ -190,7 +192,7 @@ static void *disk_writer_main(void *user)
         bool wake = STAILQ_EMPTY(&queue->finished);
         STAILQ_INSERT_TAIL(&queue->finished, job, in_queue);
         if (!wake) continue;
-        /* The mutex is released first, because the core thread takes it as soon as it wakes. */
+        /* Release the mutex before waking the core thread, which would otherwise block on it immediately. */
         pthread_mutex_unlock(&queue->mutex);
         CHECK(uv_async_send(&queue->finished_async) == 0);
         pthread_mutex_lock(&queue->mutex);
@@ -220,7 +222,8 @@ static void finished_arrived(uv_async_t *async)
     complete_finished_jobs(async->data);
 }
 
-/* Moves all deferred jobs to the writer in one critical section, so that the urgent ones run first. */
+/* Moves all deferred jobs to the writer thread's queues. The mutex is held throughout, so that the thread can't start
+   an ordinary job before the urgent ones are queued. */
 static void submit_to_writer(struct os_disk_queue *queue)
 {
     pthread_mutex_lock(&queue->mutex);
@@ -236,8 +239,8 @@ static void submit_to_writer(struct os_disk_queue *queue)
     if (wake) pthread_cond_signal(&queue->submitted);
 }
 
-/* Starts the job as an io_uring write. Returns false if the job must go to the writer thread instead. That is always
-   the case while the thread has other jobs, so that jobs are never reordered. */
+/* Starts the job as an io_uring write. Returns false if the job must go to the writer thread instead. While that thread
+   has unfinished jobs, it gets all new jobs too, so that none overtakes an earlier one. */
 static bool begin_background_write(struct os_disk_queue *queue, struct disk_job *job)
 {
     const struct disk_write *write = job->write;
@@ -329,8 +332,8 @@ void os_disk_queue_free(struct os_disk_queue *queue)
     pthread_cond_signal(&queue->submitted);
     CHECK(pthread_join(queue->writer, NULL) == 0);
 
-    /* The writer thread has exited. Run any jobs that `done` callbacks still submit on this thread, in the usual
-       order. */
+    /* The writer thread has exited, but `done` callbacks may still submit jobs. Run those on this thread, urgent ones
+       first. */
     for (;;) {
         if (complete_finished_jobs(queue)) continue;
         struct disk_job *job = pop_disk_job(&queue->urgent);

@@ -13,8 +13,9 @@ struct os_srv {
     char host[ADDRESS_BYTES_MAX + 1]; /* without the trailing dot */
 };
 
-/* Looks up "_service._tcp.domain". Blocks, for seconds if the DNS server doesn't respond. Stores up to `max` targets,
-   and returns the number found, which may be larger. If it returns 0, `text` has the reason. */
+/* Looks up the SRV records of `name`, which has the form "_service._tcp.domain". Blocks, and may take seconds if the
+   DNS server doesn't respond. Stores up to `max` records in `out`, and returns the number found, which may exceed
+   `max`. If it returns 0, `text` has the reason. */
 size_t os_srv_lookup(const char *name, struct os_srv *out, size_t max, char text[static ERROR_TEXT_BYTES]);
 
 /* Reads a DNS message. Skips records that aren't SRV records, and targets whose name is too long. Returns false if the

@@ -11,9 +11,9 @@
 struct os_signer;
 
 /*
- * Loads the keys from PEM files; either path may be NULL. The public key may be in a certificate. The HS algorithms use
- * the raw bytes of `private_file`. Without a private key, the signer can only verify. If a key is unusable, returns
- * NULL and writes the file and the reason to `text`.
+ * Loads the keys from PEM files; either path may be NULL. `public_file` may also be a certificate. The HMAC algorithms
+ * (HS…) use the raw bytes of `private_file` as their secret. Without a private key, the signer can only verify. If a
+ * key is unusable, returns NULL and writes the file's name and the reason to `text`.
  */
 struct os_signer *os_signer_new(const char *algorithm, const char *private_file, const char *public_file,
                                 time_ns token_ttl, char text[static ERROR_TEXT_BYTES]);

@@ -28,7 +28,7 @@
 #define MEMBERSHIP "/proc/self/cgroup"
 #define CGROUPS "/sys/fs/cgroup"
 
-/* cgroup v1 reports "no limit" as a huge number, rounded down to a page. */
+/* A limit of at least this size counts as no limit, because cgroup v1 reports "no limit" as a huge number. */
 #define UNLIMITED_BYTES ((uint64_t)1 << 60)
 
 uint64_t os_raise_open_files_limit(void)
@@ -117,7 +117,8 @@ static bool lists_controller(const char *controllers, size_t size, const char *n
     return false;
 }
 
-/* Returns the minimum that read_v2 or read_v1 reports for any of the process's cgroups with this controller. */
+/* Returns the lowest limit among the process's cgroups for this controller, including their ancestors. read_v2 and
+   read_v1 read one cgroup's limit, for the respective cgroup version. */
 static uint64_t lowest_cgroup_limit(const char *membership, const char *root, const char *controller,
                                     group_reader *read_v2, group_reader *read_v1)
 {
@@ -159,14 +160,14 @@ uint64_t os_threads_left_at(const char *membership, const char *root)
     return lowest_cgroup_limit(membership, root, "pids", read_threads_left, read_threads_left);
 }
 
-/* Returns how many more threads RLIMIT_NPROC allows. This is an upper bound: the limit covers all of the user's
-   threads, but only this process's are counted. The limit doesn't apply to root. */
+/* Returns how many more threads RLIMIT_NPROC allows. The result may be too high: the limit covers the threads of all of
+   the user's processes, but this function counts only those of this process. The limit doesn't apply to root. */
 static uint64_t threads_left_to_user(void)
 {
     struct rlimit limit;
     struct stat tasks;
     if (getuid() == 0 || getrlimit(RLIMIT_NPROC, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return OS_NO_LIMIT;
-    /* Each thread is a subdirectory, so it adds one to the link count. */
+    /* Count this process's threads: each is a subdirectory of /proc/self/task, and adds one to its link count. */
     if (stat("/proc/self/task", &tasks) != 0 || tasks.st_nlink < 2) return OS_NO_LIMIT;
     return limit.rlim_cur - min_u64(limit.rlim_cur, tasks.st_nlink - 2);
 }
@@ -232,7 +233,8 @@ uint64_t os_cgroup_free_memory_at(const char *membership, const char *root)
     return lowest_cgroup_limit(membership, root, "memory", read_free_memory_v2, read_free_memory_v1);
 }
 
-/* `label` names the line of /proc/self/status that the limit applies to. */
+/* Returns how many more bytes the rlimit `resource` allows. `label` names the line of /proc/self/status that has the
+   current usage. */
 static uint64_t left_until_rlimit(int resource, const char *label)
 {
     struct rlimit limit;
@@ -265,7 +267,8 @@ static bool lower_rlimit(int resource, uint64_t value)
 
 bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
 {
-    /* Since Linux 4.7, RLIMIT_DATA counts all private writable mappings. */
+    /* RLIMIT_DATA limits the total of all private writable mappings (since Linux 4.7), so add their current size to the
+       allowed growth. */
     uint64_t used = read_labeled_bytes("/proc/self", "status", "VmData:", 0);
     signal(SIGXFSZ, SIG_IGN);
     return lower_rlimit(RLIMIT_DATA, used + min_u64(heap_bytes, UNLIMITED_BYTES)) &&
@@ -274,8 +277,8 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
 
 void os_lower_priority(void)
 {
-    /* Use the lowest I/O priority of the best-effort class (ioprio_set(2)). In the idle class, the process could
-       starve. */
+    /* Use the lowest I/O priority of the best-effort class (ioprio_set(2)). The idle class is lower still, but it could
+       starve the process of I/O. */
     enum { NICE = 10, WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
     if (getpriority(PRIO_PROCESS, 0) < NICE) setpriority(PRIO_PROCESS, 0, NICE);
     syscall(SYS_ioprio_set, WHO_PROCESS, 0, LOWEST_BEST_EFFORT);
@@ -343,13 +346,13 @@ struct os_usage os_usage(void)
 #define MADV_POPULATE_WRITE 23
 #endif
 
-/* The minimum heap growth while prefaulting. */
+/* While pages are being prefaulted, malloc grows the heap by at least this much at a time. */
 #define STEP_BYTES (32 * 1024 * 1024)
 #define HUGE_PAGE_BYTES ((uintptr_t)2 * 1024 * 1024)
 #define PAUSE_NS 200000
 
-/* By default, malloc raises its mmap and trim thresholds when it frees a large buffer. Tuning malloc with mallopt
-   disables that, so set both thresholds to the values that malloc would reach. */
+/* By default, malloc raises its mmap and trim thresholds when it frees a large buffer. Calling mallopt turns that
+   adjustment off, so heap_prefault_begin sets both thresholds to the values that malloc would have reached. */
 #define MMAP_THRESHOLD_BYTES (4 * 1024 * 1024)
 #define TRIM_THRESHOLD_BYTES (2 * MMAP_THRESHOLD_BYTES)
 #define TOP_PAD_BYTES_DEFAULT (128 * 1024)
@@ -357,8 +360,8 @@ struct os_usage os_usage(void)
 
 void os_prefer_huge_pages(char **arguments)
 {
-    /* The dynamic loader removes GLIBC_TUNABLES for setuid and other privileged binaries, so those would re-execute
-       forever. */
+    /* GLIBC_TUNABLES being set is what prevents a second exec. The dynamic loader removes that variable for setuid and
+       other privileged binaries (AT_SECURE), so skip those, or they would re-execute forever. */
     if (getauxval(AT_SECURE) != 0 || getenv(TUNABLES) != NULL) return;
     char program[PATH_MAX];
     ssize_t length = readlink("/proc/self/exe", program, sizeof program - 1);
@@ -400,8 +403,8 @@ static void *prefault_thread_main(void *user)
             nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
             continue;
         }
-        /* This call doesn't change the contents of the pages, and does nothing if the heap has shrunk. EINVAL means
-           that the kernel is too old. */
+        /* Prefaulting is safe while other threads use the heap: madvise doesn't change the pages' contents, and does
+           nothing if the heap has shrunk. EINVAL means that the kernel is too old. */
         if (madvise((void *)done, HUGE_PAGE_BYTES, MADV_POPULATE_WRITE) != 0 && errno == EINVAL) break;
         done += HUGE_PAGE_BYTES;
     }

@@ -21,8 +21,9 @@ uint64_t os_memory_limit(void);
 
 /*
  * Returns the lowest cgroup (v2 or v1) memory limit of a process, or OS_NO_LIMIT. A process that exceeds it is killed
- * or throttled. `membership` and `root` are normally /proc/self/cgroup and /sys/fs/cgroup. A container often sees its
- * cgroup at the root even if `membership` names another path, so every level from the root to the group is checked.
+ * or throttled. `membership` and `root` are normally /proc/self/cgroup and /sys/fs/cgroup. Every directory from `root`
+ * down to the process's cgroup is checked, because a container often has its own cgroup mounted at `root`, whatever
+ * path `membership` names.
  */
 uint64_t os_memory_limit_at(const char *membership, const char *root);
 /* Returns how many more threads the cgroups allow, or OS_NO_LIMIT. The parameters are those of os_memory_limit_at. */

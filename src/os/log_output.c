@@ -54,8 +54,8 @@ static void append_log_time(struct buffer *line, time_ns at, bool with_micros)
                          nanos / (with_micros ? 1000 : 1000000));
 }
 
-/* Appends a byte, escaping control characters, which could manipulate a terminal or forge a log line. The C1 controls
-   (0x80 to 0x9f) are escaped too, both in UTF-8, where they follow 0xc2, and as single bytes. */
+/* Appends a byte, escaping control characters, which could manipulate a terminal or forge a log line. That includes the
+   C1 control characters (0x80 to 0x9f), whether they are single bytes or encoded in UTF-8, after 0xc2. */
 static void append_escaped_byte(struct buffer *line, unsigned char byte)
 {
     uint8_t before = line->size > 0 ? line->data[line->size - 1] : 0;
@@ -142,7 +142,8 @@ static bool field_ends_at(const char *at)
     return *at == 0 || (*at == ' ' && key_size(at + 1) > 0);
 }
 
-/* Returns the value's closing quote: the first quote that ends the field. Embedded quotes aren't escaped. */
+/* Returns the closing quote of a quoted value, or NULL. Quotes inside the value aren't escaped, so the closing quote is
+   the first one that is followed by " key=" or by the end of the text. */
 static const char *closing_quote(const char *value)
 {
     for (const char *at = value + 1; *at != 0; at++) {
@@ -380,8 +381,8 @@ static void write_old_counts(struct os_logger *logger, time_ns at, bool all)
     }
 }
 
-/* Returns true if the line is a repeat that must be suppressed. Otherwise sets *repeated to the number of repeats
-   suppressed earlier. */
+/* Returns true if the line repeats a recent one and must be suppressed. Otherwise sets *repeated to the number of times
+   that the same line was suppressed since it was last logged. */
 static bool suppress_repeat(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
                             const char *fields, uint64_t *repeated)
 {

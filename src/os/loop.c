@@ -63,7 +63,8 @@ static void loop_timer_fired(uv_timer_t *timer)
 {
     struct os_loop *loop = timer->data;
     loop->timer_due = true;
-    /* libuv also runs timers just before it polls. uv_stop keeps that poll from blocking. */
+    /* libuv may run this callback just before it polls for I/O. uv_stop keeps that poll from blocking, which would
+       delay the timer's handler. */
     uv_stop(&loop->uv);
 }
 
@@ -78,7 +79,8 @@ static void loop_port_set_timer(struct loop *port, time_ns deadline)
         return;
     }
     if (deadline <= loop_port_now(port)) {
-        /* Fire in the next iteration without blocking. A libuv timer would wait at least a millisecond. */
+        /* The deadline has passed, so mark the timer as due directly. A libuv timer would wait at least a
+           millisecond. */
         uv_timer_stop(&loop->timer);
         loop->timer_due = true;
         return;
@@ -222,7 +224,7 @@ void os_loop_defer(struct os_loop *loop, struct os_task *task)
 static void run_timer(struct os_loop *loop)
 {
     if (!loop->timer_due) return;
-    /* The cached time may be from before the deadline. */
+    /* Refresh the cached time, which may have been read before the deadline passed. */
     loop->now = (time_ns)uv_hrtime();
     CHECK(loop->deadline <= loop->now);
     loop->timer_due = false;

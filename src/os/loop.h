@@ -26,9 +26,11 @@ struct os_loop;
 
 /*
  * Creates a loop; never returns NULL. Ignores SIGPIPE and SIGXFSZ process-wide, since the failing write returns an
- * error anyway. If `signalled` isn't NULL, it is called on the loop for each SIGINT, SIGTERM and SIGHUP. The handlers
- * are installed by the first os_loop_run, so that these signals can still interrupt long startup work. An ignored
- * SIGHUP, as under nohup, stays ignored.
+ * error anyway.
+ *
+ * If `signalled` isn't NULL, it is called on the loop for each SIGINT, SIGTERM and SIGHUP. The signal handlers aren't
+ * installed until the first os_loop_run, so that these signals still terminate the process during a long startup. An
+ * ignored SIGHUP, as under nohup, stays ignored.
  */
 struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), void *user);
 
@@ -37,14 +39,15 @@ struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), vo
 struct loop *os_loop_port(struct os_loop *loop);
 
 /*
- * Runs the loop until loop_stop. Calls `iteration_end` first, for work queued before the run. May be called again after
- * it returns. Outside a run, loop_now reads the clock on each call.
+ * Runs the loop until loop_stop. It first calls `iteration_end` once, to process work that was queued earlier. May be
+ * called again after it returns. While the loop isn't running, loop_now doesn't cache the time.
  */
 void os_loop_run(struct os_loop *loop);
 
 /*
- * Frees the loop. Free its users (os_net, os_disk_queue) first. If a pool thread is still resolving a name or reading
- * certificates after half a second, the thread is abandoned and the loop's memory is leaked.
+ * Frees the loop. First free the objects that use it (os_net, os_disk_queue). Waits up to half a second for libuv's
+ * worker threads, which may be resolving a name or reading certificates. If one is still busy then, the loop's memory
+ * is leaked.
  */
 void os_loop_free(struct os_loop *loop);
 
@@ -74,7 +77,7 @@ struct os_task {
 };
 
 /* Queues the task, unless it is already queued. A task deferred from another task or from `iteration_end` runs in the
-   next iteration, which then doesn't block. */
+   next iteration, and that iteration doesn't wait for I/O. */
 void os_loop_defer(struct os_loop *loop, struct os_task *task);
 
 /* ---- clocks, for code that runs outside a loop ---- */

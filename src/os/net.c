@@ -41,9 +41,9 @@ struct connect_attempt {
     uint16_t port;
     size_t next; /* index of the next address to try */
     enum net_close_reason failure;
-    struct handshakes *handshakes;   /* NULL if the port doesn't use TLS */
+    struct handshakes *handshakes;   /* schedules the TLS handshake; NULL for a plaintext connection */
     struct tls_handshake *handshake; /* owns the socket during the TLS handshake */
-    bool secures;                    /* start the TLS handshake once libuv has released the socket */
+    bool secures; /* TCP is connected; the TLS handshake starts once libuv has closed the poll handle */
     struct os_addresses addresses;
 };
 
@@ -57,15 +57,15 @@ struct net_stream {
     struct os_connection connection;
     enum stream_state state;
     int watched;      /* events that libuv watches for us */
-    bool poll_exists; /* from uv_poll_init until libuv has released it */
+    bool poll_exists; /* `poll` is in use: from uv_poll_init until its close callback */
     bool resolving;
     bool paused;
-    bool partitioned;     /* a simulated partition began; the stream's deferred task will reset it */
-    bool closing;         /* the user has closed the stream; queued bytes are still sent */
-    bool broken;          /* a send failed or the socket has an error; unread data is delivered, then `closed` */
-    bool reset;           /* a send consumed the socket's error, so recv would report a clean EOF */
-    bool peer_ended;      /* EOF was received */
-    uint64_t deadline_ms; /* for closing, or for the current connect attempt; 0 if none */
+    bool partitioned; /* a simulated partition began; the stream's deferred task will reset it */
+    bool closing;     /* the user has closed the stream; queued bytes are still sent */
+    bool broken;      /* the socket has failed; data that is still unread is delivered before the `closed` callback */
+    bool reset;       /* a send has reported a TCP reset; recv won't report it again, and returns EOF instead */
+    bool peer_ended;  /* EOF was received */
+    uint64_t deadline_ms; /* when closing, or the current connect attempt, times out; 0 if there is no deadline */
     size_t dropped_bytes; /* bytes that arrived after net_close */
     uint64_t ended_ms;    /* when we shut down the sending direction */
 
@@ -88,7 +88,7 @@ struct net_listener {
 struct os_port {
     struct net port;
     struct os_net *net;
-    struct handshakes *dialed, *accepted; /* NULL if streams aren't secured */
+    struct handshakes *dialed, *accepted; /* schedulers of outbound and inbound TLS handshakes; NULL for plaintext */
     bool partitioned;
     SLIST_ENTRY(os_port) in_secured;
 };
@@ -225,7 +225,7 @@ static size_t queued_bytes(const struct net_stream *stream)
 static void update_stream_poll(struct net_stream *stream)
 {
     if (stream->connection.fd < 0) return;
-    if (uv_is_closing((uv_handle_t *)&stream->poll)) return; /* a handshake is about to begin */
+    if (uv_is_closing((uv_handle_t *)&stream->poll)) return; /* the socket is being passed to a TLS handshake */
     int events = 0;
     bool reads = !stream->peer_ended && (stream->closing || (stream->handler != NULL && !stream->paused));
     switch (stream->state) {
@@ -235,7 +235,7 @@ static void update_stream_poll(struct net_stream *stream)
     case OPEN:
         if (stream->broken) break;
         if (reads && !stream->closing && stream->connection.operations->pending(&stream->connection)) {
-            /* TLS has buffered input, which polling the socket wouldn't report */
+            /* Read from a deferred task: TLS has buffered input, which polling the socket wouldn't report. */
             os_loop_defer(stream->net->loop, &stream->task);
         }
         events = (reads ? UV_READABLE : 0) | (queued_bytes(stream) > 0 ? UV_WRITABLE : 0);
@@ -255,8 +255,8 @@ static void update_stream_poll(struct net_stream *stream)
     }
 }
 
-/* Returns true if the connect has completed or failed. If this process was paused, the event may not have been
-   delivered yet. */
+/* Returns true if the socket's connect(2) has completed or failed. It polls the socket directly, because after a pause
+   of this process the timeout may fire before libuv delivers the result. */
 static bool connect_has_result(const struct net_stream *stream)
 {
     struct pollfd ready = {.fd = stream->connection.fd, .events = POLLOUT};
@@ -305,7 +305,8 @@ static void report_stream_closed(struct net_stream *stream, enum net_close_reaso
         return;
     }
     if (reason == NET_CLOSED_BY_PEER && !stream->broken && queued_bytes(stream) > 0) {
-        /* The peer may have only half-closed the connection, and still be waiting for the response. */
+        /* Keep sending the queued bytes: the peer may have only half-closed the connection, and still be waiting for
+           the response. */
         stream->handler = NULL;
         stream->closing = true;
         stream->peer_ended = true;
@@ -331,7 +332,8 @@ static ssize_t stream_receive(struct net_stream *stream)
     return connection->operations->receive(connection, stream->net->received, NET_RECEIVE_BYTES);
 }
 
-/* With TLS 1.3, a peer may reject our certificate after the handshake. Report that as a handshake failure. */
+/* Returns the close reason after a failed receive. With TLS 1.3, a server's rejection of our certificate arrives only
+   after the handshake, so it shows up here. That case is reported as NET_UNTRUSTED. */
 static enum net_close_reason stream_failure_reason(struct net_stream *stream)
 {
     const char *why = stream->connection.operations->failure(&stream->connection);
@@ -414,7 +416,7 @@ static bool send_parts(struct net_stream *stream, const struct bytes *parts, siz
         ssize_t taken = wanted > 0 ? connection->operations->send(connection, parts, count) : 0;
         if (taken < 0) {
             if (connection_would_block(errno)) return true;
-            stream->reset = errno != EPIPE; /* EPIPE occurs only after the peer's EOF was received */
+            stream->reset = errno != EPIPE; /* EPIPE means that the peer had already closed the connection cleanly */
             return false;
         }
         *sent += (size_t)taken;
@@ -480,7 +482,7 @@ static void write_ready(struct net_stream *stream)
 
 /* ---- closing ---- */
 
-/* Shuts down the sending direction once the queue is empty. */
+/* Shuts down the sending direction. Call it only when the send queue is empty. */
 static void shut_down_sending(struct net_stream *stream)
 {
     if (!stream->connection.operations->end(&stream->connection) || stream->peer_ended) {
@@ -544,8 +546,8 @@ static bool adopt_connection(struct net_stream *stream, struct os_connection con
     return true;
 }
 
-/* Records a connect errno, keeping the most informative failure: a handshake error, then ECONNREFUSED, then any
-   other. */
+/* Records why connecting to one of the host's addresses failed, unless a more informative failure is already recorded.
+   A TLS handshake error ranks highest, then ECONNREFUSED, then any other errno. */
 static void record_connect_failure(struct connect_attempt *connect_attempt, int number)
 {
     if (connect_attempt->failure == NET_CONNECTION_REFUSED || net_close_has_error_text(connect_attempt->failure))
@@ -568,7 +570,7 @@ static bool try_address(struct net_stream *stream, const struct sockaddr_storage
         close(fd);
         return false;
     }
-    record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* the default, in case the attempt times out */
+    record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* recorded in advance, in case the attempt times out */
     return adopt_connection(stream, connection_plain(fd));
 }
 
@@ -711,10 +713,12 @@ static void stream_connected(struct net_stream *stream)
     stream->connect_attempt = NULL;
     update_stream_poll(stream);
     if (!stream->closing && stream->handler->connected != NULL) stream->handler->connected(stream->user);
-    /* Queued bytes are sent at the next event, which comes at once, because the socket is writable. */
+    /* Bytes queued while connecting needn't be sent here: the socket is writable, so libuv reports that at once, and
+       write_ready sends them. */
 }
 
-/* Delivers results that were deferred to avoid reentrant callbacks. */
+/* The stream's deferred task. Reports failures and buffered input that couldn't be reported when they were detected,
+   because that would have called the handler reentrantly. */
 static void net_run_stream_task(struct os_task *task)
 {
     struct net_stream *stream = CONTAINER_OF(task, struct net_stream, task);
@@ -782,7 +786,8 @@ static void net_port_pause(struct net_stream *stream, bool paused)
 
 /* ---- listening ---- */
 
-/* The callback may close and free the listener. */
+/* Creates a stream for the connection, and passes it to the `accepted` callback. That callback may close and free the
+   listener. */
 static void accept_connection(struct net_listener *listener, struct os_connection connection, const char *peer)
 {
     struct net_stream *stream = net_stream_new(listener->port, OPEN);

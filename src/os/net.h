@@ -24,12 +24,16 @@
 #include "os/socket.h"
 #include "port/net.h"
 
-#define NET_RECEIVE_BYTES 65536 /* the shared receive buffer, which bounds one `received` callback */
-/* The connect timeout per address. SYNs are sent at 0, 1 and 3 s, so the third one still has time to succeed. */
+#define NET_RECEIVE_BYTES 65536 /* size of the shared receive buffer: the most data in one `received` callback */
+/* The connect timeout per address. Linux sends SYNs at 0, 1 and 3 s, and this timeout leaves time for a response to the
+   third. */
 #define NET_CONNECT_MS 3500
-#define NET_CONNECT_RETRIES 2   /* SYN retransmissions, for a stream closed while connecting: about 7 s */
+/* The number of SYN retransmissions. It limits a connect attempt to about 7 s. This matters for a stream that is closed
+   while connecting, since NET_CONNECT_MS no longer applies to it. */
+#define NET_CONNECT_RETRIES 2
 #define NET_CLOSE_SEND_MS 30000 /* time limit for flushing the queue after net_close */
-/* Limits of the lingering close, during which input is read and discarded. */
+/* After net_close, input is read and discarded until the peer closes too (a lingering close). The connection is reset
+   at any of these limits. */
 #define NET_CLOSE_DROP_MS 2000            /* idle timeout */
 #define NET_CLOSE_DROP_ALL_MS 30000       /* total duration */
 #define NET_CLOSE_DROP_BYTES (256u << 20) /* total bytes discarded */
@@ -46,8 +50,9 @@ struct net *os_net_port(struct os_net *net);
    os/tls.h. The interface is valid until os_net_free. `security` is borrowed until the loop is freed. */
 struct net *os_net_secured_port(struct os_net *net, struct connection_security *security);
 
-/* Simulates or heals a network partition for `port`. Its open streams are reset, and their `closed` callbacks run
-   later. During the partition, outbound connections fail and inbound ones are reset. Other ports aren't affected. */
+/* Starts or ends a simulated network partition of the network interface `port`. When the partition starts, the
+   interface's open streams are reset, and their `closed` callbacks run later. While it lasts, outbound connections fail
+   and inbound ones are reset. Other interfaces aren't affected. */
 void os_net_set_partitioned(struct net *port, bool partitioned);
 
 /* Returns the number of open streams, closing ones included. For tests. */

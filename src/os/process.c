@@ -49,7 +49,8 @@ struct supervisor_command {
 #define POLL_INTERVAL (100 * TIME_NS_PER_MS)
 /* The maximum number of processes or sessions that are tracked. */
 #define IDS_MAX 4096u
-/* Bounds the traversal of a process's ancestors, which restarts if an ancestor exits meanwhile. */
+/* The maximum number of steps when walking up a process's ancestors. A limit is needed because the walk restarts
+   whenever an ancestor exits. */
 #define STEPS_MAX 1000u
 
 struct pid_set {
@@ -106,7 +107,8 @@ static bool pid_set_add(struct pid_set *pid_set, pid_t id)
     return true;
 }
 
-/* Returns true if the process is our descendant, and neither a daemon nor a daemon's descendant. */
+/* Returns true if the process descends from the supervisor, and is neither a daemon nor a daemon's descendant. A daemon
+   is an orphan that has started its own session. */
 static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t *session)
 {
     struct proc_stat process;
@@ -118,14 +120,14 @@ static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t 
             return at == supervisor->child || pid_set_contains(&supervisor->sessions, process.session);
         at = process.parent;
         if (read_proc_stat(at, &process)) continue;
-        at = pid; /* an ancestor has just exited; restart after reparenting */
+        at = pid; /* an ancestor has just exited, so start again from the process itself */
         if (!read_proc_stat(at, &process)) return false;
     }
     return false;
 }
 
-/* Finds all supervised processes, and returns false if there are none. Records their sessions, so that orphans aren't
-   later mistaken for daemons. */
+/* Finds all supervised processes, and returns false if there are none. Also records their session ids (setsid(2)). An
+   orphan in a recorded session stays supervised, while an orphan in any other session is treated as a daemon. */
 static bool find_supervised(struct supervisor *supervisor, struct pid_set *out)
 {
     out->count = 0;
@@ -206,9 +208,9 @@ static void read_commands(struct supervisor *supervisor)
     supervisor->stop_at = 0;
 }
 
-/* Returns true if the supervisor has forwarded this signal, or has the signal pending itself. The second case covers a
-   signal to the whole process group: it may kill the child before the supervisor reads the parent's request to forward
-   it. */
+/* Returns true if the supervisor has forwarded this signal to the child, or has received the signal itself. The second
+   case means that the signal was sent to the whole process group, and may have killed the child before the parent's
+   request to forward it arrived. */
 static bool was_signal_sent(const struct supervisor *supervisor, int signal_number)
 {
     sigset_t pending;
@@ -306,7 +308,7 @@ static _Noreturn void supervisor_run(char *const *arguments, char **environment,
     if (supervisor.child == 0) exec_child(arguments, environment, supervisor.self, failure);
     if (supervisor.child < 0) exit_with_errno(failure);
     pid_set_add(&supervisor.sessions, getsid(0));
-    pid_set_add(&supervisor.sessions, supervisor.child); /* in case the child calls setsid */
+    pid_set_add(&supervisor.sessions, supervisor.child); /* if the child calls setsid, its pid becomes its session id */
     close(failure);                                      /* the parent waits for EOF on this pipe */
     /* Close all other inherited descriptors. Otherwise the supervisor would keep sockets open after the parent closes
        them. */
@@ -380,7 +382,7 @@ static int spawn_supervisor(struct os_process *process, char *const *arguments, 
     process->command_fd = command_fd[1];
     close(command_fd[0]);
     close(failure[1]);
-    /* EOF on this pipe means that exec succeeded. */
+    /* Wait for the child's exec. If it fails, its errno arrives on this pipe. EOF means that it succeeded. */
     ssize_t got = -1;
     while (reason == 0 && (got = read(failure[0], &reason, sizeof reason)) < 0 && errno == EINTR) continue;
     close(failure[0]);
@@ -422,8 +424,8 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     return reason == ENOENT ? ERR_NO_FILE : reason == EACCES ? ERR_NO_PERMISSION : ERR_IO;
 }
 
-/* Writes a message to the supervisor's pipe. Errors are ignored: the pipe can buffer hours of messages, and none is
-   needed once the child has exited. */
+/* Writes a message to the supervisor's pipe. Errors are ignored. The pipe has space for hours of messages, so a write
+   fails only if the supervisor has exited, and the message is then unnecessary. */
 static void send_supervisor_command(struct os_process *process, struct supervisor_command command)
 {
     ssize_t written = write(process->command_fd, &command, sizeof command);

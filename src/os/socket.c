@@ -265,7 +265,7 @@ struct listeners {
     LIST_HEAD(, listener) open;
     size_t references; /* held by the creator and by libuv's handles */
     bool paused;
-    bool pause_logged; /* reset when a connection is accepted */
+    bool pause_logged; /* the pause in accepting has been logged; cleared when a connection is accepted */
     uv_timer_t timer;
 };
 
@@ -320,8 +320,9 @@ static void pause_accepting(struct listeners *all, int number)
     CHECK(uv_timer_start(&all->timer, resume_accepting, LISTENER_PAUSE_MS, 0) == 0);
 }
 
-/* Returns the lowest descriptor that accepted connections must not use. A new descriptor is always the lowest free one
-   (POSIX, 'File Descriptor Allocation'), so its number shows how many are in use. */
+/* Returns the descriptor number from which accepted connections are rejected, so that `reserved_fds` descriptors stay
+   free. Comparing numbers suffices, because a new descriptor always gets the lowest free number (POSIX, 'File
+   Descriptor Allocation'). */
 static int files_end(uint32_t reserved_fds)
 {
     uint32_t all = (uint32_t)open_files_max();
@@ -382,8 +383,8 @@ static void listener_ready(uv_poll_t *poll, int status, int events)
 
 /* ---- opening and closing ---- */
 
-/* Unlinks a Unix socket. No other process can be listening on it, since a node has exclusive use of its data directory
-   and sockets. */
+/* Unlinks a Unix socket's file. This can't disturb another process that listens on it, since a node has exclusive use
+   of its data directory and sockets. */
 static void remove_socket(const struct sockaddr_storage *address)
 {
     const char *path = ((const struct sockaddr_un *)address)->sun_path;
@@ -397,9 +398,9 @@ static int listen_on(const struct sockaddr_storage *address)
     remove_socket(address);
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) return -1;
-    /* After a restart, connections of the previous process may still be in TIME_WAIT. */
+    /* Allow binding right after a restart, when connections of the previous process may still be in TIME_WAIT. */
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
-    /* "::" means all addresses, IPv4 included, even if the system's default differs. */
+    /* Make "::" accept IPv4 connections too, regardless of the system's default. */
     if (address->ss_family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &(int){0}, sizeof(int));
     connection_set_options(fd); /* accepted connections inherit the options */
     if (bind(fd, (const struct sockaddr *)address, os_address_size(address)) == 0 &&
@@ -429,7 +430,8 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     int fd = -1, number = EADDRNOTAVAIL;
     for (size_t i = 0; i < addresses.count && fd < 0; i++) {
         fd = listen_on(&addresses.at[i]);
-        /* Report the first address's error. Later ones are less useful: "::1" always fails on a host without IPv6. */
+        /* If all addresses fail, report the first one's error. Later errors are less useful: "::1" always fails on a
+           host without IPv6. */
         if (fd < 0 && i == 0) number = errno;
         if (fd < 0 && number == EADDRINUSE) break;
     }

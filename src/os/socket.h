@@ -31,7 +31,8 @@ struct os_connection {
 /* The state of a handshake. */
 enum connection_step {
     CONNECTION_READY,
-    CONNECTION_WAITS_FOR_HELLO, /* inbound only: waiting for the ClientHello; our Finished isn't sent yet */
+    /* Inbound only: the TLS ClientHello is still awaited, and no Finished message was sent yet. */
+    CONNECTION_WAITS_FOR_HELLO,
     CONNECTION_WAITS_TO_READ,
     CONNECTION_WAITS_TO_WRITE,
     CONNECTION_FAILED,         /* `failure` has the reason */
@@ -74,7 +75,7 @@ void connection_reset_when_closed(int fd);
 /* Returns true if `errno`, after `receive` or `send`, only means that the call must be repeated later. */
 bool connection_would_block(int number);
 
-/* Wraps sockets in TLS connections, for a secured port. */
+/* An interface that wraps sockets in TLS connections. os_net_secured_port uses it, and tls.c implements it. */
 struct connection_security {
     /* Takes ownership of the socket. `host` is the dialed host name, which is copied, or NULL for an accepted
        socket. */
@@ -129,8 +130,8 @@ void os_address_format(const struct sockaddr_storage *address, char out[NET_ADDR
 struct listeners;
 struct listener;
 
-/* `fd` is a connected, non-blocking socket, which the callee owns. `peer` is its address, a view until the callback
-   returns. */
+/* Called for each accepted connection. `fd` is a non-blocking socket, which the callback now owns. `peer` is the remote
+   address, and is valid until the callback returns. */
 typedef void listener_accepted(void *user, int fd, const char *peer);
 
 /* The loop and the logger are borrowed. */
@@ -138,8 +139,8 @@ struct listeners *listeners_new(struct os_loop *loop, struct logger *logger);
 /* Close all listeners first. */
 void listeners_free(struct listeners *listeners);
 
-/* `port` and the errors are as in net_listen, and `reserved_fds` as in net_listener_handler. May block on DNS
-   resolution. */
+/* Opens a listening socket. May block on DNS resolution. port/net.h documents `port` and the errors (at net_listen),
+   and `reserved_fds` (in net_listener_handler). */
 enum error listener_open(struct listeners *listeners, const char *host, uint16_t port, uint32_t reserved_fds,
                          listener_accepted *accepted, void *user, struct listener **out,
                          char text[static ERROR_TEXT_BYTES]);

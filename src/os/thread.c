@@ -63,7 +63,8 @@ static bool can_start_pool_threads(void)
     for (size_t i = 0; i < count; i++) {
         void *id;
         CHECK(pthread_join(threads[i], &id) == 0);
-        /* A joined thread still counts toward the limit until the kernel releases its thread id. */
+        /* Wait until the kernel has released the thread's id. Until then, even a joined thread counts toward the thread
+           limit. */
         while (tgkill(getpid(), (pid_t)(intptr_t)id, 0) == 0) sched_yield();
     }
     return count == POOL_THREADS;

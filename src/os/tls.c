@@ -20,7 +20,7 @@
 
 #define RECORD_BYTES 16384u            /* the largest content of a record (RFC 8446 §5.1) */
 #define BATCH_BYTES (8 * RECORD_BYTES) /* on a peer connection, the most data that is encrypted for one send(2) */
-#define RECORDS_PER_KEY (1u << 23)     /* below AES-GCM's limit of 2^24.5 (RFC 8446 §5.5) */
+#define RECORDS_PER_KEY (1u << 23) /* TLS records sent between key updates; AES-GCM allows 2^24.5 (RFC 8446 §5.5) */
 #define SECONDS_PER_DAY 86400
 #define FILES_COUNT 6u
 
@@ -51,13 +51,15 @@ struct os_tls {
     struct os_loop *loop;
     uv_timer_t timer;
     struct os_tls_report report;
-    int64_t warned_days; /* days until expiry at the last warning */
+    int64_t warned_days; /* days that the certificate had left when its expiry was last logged */
 
     /* Owned by the reload job while it runs, and otherwise by the loop: */
     bool has_job;
     uv_work_t job;
     struct files_state seen;
-    bool is_settled; /* the files were old enough that any later change will alter their timestamps */
+    /* False if a certificate file had been modified within two seconds of the last read. File timestamps are too coarse
+       to show a second change that soon, so the next check rereads the files even if they look unchanged. */
+    bool is_settled;
     bool has_changed, is_good, is_reported;
     struct tls_context loaded;
     char problem[ERROR_TEXT_BYTES];
@@ -66,11 +68,12 @@ struct os_tls {
 /* The state of one TLS connection. */
 struct tls_session {
     struct os_tls *tls; /* holds a reference */
-    SSL *ssl;           /* NULL before the peer's first bytes */
+    SSL *ssl;           /* created when the handshake starts; NULL before that */
     int fd;
     int failure; /* errno of the last failed send or recv */
-    /* The errno of a failure that followed a partial transfer, or 0. The socket reports an error only once, so the
-       error is saved for the next receive or send. */
+    /* If tls_receive or tls_send fails after it has transferred some bytes, it returns the byte count and saves the
+       errno here, for its next call to report. The socket wouldn't report the error a second time. 0 if there is no
+       saved error. */
     int receive_failure, send_failure;
     bool socket_is_empty;
     bool peer_ended_socket;
@@ -86,7 +89,7 @@ struct tls_session {
     uint32_t sent_record_count;
     char *common_name;
     char *why;
-    char *host; /* the dialed host; this and `verdict` are NULL after the handshake */
+    char *host; /* the dialed host, or NULL; freed after the handshake, like `verdict` */
     struct tls_verdict *verdict;
 };
 
@@ -130,15 +133,15 @@ static int socket_read(BIO *bio, char *data, int size)
     BIO_clear_retry_flags(bio);
     ssize_t received = -1;
     errno = EAGAIN;
-    /* A short read has drained the socket, so skip the next recv. */
+    /* Skip recv if the previous one was short, since that means the socket has no more data. */
     while (!session->socket_is_empty) {
         received = recv(session->fd, data, (size_t)size, 0);
         if (received < 0 && errno == EINTR) continue;
         session->socket_is_empty = received > 0 && received < size;
         break;
     }
-    /* A socket reports a reset only once. If a write consumed the error, recv returns 0, which looks like a clean
-       EOF. */
+    /* A socket reports a TCP reset only once. If an earlier send has reported it, recv returns 0 as if for a clean EOF,
+       so return the send's error instead. */
     if (received == 0 && session->send_failure != 0 && session->send_failure != EPIPE) {
         errno = session->send_failure;
         received = -1;
@@ -235,7 +238,7 @@ static void explain_alert(struct tls_session *session, int alert)
 /* Sends a plaintext HTTP error to a client that speaks HTTP without TLS. */
 static void respond_to_plain_http(struct tls_session *session)
 {
-    /* client/endpoints.c recognizes these texts by "rpc_port" and "TLS". */
+    /* Keep "(rpc_port)" and "TLS" in these texts: client/endpoints.c searches for them. */
     const char *body = session->tls->settings.is_peer_port
                            ? "This is the peer port (rpc_port); clients must use api_port\n"
                            : "This port requires TLS; use https:// instead of http:\n";
@@ -270,8 +273,8 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
         return CONNECTION_FAILED;
     }
     if (settings->is_peer_port) {
-        /* Members disconnect whenever they shut down or abort a connection attempt, so don't log a disconnect. The peer
-           layer reports members that stay unreachable. */
+        /* On the peer port, a disconnect during the handshake isn't logged: it is normal when a member shuts down or
+           aborts a connection attempt. The peer layer reports members that stay unreachable. */
         if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
         if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
             return set_session_error(
@@ -344,8 +347,8 @@ static void tls_session_free(struct tls_session *session)
     mem_free(session);
 }
 
-/* Creates the SSL object. For an accepted connection, this is done only after its first bytes arrive, because the
-   object doubles the connection's memory. */
+/* Creates the SSL object, which doubles the connection's memory usage. To keep silent connections cheap, an accepted
+   connection gets the object only after its first bytes arrive. */
 static bool start_ssl(struct tls_session *session)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -375,15 +378,16 @@ static void record_peer_identity(struct tls_session *session)
     X509 *x509 = SSL_get0_peer_certificate(session->ssl);
     const struct os_tls_settings *settings = &session->tls->settings;
     session->is_verified = session->verdict->is_verified;
-    /* If no peer CA is configured, a dialed member's certificate is verified against the system's CAs. Don't trust the
-       common name in such a certificate. */
+    /* On the peer port, trust the certificate's common name only if certificates are required. Otherwise no peer CA may
+       be configured, and the certificate may have been verified only against the system's CAs. */
     bool has_name = session->is_verified && (!settings->is_peer_port || settings->requires_certificates);
     struct certificate *certificate = has_name ? certificate_of_x509(x509) : NULL;
     if (certificate != NULL && certificate->common_name[0] != '\0') {
         session->common_name = mem_copy_string(certificate->common_name);
     }
     certificate_free(certificate);
-    /* A member's first message follows its handshake immediately, and may be in the socket by now. */
+    /* On the peer port, always try to read at once: a member sends its first message right after the handshake, so the
+       message may already be in the socket. */
     session->pending = settings->is_peer_port || SSL_has_pending(session->ssl) != 0;
 }
 
@@ -401,7 +405,7 @@ static void count_control_message(int is_sent, int version, int type, const void
     struct tls_session *session = user;
     if (is_sent || type != SSL3_RT_HANDSHAKE) return;
     session->control_message_count++;
-    /* Makes SSL_read return. */
+    /* Pretend that the peer has closed the connection, so that SSL_read returns. */
     if (has_too_many_control_messages(session)) SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN);
 }
 
@@ -448,12 +452,12 @@ static enum connection_step tls_handshake(struct os_connection *connection)
         return set_session_error(session, NO_PEER_PROTOCOL_TEXT);
     }
     if (outcome == 1) {
-        /* Send the TCP ACK for the end of the handshake immediately. No data follows that could carry it, and some
-           clients wait for it before they send their request. */
+        /* Acknowledge the last handshake message immediately. The kernel would delay the TCP ACK, since there is no
+           outgoing data to carry it, and some clients wait for that ACK before they send their request. */
         setsockopt(session->fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
         SSL_set_msg_callback(session->ssl, count_control_message);
         SSL_set_msg_callback_arg(session->ssl, session);
-        /* Peer connections are few and busy, so they keep their buffers. */
+        /* Connections between members are few and busy, so OpenSSL needn't free their buffers between records. */
         if (is_peer_port) SSL_clear_mode(session->ssl, SSL_MODE_RELEASE_BUFFERS);
         record_peer_identity(session);
         free_handshake_state(session);
@@ -478,7 +482,8 @@ static int failure_of(struct tls_session *session, int ssl_error)
 {
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
-    /* With TLS 1.3, a server verifies the client's certificate after the client has completed its handshake. */
+    /* With TLS 1.3, the client completes its handshake before the server verifies the client's certificate. So an alert
+       that precedes all application data is treated as a rejected handshake. */
     bool is_rejected = reason > 0 && reason < 256 && session->dialed && session->received_bytes == 0;
     if (is_rejected && session->why == NULL) explain_alert(session, reason);
     ERR_clear_error();
@@ -524,7 +529,8 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
         if (total > 0 && is_over) session->receive_failure = failure_of(session, error);
         if (total > 0) break; /* the next tls_receive reports the failure */
         if (error == SSL_ERROR_ZERO_RETURN) return 0;
-        /* SSL_ERROR_WANT_WRITE means that the peer requests key updates but doesn't read our responses. */
+        /* Even SSL_ERROR_WANT_WRITE is fatal here: it means that the peer requests TLS key updates, but doesn't read
+           the responses. */
         if (error != SSL_ERROR_WANT_READ) return data_failed(session, error);
         errno = EAGAIN;
         return -1;
@@ -532,7 +538,8 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
     return (ssize_t)total;
 }
 
-/* Returns the plaintext of the next record: a view of the first part, or several small parts coalesced in `scratch`. */
+/* Returns the plaintext for the next TLS record. It points into the first of the `parts` if that part fills a record or
+   is the only one. Otherwise several parts are copied into `scratch`. */
 static struct bytes next_record(const struct bytes *parts, size_t part_count, size_t offset, uint8_t *scratch)
 {
     struct bytes first = bytes_of(parts->data + offset, parts->size - offset);
@@ -548,7 +555,8 @@ static struct bytes next_record(const struct bytes *parts, size_t part_count, si
     return bytes_of(scratch, size);
 }
 
-/* Encrypts about `max_bytes` of the parts, starting at `offset`. Returns like send(2), or 0 if no data is left. */
+/* Encrypts and writes the data in `parts`, starting at byte `offset`, and stops once `max_bytes` is reached. Returns
+   the number of bytes consumed, 0 if no data is left, or -1 with errno. */
 static ssize_t write_records(struct tls_session *session, const struct bytes *parts, size_t part_count, size_t offset,
                              size_t max_bytes)
 {
@@ -606,9 +614,11 @@ static bool flush_batch(struct tls_session *session)
 }
 
 /*
- * Sends several records with one system call. After a short write, the rest of the batch stays in the session, and its
- * last plaintext byte is reported as unsent. The caller then waits until the socket is writable and resends that byte,
- * which flushes the batch. So the caller never sees an empty queue while a record is still buffered here.
+ * Encrypts several TLS records into session->batch, and sends them with one system call.
+ *
+ * If the socket accepts only part of the batch, the rest stays in session->batch. The caller must call again to flush
+ * it, so this function reports the last plaintext byte as unsent, although it is already encrypted. When the socket is
+ * writable, the caller passes that byte again. This function then skips the byte, and flushes the batch.
  */
 static ssize_t send_batches(struct tls_session *session, const struct bytes *parts, size_t part_count)
 {
@@ -630,7 +640,7 @@ static ssize_t tls_send(struct os_connection *connection, const struct bytes *pa
         errno = session->send_failure;
         return -1;
     }
-    /* Client ports don't batch: a buffer per client would take too much memory. */
+    /* Batch records only between members. A batch buffer for every client would take too much memory. */
     if (!session->tls->settings.is_peer_port) return write_records(session, parts, part_count, 0, SIZE_MAX);
     return send_batches(session, parts, part_count);
 }
@@ -729,7 +739,7 @@ static struct files_state stat_tls_files(const struct os_tls_settings *settings,
     *is_settled = true;
     for (size_t i = 0; i < FILES_COUNT; i++) {
         struct stat status;
-        /* A pipe can be read only once, so it never counts as changed. */
+        /* Check only regular files. A pipe can be read only once, so it must never trigger a reload. */
         if (paths[i] == NULL || stat(paths[i], &status) != 0 || !S_ISREG(status.st_mode)) continue;
         state.files[i].device = status.st_dev;
         state.files[i].inode = status.st_ino;
@@ -737,7 +747,7 @@ static struct files_state stat_tls_files(const struct os_tls_settings *settings,
         state.files[i].modified = status.st_mtim;
         state.files[i].changed = status.st_ctim;
         /* File timestamps are coarse. If a file changed within the last two seconds, another change might leave its
-           timestamps the same. */
+           timestamps the same. Clearing *is_settled makes the next check read the files again anyway. */
         int64_t age_s = (int64_t)now.tv_sec - status.st_ctim.tv_sec; /* negative after the clock was set back */
         if (age_s > -2 && age_s < 2) *is_settled = false;
     }
@@ -802,8 +812,8 @@ static void use_changed_files(struct os_tls *tls)
                         file != NULL ? file : tls->settings.ca_file);
         }
     } else if (tls->problem[0] != '\0' && tls->is_settled && !tls->is_reported) {
-        /* Report the error only once the files have stopped changing, because a certificate and its key aren't replaced
-           atomically. */
+        /* Report the error only once the files have stopped changing. A certificate and its private key are replaced
+           one after the other, so they briefly don't match. */
         tls->is_reported = true;
         tls->report.rejected_reloads++;
         tls->report.has_rejected = true;

@@ -56,8 +56,8 @@ struct connection_security *os_tls_security(struct os_tls *tls);
 /* Start and stop polling the files for changes on this loop. Stop before the loop is freed. */
 void os_tls_watch(struct os_tls *tls, struct os_loop *loop);
 void os_tls_unwatch(struct os_tls *tls);
-/* Reloads the files if they have changed, on the calling thread. Clients call this before connecting, instead of
-   os_tls_watch. */
+/* Reloads the certificate files if they have changed, on the calling thread. Clients don't use os_tls_watch; they call
+   this function before each connection. */
 void os_tls_reload(struct os_tls *tls);
 
 struct os_tls_report {

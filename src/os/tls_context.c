@@ -1,4 +1,5 @@
-#define OPENSSL_SUPPRESS_DEPRECATED 1 /* replacing RAND_set_rand_method would require a provider */
+/* RAND_set_rand_method is deprecated, but its replacement would require a custom provider */
+#define OPENSSL_SUPPRESS_DEPRECATED 1
 #include "os/tls_context.h"
 
 #include <errno.h>
@@ -21,7 +22,8 @@
 
 #define HOSTS_TEXT_BYTES 200 /* for a certificate's host names; longer lists are truncated */
 
-#define PEER_READ_AHEAD_BYTES (68u * 1024) /* four full records, so that one recv fills net.c's buffer */
+/* OpenSSL's read buffer holds four full TLS records, so that one recv can fill net.c's receive buffer */
+#define PEER_READ_AHEAD_BYTES (68u * 1024)
 
 /* ---- comma-separated lists ---- */
 
@@ -341,8 +343,9 @@ static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, cons
     return good;
 }
 
-/* Returns true if the CA `issuer` issued the certificate. Two CAs may have the same name, for example after a key
-   rotation. If the certificate has no key identifier for its issuer, the signature decides. */
+/* Returns true if the CA `issuer` issued the certificate. Matching the issuer's name isn't enough, since two CAs may
+   have the same name, for example after a key rotation. So if the certificate doesn't also carry its issuer's key
+   identifier, its signature is verified. */
 static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
 {
     (void)context;
@@ -361,7 +364,7 @@ static void set_trust(SSL_CTX *ssl)
     SSL_CTX_set_cert_verify_callback(ssl, verify_chain, NULL);
     X509_STORE_set_check_issued(store, has_issued);
     X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN); /* an intermediate CA may be trusted without its root */
-    SSL_CTX_set_security_level(ssl, 1);                     /* Debian's default rejects 1024-bit RSA keys */
+    SSL_CTX_set_security_level(ssl, 1); /* allow 1024-bit RSA keys, which Debian's default level rejects */
 }
 
 static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
@@ -415,8 +418,8 @@ static int openssl_version(enum os_tls_version version)
     return version == OS_TLS_1_2 ? TLS1_2_VERSION : version == OS_TLS_1_3 ? TLS1_3_VERSION : 0;
 }
 
-/* Converts IANA's names of cipher suites to OpenSSL's, and splits them into OpenSSL's two lists, one of which is for
-   TLS 1.3. */
+/* Sets the allowed cipher suites. Converts their IANA names to OpenSSL's names, and splits them into two lists, because
+   OpenSSL configures TLS 1.3 separately from older versions. */
 static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
     const char *list = settings->cipher_suites;
@@ -424,7 +427,7 @@ static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, ch
     while (next_list_item(&list, name, sizeof name)) {
         const char *own = OPENSSL_cipher_name(name);
         char longer[sizeof name + 8];
-        snprintf(longer, sizeof longer, "%s_SHA256", name); /* Go omits this suffix for two cipher suites */
+        snprintf(longer, sizeof longer, "%s_SHA256", name); /* Go's names for two cipher suites lack this suffix */
         if (strcmp(own, "(NONE)") == 0) own = OPENSSL_cipher_name(longer);
         if (strcmp(own, "(NONE)") == 0) {
             snprintf(text, ERROR_TEXT_BYTES,
@@ -505,7 +508,7 @@ static bool set_peer_algorithms(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES]
     SSL_CTX_set_block_padding(ssl, 0);
     SSL_CTX_set_default_read_buffer_len(ssl, PEER_READ_AHEAD_BYTES);
 
-    /* A FIPS provider has no X25519. */
+    /* Fall back to P-256 alone if X25519 is unavailable, as with a FIPS provider. */
     bool good = (SSL_CTX_set1_groups_list(ssl, "X25519:P-256") == 1 || SSL_CTX_set1_groups_list(ssl, "P-256") == 1) &&
                 SSL_CTX_set_ciphersuites(ssl, cpu_has_aes() ? aes_first : chacha_first) == 1 &&
                 SSL_CTX_set1_sigalgs_list(ssl, signatures) == 1 &&
@@ -524,7 +527,8 @@ static bool apply_tls_settings(SSL_CTX *ssl, const struct os_tls_settings *setti
                                  SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_num_tickets(ssl, 0);
     SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
-    /* Without NO_AUTO_CHAIN, OpenSSL would verify this node's own certificate in each handshake. */
+    /* SSL_MODE_NO_AUTO_CHAIN keeps OpenSSL from building and verifying this node's own certificate chain in each
+       handshake. */
     SSL_CTX_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                               SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_read_ahead(ssl, 1);

@@ -13,7 +13,8 @@
 
 #define TLS_WHY_BYTES 640u
 
-/* The result of OpenSSL's verification. The SSL's app data points to it during the handshake. */
+/* The inputs and the result of verifying a peer's certificate. During the handshake, SSL_get_app_data returns this
+   struct. */
 struct tls_verdict {
     const struct os_tls_settings *settings;
     const char *host;        /* the dialed host; NULL if the connection was accepted */
@@ -31,7 +32,8 @@ struct tls_context {
 bool tls_context_load(const struct os_tls_settings *settings, struct tls_context *out,
                       char text[static ERROR_TEXT_BYTES]);
 
-/* Configures peer verification for this handshake. Returns false if `host` isn't a valid name to verify. */
+/* Configures verification of the peer's certificate for this handshake. Returns false if verdict->host isn't a valid
+   host name. */
 bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict);
 
 /* Writes a host name mismatch error that lists the certificate's hosts. */

@@ -29,7 +29,7 @@
  */
 enum tls_handshake_state { WAITING, QUEUED, RUNNING, REJECTED, CLOSED };
 
-/* The peer's progress. Only used for accepted connections. */
+/* How far the remote side has got in the handshake. Only used for accepted connections. */
 enum handshake_stage {
     STAGE_SILENT,    /* nothing has arrived */
     STAGE_HELLO,     /* the ClientHello is incomplete, or waits for a worker thread */
@@ -307,8 +307,9 @@ static void handshake_job_done(uv_work_t *job, int status)
     start_handshake_jobs(all);
 }
 
-/* Returns the first queued handshake from the source address with the fewest handshakes. Ties alternate between
-   handshake stages, so that neither new nor slow handshakes can starve the others. */
+/* Chooses the next handshake for a worker thread: the first queued one from the source address with the fewest
+   handshakes in progress. On a tie, it prefers a different stage than the previous job's, so that new ClientHellos and
+   half-finished handshakes can't starve each other. */
 static struct tls_handshake *next_handshake_job(const struct handshakes *all)
 {
     struct tls_handshake *best = TAILQ_FIRST(&all->queue), *handshake;
@@ -334,8 +335,9 @@ static void start_handshake_jobs(struct handshakes *all)
     }
 }
 
-/* The queue is normally FIFO. During a flood, new ClientHellos are served LIFO, so that a legitimate client doesn't
-   wait behind the backlog. The oldest handshakes would be evicted anyway. */
+/* Queues the handshake for a worker thread, normally at the tail. During a flood (more than half of the handshake limit
+   in use), a new ClientHello goes to the head, so that a legitimate client doesn't wait behind the backlog. The oldest
+   handshakes in that backlog would be evicted anyway. */
 static void enqueue_handshake(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
@@ -372,13 +374,14 @@ static void handshake_ready(uv_poll_t *poll, int status, int events)
         return;
     }
     uv_poll_stop(poll);
-    enqueue_handshake(handshake); /* the next use of the socket returns its error, if it has one */
+    enqueue_handshake(handshake); /* ignore `status`: if the socket has an error, the handshake job will detect it */
 }
 
 /* ---- eviction ---- */
 
-/* Returns the eviction priority: the number of handshakes with the same source address and stage. Ties are broken by
-   the total number of handshakes in that stage. */
+/* Returns a weight for choose_victim, which evicts among the handshakes with the highest weight. The weight grows with
+   the number of handshakes that have the same source address and stage. Ties are broken by the number of handshakes in
+   that stage from all sources. */
 static size_t eviction_weight(const struct tls_handshake *handshake)
 {
     if (handshake->state == RUNNING) return 0;
@@ -386,9 +389,9 @@ static size_t eviction_weight(const struct tls_handshake *handshake)
     return group_count * (HANDSHAKES_MAX + 1) + handshake->all->stage_counts[handshake->stage];
 }
 
-/* Chooses a handshake to evict, preferring one that has already failed. Otherwise picks randomly from the older half of
-   the largest group with the same source address and stage. If the oldest were always evicted, a flood that fills the
-   table within one round trip would lock everyone out. */
+/* Chooses a handshake to evict, preferring one that has already failed. Otherwise it finds the largest group of
+   handshakes with the same source address and stage, and picks randomly from the older half. Always evicting the oldest
+   would be worse: a flood that fills all slots within one round trip would then let no handshake finish. */
 static struct tls_handshake *choose_victim(struct handshakes *all)
 {
     struct tls_handshake *handshake;
@@ -412,8 +415,8 @@ static struct tls_handshake *choose_victim(struct handshakes *all)
     return handshake;
 }
 
-/* Evicts a handshake if the accepted socket exceeds a limit. Returns the socket's descriptor, which may have
-   changed. */
+/* Evicts a handshake to make space for the newly accepted socket `fd`, if there are too many handshakes or too few free
+   descriptors. Returns the new socket's descriptor, which may have been renumbered. */
 static int evict_if_full(struct handshakes *all, int fd)
 {
     bool is_reserved = fd >= all->reserved_fd_min;

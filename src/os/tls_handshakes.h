@@ -35,14 +35,15 @@ struct handshakes;
 struct tls_handshake;
 
 struct handshake_outcome {
-    struct os_connection connection; /* owned by the callee if the step is CONNECTION_READY */
+    struct os_connection connection; /* the callback owns it if `step` is CONNECTION_READY */
     enum connection_step step;       /* CONNECTION_READY, _FAILED or _WRONG_PROTOCOL */
-    const char *peer;                /* as passed to handshakes_begin; like `why`, valid during the callback */
-    const char *why;                 /* the failure reason; may be NULL */
+    const char *peer; /* the address passed to handshakes_begin; valid only during the callback, as is `why` */
+    const char *why;  /* the failure reason; may be NULL */
 };
 
-/* Called on the loop when the handshake completes or fails. The handshake is invalid afterward. handshakes_begin may
-   call it directly, but only for another handshake that it evicts. */
+/* Called on the loop when the handshake completes or fails. The handshake is invalid afterward. If handshakes_begin
+   evicts an older handshake, it calls that handshake's callback before returning. It never calls the new handshake's
+   callback. */
 typedef void handshake_done(void *user, const struct handshake_outcome *outcome);
 
 /* The loop, the logger and `security` are borrowed. Failures are logged. */

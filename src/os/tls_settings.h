@@ -19,7 +19,8 @@ struct os_tls_settings {
     /* True for connections between members, which have fixed rules (tls.h). `cipher_suites`, the versions, `protocols`,
        `allows_plaintext` and `failure_event` are then ignored. */
     bool is_peer_port;
-    const char *certificate_file; /* PEM, leaf first; a client port needs it to accept connections */
+    /* PEM, leaf certificate first; required for accepting connections, except on the peer port */
+    const char *certificate_file;
     const char *key_file;
     /* These replace certificate_file and key_file for outbound connections, since some CAs issue separate client and
        server certificates. Set both or neither. */
@@ -28,15 +29,16 @@ struct os_tls_settings {
     const char *crl_file;       /* CRLs in PEM, or a single CRL in DER */
     bool requires_certificates; /* require a client certificate on inbound connections */
     bool skips_verification;    /* don't verify the server on outbound connections */
-    bool allows_self_signed;    /* a self-signed certificate that fails verification is accepted as unverified */
-    bool ignores_hosts;         /* net_certificate_covers_host always returns true */
-    /* Comma-separated allowlists. The peer's certificate must have one of these common names, and must cover one of
-       these hosts. */
+    /* Accept a self-signed certificate that fails verification, but treat the peer as unverified. */
+    bool allows_self_signed;
+    bool ignores_hosts; /* net_certificate_covers_host always returns true */
+    /* Comma-separated allowlists; NULL allows all. The peer's certificate must have a common name in allowed_names, and
+       must be valid for a host in allowed_hosts. */
     const char *allowed_names, *allowed_hosts;
     const char *cipher_suites; /* comma-separated IANA names; NULL selects OpenSSL's default */
     enum os_tls_version version_min, version_max;
     const char *protocols; /* ALPN, comma-separated, most preferred first; at most 64 bytes */
-    bool allows_plaintext; /* also accept connections without TLS, for an address that serves both */
+    bool allows_plaintext; /* also accept connections without TLS on the same port */
     /* Static log message for a failed inbound handshake; NULL selects "TLS handshake failed". */
     const char *failure_event;
 };

@@ -6,8 +6,9 @@
 /* Headroom for the JSON syntax around the key and value. */
 #define BODY_BYTES_AROUND 4096u
 
-/* As in etcd, a request body that exceeds the value size limit by up to this many bytes is still read, so that the
-   error can say what is too large. This margin must also cover the largest key. */
+/* As in etcd, the server still reads a request body that exceeds the value size limit by up to this many bytes. That
+   lets the error response say which part of the request is too large. The largest key must also fit into this
+   margin. */
 #define BYTES_READ_ABOVE (512u * 1024)
 
 enum error api_check_state(const struct api *api, enum api_needs needs)

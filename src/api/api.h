@@ -65,7 +65,8 @@ struct api_host {
     const struct member_config *member_config;
     struct member_stats member;
     struct disk_space disk_space;
-    struct replog_status log; /* updated by api.refresh_log, as is log_peers; only a leader has log_peers */
+    /* The replog's status; api.refresh_log updates it and log_peers, which is empty except on the leader. */
+    struct replog_status log;
     struct raft_peer_status log_peers[MEMBERS_MAX];
     uint32_t log_peer_count;
     bool shutting_down;
@@ -77,7 +78,7 @@ struct api_host {
     const struct member_urls *client_urls; /* advertised URLs from this node's settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];
     uint64_t open_connections;
-    uint64_t machine; /* identifies the host; 0 if unknown */
+    uint64_t machine; /* identifies the computer that the node runs on; 0 if unknown */
     struct safe_points safe_points;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
     /* The number of threads that the process may still start, plus 1; 0 if there is no limit. */
@@ -87,12 +88,13 @@ struct api_host {
     uint64_t requests_total, requests_failed;
     uint64_t over_budget[API_BUDGET_COUNT];         /* rejected requests and evicted connections */
     uint64_t logins_rejected;                       /* logins with a wrong password or an unknown user */
-    struct api_method_calls calls[API_METHODS_MAX]; /* indexed by etcd_method_number */
-    time_ns watch_progress_interval; /* between progress notifications to watchers that request them; 0 means never */
-    uint64_t watch_memory_max;       /* limits the estimated memory of all watchers together; 0 means no limit */
-    uint64_t watch_streams;          /* open streams */
-    uint64_t watch_events;           /* events sent; each counts once for each watcher */
-    uint64_t watch_ticks;            /* seeds the jitter of progress notifications */
+    struct api_method_calls calls[API_METHODS_MAX]; /* per-method gRPC counters, indexed by etcd_method_number */
+    /* The time between progress notifications, for watchers that request them; 0 means never. */
+    time_ns watch_progress_interval;
+    uint64_t watch_memory_max; /* limits the estimated memory of all watchers together; 0 means no limit */
+    uint64_t watch_streams;    /* the number of open Watch streams */
+    uint64_t watch_events;     /* watch events sent; an event sent to n watchers counts n times */
+    uint64_t watch_ticks;      /* seeds the jitter of progress notifications */
 };
 
 /*
@@ -105,12 +107,13 @@ struct api_snapshot_kind {
 };
 struct snapshot_download; /* defined by the server */
 /* Receives one chunk of a snapshot download. `left_bytes` is the number of bytes that follow the chunk, excluding the
-   SHA-256. That number may be an overestimate until the snapshot's users have been read, and is 0 only at the end. */
+   SHA-256. It may be an overestimate until the server has read the user accounts in the snapshot. It is 0 only at the
+   end of the data. */
 typedef void (*api_snapshot_reader)(void *user, enum error error, struct bytes data, uint64_t left_bytes);
 struct api_snapshots {
-    /* `open` keeps the snapshot file from being deleted until `close`. Each `next` causes one asynchronous call of
-       `read`, with the next chunk (borrowed) or a final error. Errors: ERR_NOT_READY if there is no valid snapshot;
-       ERR_OVERLOADED. */
+    /* `open` starts a download, and keeps the snapshot file from being deleted until `close`. Each call of `next`
+       causes one asynchronous call of `read`, with the next chunk (borrowed) or a final error. `open` fails with
+       ERR_NOT_READY if there is no valid snapshot, or with ERR_OVERLOADED. */
     enum error (*open)(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
                        struct snapshot_download **out);
     void (*next)(struct snapshot_download *copy);
@@ -120,13 +123,13 @@ struct api_snapshots {
 struct audit;
 
 struct api {
-    /* Read-only. NULL while a new or wiped node waits for the other members. Only the health checks, /version and the
-       process metrics are available then. */
+    /* The replicated log, read-only. NULL while a new or wiped node waits for the other members. Only the health
+       checks, /version and the process metrics are available then. */
     const struct replog *replog;
     struct kv *kv; /* NULL while `replog` is NULL */
-    /* Set by the server, and never cleared, once the node has applied the log up to a read index that a quorum
-       confirmed after startup (Raft dissertation §6.4). See api_check_state. A witness has no data, so it counts as
-       caught up once it has a replog. */
+    /* True once the node has caught up after startup: it has applied the log up to a read index that a quorum confirmed
+       (Raft dissertation §6.4). The server sets this flag and never clears it. See api_check_state. A witness has no
+       data, so it counts as caught up as soon as it has a replog. */
     bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */
@@ -144,15 +147,16 @@ struct api {
        only a key for verifying tokens, not for signing them. */
     void (*entropy)(void *user, void *data, size_t size);
     bool (*issue_auth_token)(void *user, uint64_t number, struct buffer *out);
-    struct largest_prefixes *largest_prefixes; /* for /metrics (prefix_usage.h); NULL disables the scan */
-    struct shares watch_shares;                /* the memory of watchers, accounted per client (etcd/watch_service.h) */
-    struct etcd_watch_message *watch_message;  /* the event message being encoded; may be NULL */
+    /* The scan for the largest key prefixes, for /metrics (usage_report.h); NULL disables it. */
+    struct largest_prefixes *largest_prefixes;
+    struct shares watch_shares;               /* the memory of watchers, accounted per client (etcd/watch_service.h) */
+    struct etcd_watch_message *watch_message; /* the watch response that is being encoded; may be NULL */
 };
 
-/* What a route or a method needs before it can be served. The default is the strictest. */
+/* The state that the node must have reached before it serves a route or a method. The default (0) is the strictest. */
 enum api_needs {
-    API_NEEDS_CATCH_UP, /* everything that reads or changes replicated state */
-    API_NEEDS_LOG,      /* the node's status, which shows no keys, values, leases or users */
+    API_NEEDS_CATCH_UP, /* the node has caught up; for all requests that read or change replicated state */
+    API_NEEDS_LOG,      /* the node has a replog; for status requests, which show no keys, values, leases or users */
     API_NEEDS_NOTHING,
 };
 
@@ -179,8 +183,8 @@ bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
  */
 size_t api_body_bytes_max(uint64_t value_bytes_max);
 
-/* A command in the replicated log may exceed the value size limit by this many bytes. The size is checked only before
-   proposing, so a member with a lower limit still applies commands that other members proposed. */
+/* A command in the replicated log may exceed the value size limit by this many bytes. Only the proposing member checks
+   the size. So a member that is configured with a lower limit still applies the larger commands of other members. */
 #define API_COMMAND_BYTES_AROUND (512u * 1024)
 static inline uint64_t api_command_bytes_max(const struct api_host *host)
 {
@@ -199,7 +203,7 @@ enum api_wait {
     API_MOVE_LEADER,    /* a leadership transfer */
     API_HASH_PASSWORD,  /* a password hash, returned in outcome->text */
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
-    API_YIELD,          /* the scheduler, so that other clients run first */
+    API_YIELD,          /* only the scheduler: the call yields, so that other clients run first */
     API_STREAM,         /* nothing: the response is streamed through call->carrier */
 };
 
@@ -213,12 +217,12 @@ struct awaited_request {
     struct entry *command; /* API_PROPOSE: the entry to propose; ownership moves with the request */
     struct bytes key;      /* API_READ: the first key to read, if known; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
-    member_id member;      /* API_MOVE_LEADER: the new leader; otherwise the member being changed */
+    member_id member;      /* API_MOVE_LEADER: the new leader; for a membership change: the affected member */
     /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
     struct bytes password;
     struct bytes hash;    /* API_CHECK_PASSWORD: borrowed like `password` */
     uint64_t tag;         /* any value; returned with the result */
-    struct caller caller; /* set by the server before the call starts */
+    struct caller caller; /* the client's identity; set by the server before the call starts */
     time_ns deadline;     /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
     uint64_t work;        /* API_PROPOSE: the command's estimated cost (kv_admit) */
 };
@@ -244,8 +248,8 @@ void api_drop_awaited_request(struct awaited_request *awaited_request);
  * into the streaming method before it returns.
  */
 struct api_carrier {
-    /* Returns a buffer. Append one piece of the response to it, then call `sent` before any other function of the
-       carrier. */
+    /* `begin` returns a buffer. Append one piece of the response to it, then call `sent` before any other function of
+       this struct. */
     struct buffer *(*begin)(void *user);
     void (*sent)(void *user);
     /* Starts a gRPC message of `size_bytes` that is too large to buffer. The message is then sent in several pieces.
@@ -300,14 +304,15 @@ struct api_call {
     uint32_t flags;       /* for the handler's own use */
     bool keep_alive;
     bool head;
-    bool is_from_script; /* sent by a script in a browser, so don't trigger a login dialog */
+    bool is_from_script; /* a script in a browser sent the request, so a 401 response must not trigger a login dialog */
     bool only_checks;    /* serve only health checks and metrics; set once by the server */
     /* Receives the response header. If NULL, an HTTP/1.1 header is written to `out`. Set once by the server. */
     struct http_response *response;
     struct awaited_request awaited_request; /* what the call waits for, if it does */
-    struct etcd_call *etcd;                 /* for the JSON gateway; NULL before its first call on this connection */
-    /* For streamed responses. The server sets the first two fields once. `status` and `content_type` are set before the
-       first piece, or before `finish` if there are no pieces. */
+    struct etcd_call *etcd; /* the JSON gateway's state; NULL until this connection first uses the gateway */
+    /* These five fields are for streamed responses. The server sets `carrier` (the transport) and `carrier_user` once.
+       `status` and `content_type` are set before the first piece of the response is sent, or before carrier->finish if
+       there are no pieces. */
     const struct api_carrier *carrier;
     void *carrier_user;
     struct etcd_text_stream *stream;
@@ -340,9 +345,9 @@ void api_stream_close(struct api_call *call);
 /* Generates the ID of a new member. */
 member_id api_new_member_id(struct api *api);
 
-/* Returns a message that says why this member's vote doesn't count yet. Returns NULL if the vote counts, and the member
-   that this one replaces, if any, has left. /readyz includes this check, so that a rolling replacement waits before it
-   removes the next host. */
+/* Returns a message that says why this member's vote doesn't count yet. A member that replaces another one also gets a
+   message until the old member has left. Otherwise returns NULL. /readyz includes this check, so that a rolling
+   replacement waits before it removes the next host. */
 const char *api_vote_problem(const struct replog_status *log);
 
 #endif

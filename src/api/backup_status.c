@@ -6,11 +6,12 @@
 
 /* A timestamp that is up to this far in the future counts as the present. */
 #define CLOCK_SKEW_S 30u
-/* The text of a problem may differ in every report, so it is written to the replicated log at most this often. The
-   interval is short enough to refresh a standby archiver's problem before it expires. */
+/* An archiver may word its problem differently in every report, so the text is written to the replicated log at most
+   this often. The interval is half of the time after which a standby archiver's problem expires, so a lasting problem
+   stays visible. */
 #define PROBLEM_REPEAT_S (BACKUP_STANDBY_PROBLEM_S / 2)
-/* If the archiver that writes an archive hasn't reported for this long, a SAFE report from a standby archiver is
-   treated as if it came from the writer. */
+/* If an archive's active archiver hasn't reported for this long, a SAFE report from a standby archiver is treated as if
+   it came from the active one. */
 #define WRITER_SILENCE_S (BACKUP_HEARTBEAT_S + 10)
 /* Caps the interval that an archiver reports. A longer interval is a mistake, and would disable the warning about a
    lagging archive. */
@@ -51,8 +52,8 @@ struct backup_event backup_event_of(const struct backup_registry *registry, cons
     bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
     if (is_drill || report->kind == BACKUP_REPORT_BACKUP_SAVED || report->is_writer) return event;
 
-    /* Archivers on two hosts may have different names for one shared directory. So the target that a standby archiver
-       reports may have no active archiver under that name. */
+    /* This report is from a standby archiver. Archivers on two hosts may have different names for one shared directory,
+       so there may be no active archiver under this archive name. In that case, the standby's SAFE report counts. */
     const struct archive_record *record = backup_registry_find(registry, event.target);
     bool has_writer = record != NULL && record->version != 0 &&
                       backup_seconds_between(event.time_s, record->reported_s) < WRITER_SILENCE_S;
@@ -131,8 +132,8 @@ void safe_points_report(const struct safe_points *points, struct backup_clock no
     for (size_t i = 0; i < ARRAY_COUNT(points->items); i++) {
         const struct safe_point *point = &points->items[i];
         if (point->version == 0) continue;
-        /* Use the larger interval: the wall clock may be set back, and the monotonic clock pauses while the host is
-           suspended. */
+        /* Measure the elapsed time with both clocks, and use the larger value: the wall clock may be set back, and the
+           monotonic clock pauses while the host is suspended. */
         time_ns wall = now.wall - point->heard.wall, monotonic = now.monotonic - point->heard.monotonic;
         uint64_t age_s = point->age_s + seconds_of(wall > monotonic ? wall : monotonic);
         out->lags[i] = (struct archive_lag){point->version, age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX};

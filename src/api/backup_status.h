@@ -32,7 +32,7 @@
 enum backup_report_kind {
     BACKUP_REPORT_VERIFYING = 1, /* the archiver hasn't verified yet what the archive can restore */
     BACKUP_REPORT_SAFE,          /* the archive is verified; safe_age_ms and safe_revision are set */
-    BACKUP_REPORT_UNRESTORABLE,  /* a restore would lack the cluster's recent state; overrides earlier reports */
+    BACKUP_REPORT_UNRESTORABLE,  /* a restore would lack the cluster's recent state; overrides earlier SAFE reports */
     /* `coracle archive check --restore` passed; safe_revision is the revision that it compared */
     BACKUP_REPORT_DRILL_PASSED,
     BACKUP_REPORT_DRILL_FAILED,
@@ -50,7 +50,7 @@ struct backup_report {
     uint64_t safe_revision;
     uint64_t interval_ms; /* --interval: the maximum lag of a healthy archive */
     uint64_t size_bytes;  /* 0 if unknown */
-    uint64_t error_count; /* since the archiver's start */
+    uint64_t error_count; /* the number of errors since the archiver started */
 };
 
 /* Appends the report to an encoded AuthStatusRequest. */
@@ -67,9 +67,11 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
 void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES]);
 
 /* An archive's record is refreshed through the replicated log at least this often. The value is half of
-   ARCHIVE_BEHIND_S, so that a healthy archive never appears to lag, even without member reports. */
+   ARCHIVE_BEHIND_S. So a healthy archive never appears to lag, even to a member that knows only the replicated
+   record. */
 #define BACKUP_HEARTBEAT_S 30u
-/* The tolerated lag beyond the archiver's interval. It covers a restart of the archiver, or a failover to a standby. */
+/* An archive counts as behind once its lag exceeds the archiver's --interval by this much. The margin covers a restart
+   of the archiver, or a failover to a standby archiver. */
 #define ARCHIVE_BEHIND_S 60u
 #define ARCHIVE_FIRST_BASE_BACKUP_S 3600u
 #define ARCHIVE_DRILL_OVERDUE_S (15 * 86400u)
@@ -88,7 +90,7 @@ struct backup_clock {
 struct safe_points {
     struct safe_point {
         uint32_t version; /* the version of the archive's record in the registry; 0 if the slot is free */
-        uint64_t age_s;   /* the age of the safe point when it was reported, at time `heard` */
+        uint64_t age_s;   /* the age that the safe point had when its report arrived, at time `heard` */
         struct backup_clock heard;
     } items[MEMBER_REPORT_LAGS_MAX];
 };
@@ -96,10 +98,11 @@ struct safe_points {
 /* Converts a report to a registry event, which points into the report. */
 struct backup_event backup_event_of(const struct backup_registry *registry, const struct backup_report *report,
                                     struct backup_clock now);
-/* Returns true if the event must be written to the log. */
+/* Returns true if the event must be written to the replicated log. */
 bool backup_event_is_due(const struct backup_registry *registry, const struct backup_event *event);
 
-/* Records the safe point of a SAFE event, if the registry has the archive as ARCHIVE_SAFE. Ignores all other events. */
+/* Records the safe point (the newest restorable time) of a SAFE event, if the archive's state in the registry is
+   ARCHIVE_SAFE. Ignores all other events. */
 void safe_points_note(struct safe_points *points, const struct backup_registry *registry,
                       const struct backup_event *event, struct backup_clock now);
 void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out);
@@ -109,7 +112,7 @@ void safe_points_report(const struct safe_points *points, struct backup_clock no
 struct archive_status {
     const struct archive_record *record;
     uint64_t safe_age_s;  /* valid only if the record's state is ARCHIVE_SAFE */
-    uint64_t drill_age_s; /* only if a drill has run */
+    uint64_t drill_age_s; /* valid only if a restore drill has run */
     bool is_silent;       /* the active archiver hasn't reported for ARCHIVE_BEHIND_S */
     bool is_behind;       /* the newest restorable time is too old, or the first base backup is overdue */
     /* The problem that the active archiver reports, or else that a standby archiver reports; "" if there is none. */
@@ -118,11 +121,12 @@ struct archive_status {
 
 struct backup_status {
     const struct backup_registry *registry;
-    uint64_t backup_age_s;                                       /* only if registry->backup_s isn't 0 */
-    struct archive_status archives[BACKUP_REGISTRY_TARGETS_MAX]; /* registry->count of them */
+    uint64_t backup_age_s;                                       /* valid only if registry->backup_s isn't 0 */
+    struct archive_status archives[BACKUP_REGISTRY_TARGETS_MAX]; /* the first registry->count elements are valid */
 };
 
-/* `reports` come from all reachable members, including this one. *out borrows the registry. */
+/* Computes the status of all archives and of the last backup. `reports` come from all reachable members, including this
+   one. *out borrows the registry. */
 void backup_status_compute(const struct backup_registry *registry, const struct member_report *reports,
                            uint32_t report_count, time_ns wall_clock, struct backup_status *out);
 

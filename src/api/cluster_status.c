@@ -39,8 +39,8 @@ static uint64_t saturating_excess(uint64_t value, uint64_t over)
     return value > over ? value - over : 0;
 }
 
-/* Returns the size of the state that this member's snapshots hold. For a witness, which stores the snapshots of data
-   members, that is the size of their state. */
+/* Returns the size of the data that this member's snapshots must hold. A witness has no data of its own, but stores the
+   snapshots of data members. So for a witness, returns the size of their data. */
 static uint64_t state_bytes_of(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -66,15 +66,15 @@ struct disk_headroom api_disk_headroom(const struct api *api)
     if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
     uint64_t growth_bytes = saturating_excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
     struct disk_headroom log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
-    /* The old snapshot stays until the new one is complete. */
+    /* Reserve space for two snapshots, because the old one stays on disk until the new one is complete. */
     struct disk_headroom snapshots = {space->snapshot_free_bytes,
                                       state_bytes + saturating_excess(state_bytes, host->member.snapshot_bytes)};
     if (space->is_shared) return (struct disk_headroom){log.free_bytes, log.needed_bytes + snapshots.needed_bytes};
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }
 
-/* Reports how many entries each member is behind. The leader reads both indexes of a difference at the same time, so
-   the number stays meaningful when the report gets old. */
+/* On the leader, reports how many entries each member is behind. It reports the lag rather than the member's index. A
+   receiver would compare an old index with a newer commit index, and overestimate the lag. */
 static void cluster_report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
 {
     const struct raft_status *raft = &host->log.raft;
@@ -239,8 +239,8 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
         *out = (struct member_state){.member = member,
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
-        /* A missing report means an empty node only if there is no leader, because reports are also briefly missing
-           after a node starts. */
+        /* A reachable peer that sends no report may have no log yet. Assume that only if there is no leader, because a
+           node that has a log also sends no report just after it starts. */
         out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
@@ -278,8 +278,9 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     struct buffer body = {0};
     collect_cluster_state(api, &state, reports);
     diagnostics_evaluate(&state, diagnostics);
-    /* A witness may be the only member left that can say which members the cluster waits for. So it sends the summary.
-       It omits the details, because they require authentication, which a witness can't perform. */
+    /* A witness may be the only running member, so it must be able to say which members the cluster is waiting for. It
+       therefore sends the summary sentence. It omits the individual diagnostics, because only authenticated users may
+       see them, and a witness can't authenticate users. */
     if (api->host->is_witness) diagnostics->count = 0;
     write_diagnostics_json(diagnostics, &body);
     mem_free(diagnostics);
@@ -324,8 +325,8 @@ static bool is_withheld(const struct api *api, bool self)
     return api->host->is_witness && !self && !replog_join_is_open(api->replog);
 }
 
-/* Writes the ID of the member's public key, if it is known. This node's own key is taken from its stats, because the
-   membership may not record it yet. */
+/* Writes the ID of the member's public key, if it is known. This node's own public key comes from its stats, because
+   the replicated configuration may not have that key yet. */
 static void write_key_id(struct buffer *out, const struct api *api, const struct configured_member *member, bool self)
 {
     const struct public_key *key = self ? &api->host->member.key : &member->key;
@@ -403,7 +404,8 @@ static void write_leader(struct buffer *out, const struct replog_status *status)
     buffer_append_format(out, leader != 0 ? "\"%016" PRIx64 "\"" : "null", leader);
 }
 
-/* Writes the cluster's alarms. Problems of this member's own disk and data are separate flags. */
+/* Writes the replicated alarms. This member's own problems are in the separate JSON fields "disk_full" and
+   "diverged". */
 static void write_alarms_json(struct buffer *out, const struct alarms *alarms)
 {
     buffer_append_string(out, ",\"alarms\":[");

@@ -16,7 +16,7 @@ const struct peer_stats *api_find_peer(const struct api_host *host, member_id id
 
 struct disk_headroom {
     uint64_t free_bytes;
-    uint64_t needed_bytes; /* how much the member's files may still grow at the current state size; 0 if unknown */
+    uint64_t needed_bytes; /* how much the member's files may still grow if the data keeps its size; 0 if unknown */
 };
 
 /* Returns this member's free and needed disk space. If the WAL and the snapshots are on different disks, returns the
@@ -29,7 +29,8 @@ bool api_has_backup_registry(const struct api *api);
    for a backup event. Both call api.refresh_member. */
 struct backup_clock api_backup_clock(const struct api *api);
 uint64_t api_backup_time_s(const struct api *api);
-/* *out is valid until the replog is next stepped. Call api.refresh_member first. */
+/* Computes the status of the archives and the last backup. *out is valid until the replog is next stepped. Call
+   api.refresh_member first. */
 void api_backup_status(const struct api *api, struct backup_status *out);
 
 /* Passes the audit levels of the other data members to api->audit. Requires an audit log and a replog. */

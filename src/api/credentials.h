@@ -10,13 +10,14 @@ enum credentials_kind { CREDENTIALS_NONE, CREDENTIALS_TOKEN, CREDENTIALS_PASSWOR
 
 struct credentials {
     enum credentials_kind kind;
-    struct bytes text; /* a view of the token, or of name and password as encoded by HTTP Basic */
+    struct bytes text; /* borrowed: the auth token, or "name:password" in base64 (HTTP Basic) */
 };
 
 /* Parses the "authorization" header, or etcd's "token" header. A value without a scheme is an auth token. */
 struct credentials credentials_of(struct bytes header);
 
-/* Decodes name and password into `out`. *name and *password are views of it. Returns false if the text is malformed. */
+/* Decodes the text of HTTP Basic credentials into `out`. *name and *password point into `out`. Returns false if the
+   text is malformed. */
 bool credentials_decode(struct bytes text, struct buffer *out, struct bytes *name, struct bytes *password);
 
 #endif

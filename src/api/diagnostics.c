@@ -4,18 +4,19 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-/* The same threshold as for the certificate expiration warnings in the node's log. */
+/* Warn if a certificate expires within this many days. The warnings in the node's log use the same threshold. */
 #define CERTIFICATE_DAYS 30u
 /* Warn about a member that is this many entries behind. With a smaller lag, it catches up within a second. */
 #define ENTRIES_BEHIND 10000u
 /* Above this WAL sync time, every write is noticeably slow. */
 #define SLOW_SYNC_US 100000u
-/* A node has this many threads, and starts some of them only when it needs them. */
+/* Warn if a node can start fewer than this many more threads. It may need them later, because it starts some threads on
+   demand. */
 #define THREADS_NEEDED 8u
 /* Warn if two members' clocks differ by this much, because leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
 
-/* Inserts a diagnostic after all that are at least as severe. The caller fills in `why` and `command`. */
+/* Inserts a diagnostic, keeping the list sorted with the most severe first. The caller fills in `why` and `command`. */
 __attribute__((format(printf, 3, 4))) static struct diagnostic *
 add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
 {
@@ -65,7 +66,8 @@ static bool state_is_voter(const struct member_state *state)
     return state->member->role == MEMBER_VOTER;
 }
 
-/* A wiped node sends no report until it has rejoined. */
+/* Returns true if the member is recovering from data loss. A wiped node sends no report until it has rejoined, so an
+   empty node counts as recovering. */
 static bool is_recovering(const struct member_state *state)
 {
     return state->report != NULL ? state->report->is_recovering != 0 : state->is_empty;
@@ -261,7 +263,8 @@ static void check_clock(const struct cluster_state *cluster, const struct member
 
 /* ---- cluster-wide rules ---- */
 
-/* Admission by address is only a risk if other hosts can reach a peer port without a certificate. */
+/* Reports a cluster that admits new nodes by their address alone. That is a warning if other hosts can reach a peer
+   port without credentials, and otherwise only a note. */
 static void check_admission(const struct cluster_state *cluster, struct diagnostics *out)
 {
     if (!cluster->trusts_addresses) return;
@@ -452,8 +455,8 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 
 /* ---- the summary ---- */
 
-/* Names the unreachable voters in the summary. If a member has lost its data, it can't recover until all of them are
-   back (replog/raft/raft.h, 'Recovering'). */
+/* Names the unreachable voters in the summary. If a voter has lost its data, the cluster waits for every unreachable
+   voter, because that voter can't recover until all are back (replog/raft/raft.h, 'Recovering'). */
 static void summarize_missing_voters(const struct cluster_state *cluster, unsigned missing, struct diagnostics *out)
 {
     struct buffer names = {0};
@@ -476,7 +479,7 @@ static void summarize_missing_voters(const struct cluster_state *cluster, unsign
     buffer_free(&names);
 }
 
-/* `voters` and `serving` count only data members. */
+/* Writes the summary for a cluster with a witness. `voters` and `serving` don't count the witness. */
 static void summarize_with_witness(unsigned voters, unsigned serving, bool witness_votes, unsigned spare,
                                    const char *rejected, struct diagnostics *out)
 {

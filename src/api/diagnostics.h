@@ -48,7 +48,7 @@ struct cluster_state {
     struct member_state members[MEMBERS_MAX];
     uint32_t member_count;
     bool has_leader;
-    bool is_over_quota, is_corrupt; /* the alarms of the cluster */
+    bool is_over_quota, is_corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
     bool has_authentication;
     bool trusts_addresses; /* the admission policy is ADMISSION_ADDRESSES */
     /* The time between member reports; the clock value in a report may be this much out of date. */

@@ -6,8 +6,8 @@
 
 #include "api/api.h"
 
-/* etcd's clients select features by this version and ETCD_VERSION. /version and /v1/cluster also show Coracle's own
-   version. */
+/* The etcd version that Coracle reports, together with ETCD_VERSION. etcd's clients use it to select features. /version
+   and /v1/cluster also show Coracle's own version. */
 #define API_ETCD_CLUSTER_VERSION "3.7"
 #define API_ETCD_STORAGE_VERSION API_ETCD_CLUSTER_VERSION ".0"
 
@@ -49,13 +49,13 @@ static inline struct bytes api_path_below(const struct http1_request *request, c
 /* Appends the fields "admission" and "members" to a JSON object that has other fields already. */
 void api_write_members(const struct api *api, struct buffer *out);
 
-/* Returns the client URLs that the member has advertised since this node started, or else those in the configuration.
-   Call api.refresh_member and api.refresh_log first. */
+/* Returns the client URLs that `member` has advertised since this node started. If it has advertised none, returns its
+   URLs from the replicated configuration. Call api.refresh_member and api.refresh_log first. */
 const struct member_urls *api_client_urls(const struct api_host *host, const struct configured_member *member);
 
-/* If the request accepts an event stream and `error` is transient, responds with an empty stream that names the error,
-   and returns true. This makes a browser's EventSource retry: it gives up after an error status, but reconnects when a
-   stream closes. */
+/* If the request accepts an event stream and `error` is transient, responds with status 200 and a stream that only
+   names the error, and returns true. This makes a browser's EventSource retry: it gives up after an error status, but
+   reconnects when a stream closes. */
 bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error);
 
 /*
@@ -68,12 +68,13 @@ bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_
 /* Appends only the response header, marked to close the connection unless keep-alive is on. The caller appends the body
    to call->out. */
 void api_reply_head(const struct api_call *call, const struct http_response *response);
-/* Appends a complete response: the header, as api_reply_head does but with the length of `body`, and then the body.
-   Returns API_DONE. */
+/* Appends a complete response: the header and the body. The header is written as by api_reply_head, with the length of
+   `body`. Returns API_DONE. */
 enum api_wait api_reply(const struct api_call *call, const struct http_response *response, struct bytes body);
 /* Like api_reply, but frees `body`. */
 enum api_wait api_reply_buffer(const struct api_call *call, const struct http_response *response, struct buffer *body);
-/* Responds with a JSON value and a trailing newline, for terminals. Frees `body`, and returns API_DONE. */
+/* Responds with the JSON in `body`, plus a newline for readability in a terminal. Frees `body`, and returns
+   API_DONE. */
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
 
 /* Responds with an error whose message is `why`. If `why` is NULL or empty, uses error_text and generic advice. Frees

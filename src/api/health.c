@@ -96,7 +96,7 @@ static const char *const check_names[CHECK_COUNT] = {
 #define LIVE_CHECKS BIT(CHECK_SERIALIZABLE_READ)
 #define READY_CHECKS (BIT(CHECK_COUNT) - 1)
 
-/* api_call.flags. The bits from CHECKS_SHIFT up select the checks to run. */
+/* The bits of api_call.flags in /livez and /readyz. The bits from CHECKS_SHIFT up select the checks to run. */
 #define IS_VERBOSE 1u
 #define IS_LIVEZ 2u
 #define CHECKS_SHIFT 16
@@ -110,7 +110,8 @@ const char *api_vote_problem(const struct replog_status *log)
     return log->raft.recovering ? "the node lost data, and doesn't vote until it has caught up" : NULL;
 }
 
-/* Returns NULL if the check passes. `read` is the result of the linearizable read, or ERR_OK if none was tried. */
+/* Returns why the check fails, or NULL if it passes. `read` is the result of the linearizable read, or ERR_OK if no
+   read was tried. */
 static const char *check_problem(const struct api *api, enum check check, bool live, enum error read)
 {
     if (check == CHECK_NOT_SHUTTING_DOWN) return api->host->shutting_down ? "the node is shutting down" : NULL;
@@ -123,7 +124,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (read != ERR_OK) return error_text(read);
         return log->raft.leader == 0 ? error_text(ERR_NO_LEADER) : NULL;
     case CHECK_NON_LEARNER:
-        /* A learner that is configured to serve clients is ready for a load balancer. */
+        /* A learner that is configured to serve clients passes this check, so that load balancers send it traffic. */
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
@@ -190,7 +191,7 @@ static enum api_wait begin_checks(struct api_call *call, const struct http1_requ
     call->flags = checks << CHECKS_SHIFT | (live ? IS_LIVEZ : 0);
     if (http1_query_parameter(request->query, "verbose").data != NULL) call->flags |= IS_VERBOSE;
 
-    /* Don't wait for a read that is certain to fail. */
+    /* Start the linearizable read only if it can succeed: the node has a leader, and isn't shutting down. */
     bool reads = (checks & BIT(CHECK_LINEARIZABLE_READ)) != 0;
     if (reads && !call->api->host->shutting_down &&
         check_problem(call->api, CHECK_LINEARIZABLE_READ, live, ERR_OK) == NULL) {

@@ -26,8 +26,8 @@ struct archive_lag {
 
 struct member_report {
     uint64_t clock_ms;          /* the member's Unix time */
-    uint64_t machine;           /* identifies the host; 0 if unknown */
-    uint64_t log_sync_us;       /* mean WAL write and sync time in the last minutes; 0 if there was none */
+    uint64_t machine;           /* identifies the computer that the member runs on; 0 if unknown */
+    uint64_t log_sync_us;       /* the mean time to write and sync the WAL in the last minutes; 0 without any writes */
     uint64_t data_bytes;        /* the memory used by keys, values and history */
     uint64_t quota_bytes;       /* 0 means no limit */
     uint64_t quota_used_bytes;  /* how much of quota_bytes is used */
@@ -54,7 +54,7 @@ struct member_report {
     uint64_t audit_gap_count;     /* gaps of unknown size in the audit log, since startup */
     uint64_t audit_level;         /* enum audit_level */
     struct archive_lag lags[MEMBER_REPORT_LAGS_MAX];
-    struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
+    struct member_progress progress[MEMBERS_MAX]; /* each member's replication progress; only a leader fills it in */
 };
 
 void member_report_encode(const struct member_report *from, struct buffer *out);

@@ -200,7 +200,8 @@ static void write_watches(struct buffer *out, const struct api *api)
 static void write_disk(struct buffer *out, const struct api *api)
 {
     const struct api_host *host = api->host;
-    /* A write is committed once it is in the WAL, so the WAL sync time serves as both of etcd's disk metrics. */
+    /* etcd has separate metrics for its WAL and its database file. Coracle has no database file, so it reports the WAL
+       sync time for both. */
     metric_histogram(out, "etcd_disk_wal_fsync_duration_seconds", "Time to write and fsync a batch of the WAL.",
                      &host->member.log_sync);
     metric_histogram(out, "etcd_disk_backend_commit_duration_seconds",

@@ -11,7 +11,7 @@
 /* The key buffer is reused for the connection's next request up to this capacity. */
 #define KEY_CAPACITY_KEPT 4096u
 
-#define PARAMETERS_MAX 9 /* the last one is NULL */
+#define PARAMETERS_MAX 9 /* the size of route.parameters, including the terminating NULL */
 
 #define METHOD(method) (1u << (method))
 #define READS (METHOD(HTTP1_GET) | METHOD(HTTP1_HEAD))
@@ -23,8 +23,8 @@
 
 #define CONSOLE_PATH "/console/"
 
-/* The page shows untrusted keys and values. Even if one were interpreted as markup, this Content Security Policy (Level
-   3) keeps it from running a script or sending data to another origin. */
+/* The console shows keys and values, which are untrusted. If a browser ever interpreted one as markup, this Content
+   Security Policy (Level 3) would keep it from running a script or sending data to another origin. */
 #define POLICY                                                                                                         \
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "   \
     "form-action 'none'; frame-ancestors 'none'"
@@ -61,11 +61,11 @@ enum api_wait api_root(struct api_call *call, const struct http1_request *reques
 /* Properties of routes. A route without IS_STATUS, IS_CHECK or IS_STATIC is served only by a node that has caught up
    (api_check_state). */
 enum {
-    MAY_WAIT = 1,    /* requests wait even while the node has no replog (api_should_wait) */
+    MAY_WAIT = 1,    /* defer requests, rather than reject them, even while the node has no replog (api_should_wait) */
     IS_STATUS = 2,   /* see api_is_status */
     IS_CHECK = 4,    /* see api_is_check */
     IS_STATIC = 8,   /* the response doesn't depend on the cluster */
-    ON_WITNESS = 16, /* served by a witness, like IS_STATUS and IS_CHECK routes */
+    ON_WITNESS = 16, /* a witness serves this route; IS_STATUS and IS_CHECK imply that */
 };
 
 static const struct route {
@@ -132,7 +132,8 @@ static enum api_wait reject_route(struct api_call *call, struct bytes path)
                                         [HTTP1_POST] = "POST",
                                         [HTTP1_PUT] = "PUT",
                                         [HTTP1_DELETE] = "DELETE"};
-    /* Not a local buffer, because the Allow header may be sent after this function returns. */
+    /* Build the Allow header in call->key rather than in a local buffer, because the header may be sent after this
+       function returns. */
     struct buffer *allow = &call->key;
     buffer_clear(allow);
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
@@ -260,7 +261,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     }
     if (api->host->is_witness && !(route->properties & (IS_CHECK | IS_STATUS | ON_WITNESS)))
         return api_fail(call, ERR_WITNESS, NULL);
-    /* A node keeps serving during shutdown, until the replog rejects requests. */
+    /* This check still passes during shutdown: a node keeps serving until its replog starts to reject requests. */
     enum error error = api_check_state(api, needs_of_route(route));
     if (error != ERR_OK) return reject_for_state(call, route, request, error);
     return route->handler(call, request);
@@ -286,7 +287,7 @@ void api_reject(struct api_call *call, enum error error, struct buffer *out)
 {
     call->out = out;
     call->keep_alive = false;
-    call->head = false; /* an earlier request may have set it */
+    call->head = false; /* an earlier HEAD request on this connection may have set the flag */
     api_fail(call, error, NULL);
 }
 

@@ -42,7 +42,7 @@
 
 #include "api/api.h"
 
-/* Returns true if the path is for probes and monitoring, which need no credentials. */
+/* Returns true if the path is a health check or /metrics. These paths need no credentials. */
 bool api_is_check(struct bytes path);
 
 /* Returns true if the request is for the cluster status, which must work without a quorum. */

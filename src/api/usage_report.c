@@ -65,8 +65,8 @@ static enum api_wait reply_usage(struct api_call *call)
     return api_reply_json(call, &body);
 }
 
-/* Called after the read barrier, and then for each further step. Authorizes every step, since permissions may be
-   revoked in between. */
+/* Runs one step of the usage scan. The first step follows the read barrier. Each step is authorized again, since
+   permissions may be revoked between steps. */
 static enum api_wait continue_usage(struct api_call *call, const struct kv_result *result)
 {
     struct usage_scan *scan = call->usage;
@@ -189,8 +189,8 @@ enum error api_write_prefix_metrics(const struct api_call *call, const struct ht
 {
     struct api *api = call->api;
     struct largest_prefixes *prefixes = api->largest_prefixes;
-    /* Prefixes are user data, so omit them until the node has caught up. The other metrics are still served, since they
-       matter most without a quorum. */
+    /* Key prefixes are user data, and the node can't check permissions until it has caught up. Until then, omit only
+       the prefix metrics rather than fail the request: the other metrics matter most when there is no quorum. */
     if (prefixes == NULL || api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return ERR_OK;
     enum error error = check_metrics(call, api_wants_prefix_metrics(request));
     if (error != ERR_OK) return api_wants_prefix_metrics(request) ? error : ERR_OK;

@@ -14,13 +14,13 @@
 #include "api/api.h"
 #include "store/prefix_usage.h"
 
-/* The common name prefix of all metrics that have a key prefix as a label. */
+/* The names of all per-prefix metrics start with this string. */
 #define USAGE_METRICS "coracle_folder_"
 
-/* Starts zero-initialized. */
+/* The state of the background scan that finds the largest key prefixes for /metrics. Starts zero-initialized. */
 struct largest_prefixes {
     struct usage_scan shown; /* the last complete result */
-    struct usage_scan above; /* the complete scan of the level above `running` */
+    struct usage_scan above; /* the finished scan of the parent level of the prefixes that `running` scans */
     struct usage_scan running;
     unsigned depth; /* the level that `running` scans, starting at 1; 0 if no scan is in progress */
     uint64_t work;  /* the cost of the current scan, or else of the last one */
@@ -30,8 +30,9 @@ struct largest_prefixes {
 /* Returns true if the request explicitly asks for the prefix metrics. Only such metrics requests are authenticated,
    because authentication may need a quorum. */
 bool api_wants_prefix_metrics(const struct http1_request *request);
-/* Appends the prefix metrics if the caller may read all keys, since prefixes reveal parts of keys. Otherwise appends
-   nothing, and returns an error from kv/users.h if the request explicitly asked for them. */
+/* Appends the per-prefix metrics. Prefixes reveal parts of keys, so this requires permission to read all keys. Without
+   that permission, appends nothing; if the request explicitly asked for these metrics, also returns an error from
+   kv/users.h. */
 enum error api_write_prefix_metrics(const struct api_call *call, const struct http1_request *request,
                                     struct buffer *out);
 /* Runs one step of the metrics scan, if one is in progress. Returns true if work remains. */

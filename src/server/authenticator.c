@@ -20,7 +20,7 @@
 
 /* Recently verified credentials. All zero if the slot is free. */
 struct cached_credential {
-    uint64_t cache_key; /* part of a keyed hash, so clients can't choose it */
+    uint64_t cache_key; /* part of an HMAC of the credentials, so clients can't choose their slot */
     uint64_t user;
     time_ns used;
     uint64_t revision; /* the token's revision claim; this field and the next two are only for JWTs */
@@ -60,9 +60,9 @@ void authenticator_free(struct authenticator *authenticator)
 
 /* ---- signatures ---- */
 
-/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The cluster ID is included, because a
-   new cluster that was restored from a member's files has the same secret. If there is no secret yet, the result is
-   used only as a cache key. */
+/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The input includes the cluster ID, so
+   that a token isn't valid in a cluster that was restored from this one and has the same secret. Until the secret
+   exists, the result serves only as a cache key. */
 static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
                                      uint8_t out[SIGNATURE_BYTES])
 {
@@ -77,7 +77,7 @@ static void sign_with_cluster_secret(const struct authenticator *authenticator, 
 
 static uint64_t cache_key_of(const uint8_t signature[SIGNATURE_BYTES])
 {
-    return get_u64(signature) | 1; /* 0 denotes a free slot */
+    return get_u64(signature) | 1; /* never 0, because 0 denotes a free cache slot */
 }
 
 /* ---- credential cache ---- */
@@ -109,9 +109,9 @@ static unsigned count_user_slots(const struct cached_credential *set, uint64_t u
     return count;
 }
 
-/* Caches the credentials in their existing slot, or else in a free or expired one. If there is no such slot, evicts an
-   entry: it finds the user with the most entries in the set, counting the new one, and evicts that user's least
-   recently used entry. */
+/* Caches the credentials. Reuses their slot if they are already cached, or else takes a free or expired slot. If the
+   set is full, evicts the least recently used entry of the user who has the most entries in the set. The new entry is
+   included in that count. */
 static void auth_cache_insert(struct authenticator *authenticator, const struct cached_credential *new)
 {
     struct cached_credential *set = cache_set_of(authenticator, new->cache_key), *victim = NULL;
@@ -201,8 +201,8 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     out->problem = ERR_BAD_AUTH_TOKEN;
     if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
         return true;
-    /* The member that issued the token may have applied a user, password or secret that this member hasn't applied
-       yet. */
+    /* The token may refer to a user, password or secret that the issuing member has applied, but this member hasn't
+       yet. In that case, wait for a read barrier before verifying the token. */
     if ((number > users->revision || users->secret.size == 0) && result == NULL) {
         awaited_request->wait = API_READ;
         return false;
@@ -228,7 +228,8 @@ static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes 
     sign_with_cluster_secret(authenticator, "jwt ", token, signature);
     uint64_t cache_key = cache_key_of(signature);
     struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
-    /* A password change gives the user a new number, which invalidates the cache entry. */
+    /* Verify the token unless it is cached. A cache entry is also stale if its user ID no longer exists; a password
+       change gives the user a new ID. */
     if (seen == NULL || users_find_id(users, seen->user) == NULL) {
         struct jwt jwt;
         bool good = jwt_verify(authenticator->signer, token, &jwt);
@@ -262,7 +263,8 @@ static bool authenticate_jwt(struct authenticator *authenticator, struct bytes t
         return false;
     }
     *out = claims.user != 0 ? (struct caller){.user = claims.user} : (struct caller){.problem = ERR_DENIED};
-    /* 0 would disable the revision check; 1 is the auth revision before any change */
+    /* Treat a revision claim of 0 as 1, the initial auth revision, because 0 would disable the check for outdated
+       tokens. */
     out->token_revision = claims.revision > 0 ? claims.revision : 1;
     return true;
 }
@@ -312,9 +314,9 @@ static bool authenticate_password(struct authenticator *authenticator, struct by
     return was_compared || !begin_password_check(authenticator, text, out, awaited_request);
 }
 
-/* Authenticates a status request when there is no leader, and so no read barrier. This node's copy of the passwords may
-   be stale, so a match isn't cached, and a mismatch is reported as ERR_NO_LEADER. While the password is being hashed,
-   out->problem is ERR_NO_LEADER, too. */
+/* Checks the password of a status request without a read barrier, which is impossible while there is no leader. This
+   node's copy of the passwords may be stale. So a match isn't cached, and a mismatch is reported as ERR_NO_LEADER.
+   While the password is being hashed, out->problem is ERR_NO_LEADER, too. */
 static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
                                           const struct kv_result *result, struct caller *out,
                                           struct awaited_request *awaited_request)
@@ -393,7 +395,7 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
     if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
     const struct api *api = authenticator->api;
     enum error rejection = api->caught_up ? ERR_OK : api_check_state(api, api_needs_of(request));
-    if (rejection != ERR_OK) { /* api_begin will reject the request for any user */
+    if (rejection != ERR_OK) { /* skip authentication: api_begin will reject the request anyway */
         *out = (struct caller){.problem = rejection};
         return true;
     }
@@ -403,7 +405,8 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
         (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
         return authenticate_password_locally(authenticator, credentials.text, result, out, awaited_request);
     }
-    /* The JSON gateway ignores client certificates. So does etcd, whose gateway connects with its own certificate. */
+    /* Ignore the client certificate for the JSON gateway, as etcd does. There, the gateway is a proxy that connects
+       with its own certificate. */
     if (etcd_is_json_path(request->path)) common_name = NULL;
     return authenticator_identify(authenticator, &credentials, common_name, result, out, awaited_request);
 }

@@ -26,8 +26,7 @@
 struct authenticator;
 
 /* All arguments are borrowed. If `signer` isn't NULL, auth tokens are JSON Web Tokens (jwt.h) with their own expiration
-   time. As in etcd, a JWT issued before the last change of users or roles is rejected for requests that read or write
-   keys. */
+   time. As in etcd, any change of users or roles makes earlier JWTs invalid for requests that read or write keys. */
 struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
                                         time_ns token_ttl);
 void authenticator_free(struct authenticator *authenticator);
@@ -50,16 +49,17 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
                                  const char *common_name, const struct kv_result *result, struct caller *out,
                                  struct awaited_request *awaited_request);
-/* Charges the connection to the caller's user, or to its host if there is no user, by setting flow->owner. Does nothing
-   if authentication is on and the caller has no valid credentials. */
+/* Sets flow->owner, which says whose share of the limits the connection counts toward: the caller's user, or the
+   client's host if there is no user. Does nothing if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);
 /* Like authenticator_set_owner, for a request whose body is still arriving. Does nothing unless the headers can be
    authenticated without waiting. */
 void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
                                    const char *common_name, struct flow *flow);
 
-/* Returns the result to pass to authenticator_identify: `result`, or ERR_OVERLOADED if `took` has reached `limit`.
-   Password hashing may outlast the client's timeout, and the request must then have no effect. */
+/* Returns the result to pass to authenticator_identify: `result`, or ERR_OVERLOADED if the elapsed time `took` has
+   reached `limit`. Password hashing may take longer than the client waits, and a request must not start after its
+   client has timed out. */
 const struct kv_result *authenticator_check_deadline(const struct kv_result *result, time_ns took, time_ns limit);
 
 /* Appends a new auth token for the user with this number. The replicated secret must exist. Returns false if the signer

@@ -4,8 +4,9 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* A request number has the slot index in its low bits and the slot's generation above them, so it is never 0. The top
-   bit is set for the read barrier that precedes a second authorization (struct recheck). */
+/* A request number has the slot index in its low bits, and the slot's generation above them. Generations start at 1,
+   so the number is never 0. RECHECK_BIT marks the read barrier after which a request is authorized again (struct
+   recheck). */
 #define SLOT_BITS 24u
 #define SLOT_MASK ((1u << SLOT_BITS) - 1)
 #define GENERATION_MASK ((1ull << (63 - SLOT_BITS)) - 1)
@@ -85,8 +86,8 @@ static struct pending *find_pending_request(const struct awaited_requests *reque
 
 /* ---- permissions ---- */
 
-/* Authorizes the request, except for reads, which are authorized when the response is built. For a proposal, replaces
-   request->command with an entry that also identifies the caller. If `quiet` is set, a denial isn't logged. */
+/* Authorizes the request. Reads always pass, because they are authorized when the response is built. For a proposal,
+   replaces request->command with an entry that also identifies the caller. If `quiet` is set, a denial isn't logged. */
 static enum error authorize_request(const struct api *api, struct awaited_request *request, bool quiet)
 {
     if (api->kv == NULL) return ERR_OK;
@@ -149,8 +150,8 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     return reject_awaited_request(requests, request, error);
 }
 
-/* Authorizes a request again after its read barrier, whose result is *result. Returns false if the request was then
-   submitted. Returns true if it failed; *result then has its error. */
+/* Authorizes a request again after its read barrier has completed. On entry, *result is the barrier's result. Returns
+   false if the request was submitted. Returns true if the request failed; *result then has the request's error. */
 static bool finish_recheck(struct awaited_requests *requests, struct kv_result *result)
 {
     struct recheck *recheck;
@@ -172,7 +173,8 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
 
 /* ---- submitting and completing requests ---- */
 
-/* Returns an error if the request is rejected immediately. */
+/* Authorizes a request and submits it, possibly after a read barrier. Returns an error if the request is rejected
+   immediately. */
 static enum error check_and_submit(struct awaited_requests *requests, uint64_t number, struct awaited_request *request)
 {
     bool is_carried_out_here = request->wait == API_SNAPSHOT || request->wait == API_MOVE_LEADER;
@@ -183,7 +185,8 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {
         return begin_recheck(requests, number, request);
     }
-    return reject_awaited_request(requests, request, error); /* unauthenticated callers never cause a read barrier */
+    /* No second check, so that unauthenticated callers can't cause read barriers. */
+    return reject_awaited_request(requests, request, error);
 }
 
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,

@@ -17,8 +17,8 @@
 #include "api/api.h"
 #include "server/scheduler.h"
 
-/* A request number that this module never allocates, so the server can use it for a request of its own. Results with
-   this number are ignored here. */
+/* A request number that this module never allocates, so the server can use it for a request of its own. This module
+   ignores results with this number. */
 #define AWAITED_REQUESTS_UNUSED_NUMBER 1u
 
 /* Submits a request to the replog or to the password hasher. Never called for API_YIELD. Takes ownership of
@@ -65,9 +65,9 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
    that will be delivered next, at most STORE_PREFETCH_MAX. */
 void awaited_requests_prefetch(const struct awaited_requests *requests, const struct kv_result *results,
                                uint32_t count);
-/* Delivers the next postponed result. Call it between scheduler_begin_drain and scheduler_next_iteration. Only this
-   function delivers the results of API_YIELD, and the errors of requests that were rejected when submitted. Returns
-   false if no result is due, or if the work budget is exhausted. */
+/* Delivers the next result that the scheduler has postponed. Call it between scheduler_begin_drain and
+   scheduler_next_iteration. The results of API_YIELD are always postponed, as are the errors of requests that were
+   rejected on submission. Returns false if no result is due, or if the work budget is exhausted. */
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
 /* ---- request groups: any number of concurrent requests of one call ---- */

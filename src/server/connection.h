@@ -27,7 +27,7 @@ _Static_assert(CLIENT_QUEUE_BYTES_MAX > NET_DRAINED_BYTES_MIN, "a paused connect
 struct client_connection;
 struct http_call;
 
-/* The protocol-specific parts of a plain request, implemented for HTTP/1.1 and HTTP/2. */
+/* The parts of handling a plain (non-gRPC) request that differ between HTTP/1.1 and HTTP/2. */
 struct http_call_functions {
     /* Returns the buffer for a non-streamed response. */
     struct buffer *(*out)(struct http_call *call);
@@ -53,8 +53,8 @@ struct http_call {
 
 /* The state of a connection that speaks HTTP/1.1. */
 struct client_http1 {
-    struct pending pending;        /* for the call in flight */
-    struct request_group requests; /* for a streamed response */
+    struct pending pending;        /* the operation that the current call waits for */
+    struct request_group requests; /* the operations that a streamed response waits for */
     struct http1_parser *parser;
     struct http_call call;
     bool accepts_chunked; /* the last request allows a chunked response */
@@ -72,11 +72,11 @@ struct client_http1 {
 /* The state of a connection that speaks HTTP/2. */
 struct client_http2 {
     struct http2 *grpc;
-    LIST_HEAD(, http2_call) listed; /* long-running calls, which the periodic sweep visits */
+    LIST_HEAD(, http2_call) listed; /* long-running calls, which connection_http2_sweep checks periodically */
     bool had_request;
-    bool preface_sent; /* output may be sent, starting with the server preface; see connections_serve */
+    bool preface_sent; /* output is no longer deferred, so the server preface may be sent; see connections_serve */
     bool shutting_down;
-    uint64_t stopped_at;  /* http2_full_count when all streams were last paused */
+    uint64_t stopped_at;  /* the value of http2_full_count when all streams were last paused */
     size_t waiting_bytes; /* memory of requests that await a result */
     size_t kept_bytes;    /* memory that streaming methods use */
     size_t calls_bytes;   /* memory of the calls themselves */
@@ -85,28 +85,29 @@ struct client_http2 {
 struct client_connection {
     struct flow flow;
     struct pending resume; /* resumes processing input once the work budget allows it */
-    struct buffer held;    /* HTTP/2 input that waits for `resume` */
+    struct buffer held;    /* HTTP/2 input that is buffered until the work budget allows processing it */
     struct connections *clients;
     LIST_ENTRY(client_connection) in_all;
     TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or clients->owned, until the socket is closed */
-    uint64_t owner; /* the user or host that this connection is counted for in clients->owners; follows flow.owner */
+    uint64_t owner; /* the user or host under which clients->owners counts this connection; a copy of flow.owner */
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
     char *address;                      /* remote address, for the audit log; NULL if auditing is off */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
     uint8_t first_bytes;
-    struct client_http1 *http1; /* exactly one of these two is set once the protocol is known */
+    struct client_http1 *http1; /* once the protocol is known, exactly one of http1 and http2 is set */
     struct client_http2 *http2;
     struct buffer out;
-    bool only_checks; /* see api_call */
+    bool only_checks; /* serves only health checks and metrics */
     bool dead;        /* the socket is closed; the next flush frees this struct */
     bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
     bool ended;          /* the client has half-closed the connection, but may still read */
     size_t memory_bytes; /* this connection's part of clients->memory_bytes */
-    /* Bytes passed to net_write; and bytes that the kernel had accepted at time taken_at. */
+    /* For detecting a stalled client. written_bytes counts all bytes passed to net_write. taken_bytes counts those that
+       the kernel had accepted at time taken_at. */
     uint64_t written_bytes, taken_bytes;
     time_ns taken_at;
     uint64_t quantum_end;   /* yield to other connections when scheduler_work() reaches this */
@@ -124,7 +125,7 @@ struct client_listener {
     struct net *net;
     struct net_listener *net_listener; /* NULL if it is closed */
     const struct member_url *url;
-    bool only_checks; /* see api_call */
+    bool only_checks; /* serves only health checks and metrics */
 };
 
 struct connections {
@@ -135,8 +136,8 @@ struct connections {
     struct awaited_requests awaited_requests;
     struct client_listener listeners[2 * MEMBER_URLS_MAX]; /* the addresses in config->listen come first */
     LIST_HEAD(, client_connection) all;                    /* the newest first */
-    /* The connections that aren't authenticated yet (guests), and all others (owned). Both are LRU queues, ordered by
-       the time of the last request, or of the accept if there was no request. */
+    /* `guests` has the connections that aren't authenticated yet, and `owned` has all others. Both are LRU queues. A
+       connection counts as used when it is accepted, and at each request. */
     struct client_queue guests, owned;
     struct shares owners; /* the number of connections of each user or client host */
     struct client_connection **dirty;
@@ -150,11 +151,11 @@ struct connections {
     bool leader_is_away; /* no leader for one election timeout: new calls that require a leader are rejected */
     bool leader_is_lost; /* no leader for three election timeouts: open streams that require a leader are aborted */
     time_ns next_sweep;
-    time_ns idle_until; /* during shutdown: when idle connections are closed */
+    time_ns idle_until; /* during shutdown: the time from which idle connections are closed */
     bool stopped;
     bool full_logged;
     uint64_t bytes_sent, bytes_received, requests_total, failed;
-    /* For connection_http2.c: */
+    /* `scratch` and the following fields are used only by connection_http2.c. */
     struct buffer scratch;
     LIST_HEAD(, http2_call) spares; /* free list of call structs */
     /* The length of `spares`, and its minimum length since the last connection_http2_trim. */
@@ -206,11 +207,11 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
 void connection_mark_dirty(struct client_connection *client);
 /* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Call this when client->flow.owner, the user or host that the connection is charged to, may have changed. If the
-   connections with an owner now exceed their limit, evicts one, possibly this one. */
+/* Call this when client->flow.owner, the user or host that the connection is charged to, may have changed. If there are
+   now too many authenticated connections, evicts one, possibly this one. */
 void connection_update_owner(struct client_connection *client);
-/* Marks the connection as dead after its socket was closed. Freeing is left to the next flush, since callbacks may be
-   on the stack. */
+/* Marks the connection as dead after its socket was closed. The next flush frees the struct, because functions further
+   up the call stack may still use it. */
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */
 void connection_drop(struct client_connection *client);
@@ -245,7 +246,8 @@ bool host_check_allows(const struct client_connection *client, const struct http
 void http_call_begin(struct http_call *call, const struct http1_request *request);
 /* Continues a call with the result of its awaited request. */
 void http_call_continue(struct http_call *call, const struct kv_result *result);
-/* Returns true if the call was deferred until the node is ready (connections_serve), and its wait is now over. */
+/* Returns true if the call was deferred until the node is ready (connections_serve), and should start now: the node is
+   ready, the call has timed out, or the node is shutting down. */
 bool http_call_wait_is_over(const struct http_call *call, time_ns now);
 /* Starts the call if it was deferred until the node is ready. */
 void http_call_resume_held(struct http_call *call);
@@ -260,7 +262,7 @@ void connection_http1_process(struct client_connection *client);
 bool connection_http1_is_endless(const struct client_connection *client);
 /* Called at each flush. Continues a streamed response. */
 void connection_http1_flush(struct client_connection *client);
-/* Returns true if a streamed response waits for its output to drain, and the output has drained. */
+/* Returns true if a streamed response has requested a `drained` event, and the queued output is now short enough. */
 bool connection_http1_is_drained(const struct client_connection *client);
 /* Called about once a second. Enforces timeouts. */
 void connection_http1_sweep(struct client_connection *client, time_ns now);

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "server/connection.h"
 
-/* Larger buffers are freed after use, because a connection may stay idle for a long time. */
+/* A buffer above this capacity is freed after use, because a connection may stay idle for a long time. */
 #define SPARE_BYTES_MAX 4096u
 
 bool connection_http1_is_endless(const struct client_connection *client)
@@ -115,7 +115,7 @@ bool connection_http1_is_drained(const struct client_connection *client)
 static void http1_close_streamed_body(struct client_http1 *http1)
 {
     api_stream_close(&http1->call.api);
-    /* This includes the requests that were submitted while the stream was closing. */
+    /* Cancel the stream's requests only now, because closing the stream may have submitted more. */
     request_group_cancel(&http1->requests);
     buffer_free(&http1->body.piece);
     memset(&http1->body, 0, sizeof http1->body);
@@ -149,7 +149,8 @@ static void http1_on_wait(struct http_call *call, const struct awaited_request *
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->client->http1->pending, request);
 }
 
-/* The request points into the parser's buffer, which stays valid until the next request is parsed. */
+/* Saves a deferred request. A shallow copy is enough: the request points into the parser's buffer, which stays valid
+   until the next request is parsed. */
 static bool http1_on_hold(struct http_call *call, const struct http1_request *request)
 {
     call->held = mem_alloc(sizeof *call->held);
@@ -191,7 +192,8 @@ static void http1_on_partial_request(struct client_connection *client)
     if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
         authenticator_set_owner_early(client->clients->authenticator, &head, connection_common_name(client),
                                       &client->flow);
-        /* Mark the connection dirty, so that the next flush calls connection_update_owner. */
+        /* If the request's headers identified the client, mark the connection dirty, so that the next flush calls
+           connection_update_owner. */
         if (client->flow.owner != 0) connection_mark_dirty(client);
     }
     if (!client->receiving) client->active = connection_now(client);
@@ -207,7 +209,7 @@ static void close_if_input_ended(struct client_connection *client)
 {
     if (!client->ended || client->dead || client->closing || client->paused) return;
     if (connection_http1_is_waiting(client) || client->resume.number != 0) return;
-    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return; /* buffered requests continue after the flush */
+    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return; /* buffered requests may remain; they run after the flush */
     client->closing = true;
     connection_mark_dirty(client);
 }
@@ -216,7 +218,8 @@ void connection_http1_process(struct client_connection *client)
 {
     struct client_http1 *http1 = client->http1;
     while (!client->dead && !client->closing && !connection_http1_is_waiting(client) && !client->paused) {
-        if (client->out.size > CLIENT_QUEUE_BYTES_MAX) break; /* continue after the flush */
+        /* Too much output; parse further requests after the flush. */
+        if (client->out.size > CLIENT_QUEUE_BYTES_MAX) break;
         if (!http1_parser_idle(http1->parser) && connection_budget(client) == 0) break;
         struct http1_request request;
         enum error error = http1_parser_next(http1->parser, &request);
@@ -287,7 +290,7 @@ void connection_http1_sweep(struct client_connection *client, time_ns now)
     struct client_http1 *http1 = client->http1;
     if (http1->body.in_progress && !http1->body.finished) {
         api_stream_tick(&http1->call.api, now);
-        /* The client has stopped reading the response. */
+        /* Reset the connection if the client has stopped reading the response for idle_timeout. */
         if (http1->body.wants_drain && now >= client->active + clients->config->idle_timeout) connection_drop(client);
     }
     if (http_call_wait_is_over(&http1->call, now)) http_call_resume_held(&http1->call);

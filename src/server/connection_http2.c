@@ -18,7 +18,7 @@
 #include "base/mem.h"
 #include "server/connection.h"
 
-/* A longer grpc-timeout (146 years) counts as none, so that arithmetic on a deadline can't overflow. */
+/* A grpc-timeout above this value (146 years) counts as no timeout, so that arithmetic on a deadline can't overflow. */
 #define TIMEOUT_MAX (TIME_NS_NEVER / 2)
 
 /* The memory limit for one connection's requests that await a result. A request that would exceed it fails with "too
@@ -40,8 +40,8 @@ struct plain_request {
 
 /* A gRPC call or plain request in flight. */
 struct http2_call {
-    struct pending pending;        /* for a unary call or a plain request */
-    struct request_group requests; /* for a streamed response */
+    struct pending pending;        /* the operation that a unary call or a plain request waits for */
+    struct request_group requests; /* the operations that a streamed response waits for */
     struct client_connection *client;
     LIST_ENTRY(http2_call) in_list; /* in client->http2->listed, or in clients->spares */
     bool is_listed;
@@ -52,7 +52,7 @@ struct http2_call {
     struct etcd_call etcd;
     time_ns began, deadline;
     struct api_method_calls *calls; /* the metrics of its method */
-    bool is_counted;                /* counted as started, but not yet as handled */
+    bool is_counted;                /* the metrics count the call as started, but not yet as handled */
     struct buffer token;            /* the auth token, kept until the call is authenticated */
     bool waits_for_node;
     bool identifying;
@@ -129,7 +129,7 @@ static void log_if_slow(const struct http2_call *call, time_ns now, enum grpc_st
     clients->slow_unlogged = 0;
 }
 
-/* Counts the call as handled. Only the first status counts. */
+/* Counts the call as handled in the metrics, unless that was already done. */
 static void count_call_end(struct http2_call *call, enum grpc_status status)
 {
     if (!call->is_counted) return;
@@ -185,7 +185,8 @@ static struct http2_call *http2_call_new(struct client_connection *client)
     return call;
 }
 
-/* Returns the call struct to the pool that all connections share. `message` is its request buffer. */
+/* Returns the call struct to the pool that all connections share. `message` is the call's request buffer, which stays
+   with the struct if it is small. */
 static void recycle_call(struct http2_call *call, struct buffer message)
 {
     struct connections *clients = call->client->clients;
@@ -227,13 +228,14 @@ static void http2_call_free(struct http2_call *call)
     count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
     unlist_call(call);
     forget_request(call);
-    call->deadline = TIME_NS_NEVER; /* a lock's cleanup command must not time out with the call */
+    /* Closing a Lock call may propose to delete its key, which must not time out with the call. */
+    call->deadline = TIME_NS_NEVER;
     http2->kept_bytes -= call->kept_bytes;
     http2->calls_bytes -= sizeof *call;
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
-    /* This includes the requests that were submitted while the stream was closing. */
+    /* Cancel the call's requests only now, because closing its stream may have submitted more. */
     request_group_cancel(&call->requests);
     struct buffer message = call->etcd.message; /* the buffer is reused when the pooled struct serves another call */
     call->etcd.message = (struct buffer){0};
@@ -260,9 +262,9 @@ static void pause_call_stream(struct http2_call *call)
 }
 
 /*
- * Called after a call has sent data. If the connection is now full, pauses all of its streams, because one event may be
- * about to go to each of them. Streams opened later pause after their first send. The streams resume one at a time as
- * the client reads (http2_on_drained).
+ * Called after a call has sent data. If the connection now has too much output queued, pauses all of its streams.
+ * Pausing only this one isn't enough, because the same watch event may be about to go to each of them. Streams opened
+ * later pause after their first send. The streams resume one at a time as the client reads (http2_on_drained).
  */
 static void call_apply_backpressure(struct http2_call *call)
 {
@@ -431,9 +433,9 @@ static void open_grpc_stream(struct http2_call *call)
     list_call(call);
 }
 
-/* Returns true if calls that require a leader must be rejected. Early in an election such calls are still accepted,
-   because the clients of a failed leader reconnect to another member immediately. But if this member can't reach a
-   quorum, it can't expect the election to succeed, and rejects the calls without delay. */
+/* Returns true if calls that require a leader must be rejected. They are still accepted early in an election, because
+   the clients of a failed leader arrive at other members before there is a new leader. They are rejected without that
+   delay if this member can't reach a quorum, because it then can't expect the election to succeed. */
 static bool lacks_a_leader(const struct connections *clients)
 {
     const struct api *api = clients->api;
@@ -510,7 +512,8 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
-    /* Wait indefinitely: the server preface wasn't sent yet, so the client can still choose another node. */
+    /* The node has no replog yet, so defer the call indefinitely. The client hasn't received the HTTP/2 server preface,
+       so it can still choose another node. */
     if (clients->api->kv == NULL) return true;
     if (call->needs_leader && lacks_a_leader(clients)) return false;
 
@@ -519,8 +522,8 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
-/* Returns true if the user agent is Coracle's own client. A witness sends its own error only to that client. etcd's
-   clients get the learner error, which makes them try another member. */
+/* Returns true if the user agent is Coracle's own client. Only that client gets the error "a witness serves no
+   clients". etcd's clients get etcd's error for learners instead, which makes them try another member. */
 static bool is_own_client(const struct http2_request *http)
 {
     static const char prefix[] = "coracle/";
@@ -594,7 +597,8 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
     if (call->stream != NULL) {
-        /* Done at the first message, because merely opening a stream is too cheap to count as a request. */
+        /* Charge the connection to the call's user only once a message arrives. Merely opening a stream is too cheap to
+           count as a request. */
         update_call_owner(call);
         etcd_stream_message(call->stream, message);
         return;
@@ -754,7 +758,8 @@ void connection_http2_open(struct client_connection *client)
     struct http2_limits limits = http2_limits_default();
     limits.streams_max = config->streams_max;
     limits.message_bytes_max = config->value_bytes_max + GRPC_MESSAGE_BYTES_AROUND;
-    limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max); /* base64 adds a third */
+    /* Larger than a value, because base64 adds a third. */
+    limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max);
     if (limits.granted_bytes_max < limits.http_body_bytes_max) {
         limits.granted_bytes_max = limits.http_body_bytes_max;
     }
@@ -775,7 +780,7 @@ void connection_http2_free(struct client_connection *client)
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
 {
     size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
-    notify_output(client); /* there are at least window updates to send */
+    notify_output(client); /* any input may cause output, such as window updates */
     if (!client->dead && client->http2->had_request) connection_touch(client);
     return taken;
 }

@@ -62,8 +62,8 @@ void connection_drop(struct client_connection *client)
 
 /* ---- memory ---- */
 
-/* Returns the owner (user or client host) whose connections use the most memory. Returns 0 if the unauthenticated
-   connections exceed their share. */
+/* Returns the owner (user or client host) whose connections use the most memory. Returns 0, which stands for the
+   unauthenticated connections, if those exceed their share of the memory. */
 static uint64_t greediest_by_memory(const struct connections *clients)
 {
     struct shares shares = {.taken = 0};
@@ -157,7 +157,8 @@ static void evict_connection(struct client_connection *client)
     clients->full_logged = true;
     clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
     if (client->owner != 0 && is_idle(client)) {
-        net_close(clients->ports->net, client->stream); /* not a reset: the last response may still be in transit */
+        /* Close without a reset, because the last response may still be in transit. */
+        net_close(clients->ports->net, client->stream);
         connection_mark_dead(client);
     } else {
         connection_drop(client);
@@ -175,9 +176,9 @@ static void evict_guest(struct connections *clients)
     evict_connection(client != NULL ? client : TAILQ_FIRST(&clients->guests));
 }
 
-/* Evicts a connection of the owner (user or client host) that has the most connections. Prefers an idle connection
-   among the least recently used. If none is idle, evicts the least recently used one, but only if that owner has at
-   least two connections more than `new_owner`. Returns false if nothing was evicted. */
+/* Evicts a connection of the owner (user or client host) that has the most connections. Prefers one that is idle and
+   wasn't used recently. A busy connection is evicted only if that owner has at least two connections more than
+   `new_owner`; the least recently used one is then chosen. Returns false if nothing was evicted. */
 static bool evict_owned(struct connections *clients, uint64_t new_owner)
 {
     uint64_t greediest = shares_largest_owner(&clients->owners);
@@ -241,14 +242,14 @@ bool connection_has_large_input(const struct client_connection *client)
 
 uint64_t connection_budget(struct client_connection *client)
 {
-    /* Charge for large input in advance. Work is normally charged after it is done, so the scheduler would treat a new
-       connection as lightly loaded until its large body had been parsed. */
+    /* If the connection has buffered a large request, mark it as busy now. The scheduler normally counts work only
+       after it is done, so it would favor a new connection as lightly loaded until its large body had been parsed. */
     if (!flow_is_busy(&client->flow) && connection_has_large_input(client))
         client->flow.recent_work += FLOW_LIGHT_WORK_MAX + 1;
 
     const struct scheduler *scheduler = &client->clients->awaited_requests.scheduler;
     uint64_t budget = scheduler_budget(scheduler, &client->flow);
-    if (client->quantum_end > 0) { /* the scheduler has resumed the connection for one quantum */
+    if (client->quantum_end > 0) { /* the scheduler has just resumed the connection, with a fixed amount of work */
         uint64_t now = scheduler_work(scheduler);
         budget = now < client->quantum_end ? client->quantum_end - now : 0;
     }

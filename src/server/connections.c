@@ -3,9 +3,10 @@
 #include "base/mem.h"
 #include "server/connection.h"
 
-/* Larger buffers are freed after use, because a connection may stay idle for a long time. */
+/* A buffer above this capacity is freed after use, because a connection may stay idle for a long time. */
 #define SPARE_BYTES_MAX 4096u
-/* Once a connection was sent this much in a loop iteration, further output waits for the next iteration. */
+/* Once this many bytes were sent on a connection in one loop iteration, its further output waits for the next
+   iteration. */
 #define ITERATION_BYTES_MAX (1024u * 1024)
 /* The work budget for flushing in one loop iteration (base/work.h). Connections that have caused little work recently
    (light flows, scheduler.h) are flushed even when the budget is exhausted. */
@@ -16,8 +17,8 @@
 #define GATHERED_BYTES_MAX (4u * 1024 * 1024)
 /* A connection is reset if its nonempty send queue makes no progress for this long. */
 #define STALL_TIME_MAX (60 * TIME_NS_PER_S)
-/* The time limit for receiving a request, from its first byte. Every HTTP_BYTES_PER_SECOND_MIN bytes received add a
-   second. */
+/* The time limit for receiving a request, measured from its first byte. The limit grows by one second for every
+   HTTP_BYTES_PER_SECOND_MIN bytes received. */
 #define REQUEST_TIME_MAX (10 * TIME_NS_PER_S)
 #define SWEEP_INTERVAL (1 * TIME_NS_PER_S)
 
@@ -94,9 +95,9 @@ static void receive_http2(struct client_connection *client, struct bytes bytes)
     connection_pause(client, true);
 }
 
-/* Returns true if reading must pause: the parser's buffer is full, or a large request waits for the scheduler and isn't
-   authenticated yet. If the body of such a request kept arriving, its connection could be evicted as the largest
-   unauthenticated one. */
+/* Returns true if reading from the socket must pause. That is the case if the parser's buffer is full. It is also the
+   case while a large request waits for the scheduler and isn't authenticated yet: if its body kept arriving, the
+   connection could be evicted as the largest unauthenticated one. */
 static bool has_enough_http1_input(const struct client_connection *client)
 {
     bool is_unidentified = client->resume.number != 0 && client->flow.owner == 0;
@@ -160,7 +161,8 @@ static void connections_on_resume(struct pending *pending, const struct kv_resul
         buffer_free(&held);
         if (client->ended && client->held.size == 0) client->closing = true;
     }
-    resume_if_possible(client); /* a paused connection wouldn't parse its buffered requests */
+    /* Unpause before processing, because a paused connection doesn't parse its buffered requests. */
+    resume_if_possible(client);
     if (client->http1 != NULL) connection_http1_process(client);
     client->quantum_end = 0;
     connection_count_memory(client);
@@ -180,14 +182,16 @@ static void connections_on_ended(void *user)
     struct client_connection *client = user;
     client->ended = true;
     if (client->http1 != NULL && connection_http1_is_endless(client)) {
-        connection_drop(client); /* no other event would show that the client is gone */
+        /* An endless stream may be idle, so no later event would show that the client is gone. */
+        connection_drop(client);
         return;
     }
-    /* Close the connection if no request has started. An HTTP/2 client won't read further responses either, but the
-       requests that it has sent are still executed. */
+    /* Close the connection if its protocol isn't known yet, or if it uses HTTP/2: an HTTP/2 client that half-closes
+       reads no further responses. If HTTP/2 input is still buffered, connections_on_resume executes it first and then
+       closes. */
     if (client->http1 == NULL && client->held.size == 0) client->closing = true;
     if (client->closing) connection_mark_dirty(client);
-    connection_pause(client, false); /* no further input will arrive to resume the connection */
+    connection_pause(client, false); /* unpause now, because no further input will arrive to trigger that */
     if (client->http1 != NULL) connection_http1_process(client);
 }
 
@@ -202,8 +206,8 @@ static const struct net_stream_handler stream_handler = {.received = connections
                                                          .ended = connections_on_ended,
                                                          .closed = connections_on_closed};
 
-/* Returns the time between two sweeps (periodic checks of all connections). The sweep also sends the progress
-   notifications of watches, so their interval may shorten it. */
+/* Returns the time between two sweeps (periodic checks of all connections). A sweep also sends the progress
+   notifications of watches. So if watch_progress_interval is shorter than the usual time, it is used instead. */
 static time_ns sweep_interval(const struct connections *clients)
 {
     time_ns interval = clients->stopped ? CLIENTS_STOP_INTERVAL : SWEEP_INTERVAL;
@@ -301,8 +305,8 @@ static void connection_listeners_close(struct connections *clients)
 
 /* ---- sending ---- */
 
-/* Closes the connection once its send queue is short; the network layer sends the remainder. During shutdown, waits for
-   an empty queue, because the process is about to exit. */
+/* Closes the connection once its send queue is short; the network layer sends the remainder. During shutdown, waits
+   until the queue is empty, because the process would exit before the remainder is sent. */
 static void close_when_sent(struct client_connection *client)
 {
     struct connections *clients = client->clients;
@@ -349,18 +353,18 @@ static void flush_client(struct client_connection *client)
         close_when_sent(client);
         return;
     }
-    /* If the kernel accepts all bytes immediately, the network layer sends no `drained` event. So a streaming method
-       that waits for that event must be resumed in this flush. */
+    /* If the kernel accepted all bytes immediately, the network layer sends no `drained` event. A streamed response may
+       be waiting for that event, so mark the connection dirty to resume the response in this flush. */
     if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
     if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
     resume_if_possible(client);
     connection_count_memory(client);
-    /* Requests may have been blocked by the size of the output buffer. */
+    /* Process the buffered requests that had to wait because the output buffer was too large. */
     if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
 }
 
-/* Returns true if flushing the connection must wait for the next iteration. That is the case if it was already sent
-   ITERATION_BYTES_MAX, or if the flush budget is exhausted and the connection has caused much work recently. */
+/* Returns true if flushing the connection must wait for the next iteration. There are two cases: it has already sent
+   ITERATION_BYTES_MAX in this iteration, or it has caused much work recently and the flush budget is exhausted. */
 static bool must_defer_flush(const struct client_connection *client)
 {
     if (client->clients->flush_left == 0 && flow_is_busy(&client->flow)) return true;
@@ -520,8 +524,8 @@ static void sweep_client(struct client_connection *client, time_ns now)
     const struct connections *clients = client->clients;
     if (client->dead) return;
     client->flow.recent_work = 0;
-    /* While authentication is off, a connection is charged to the client's host. If authentication was enabled since,
-       the connection must count as unauthenticated again. */
+    /* While authentication is off, a connection is charged to the client's host. Once authentication has been switched
+       on, such a connection must count as unauthenticated again. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
     connection_update_owner(client);
@@ -530,7 +534,8 @@ static void sweep_client(struct client_connection *client, time_ns now)
         connection_drop(client);
         return;
     }
-    if (client->paused) connection_count_memory(client); /* the network layer may have buffered more bytes */
+    /* The network layer may have read more bytes despite the pause. */
+    if (client->paused) connection_count_memory(client);
     if (client->dead) return;
     if (client->http1 != NULL) {
         connection_http1_sweep(client, now);
@@ -539,8 +544,8 @@ static void sweep_client(struct client_connection *client, time_ns now)
     if (client->http2 != NULL && !client->closing) {
         connection_http2_sweep(client, now);
     } else if (client->closing || client->paused) {
-        connection_mark_dirty(client); /* the last bytes may have been sent */
-        /* The client has stopped reading its responses. */
+        connection_mark_dirty(client); /* let the next flush check whether the send queue has drained */
+        /* Reset the connection if the client has stopped reading its responses for idle_timeout. */
         if (now >= client->active + clients->config->idle_timeout) connection_drop(client);
     } else if (client->receiving && now >= client->active + request_time_max(client)) {
         if (client->http1 == NULL)

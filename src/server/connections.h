@@ -28,10 +28,12 @@
 #include "server/awaited_requests.h"
 #include "server/server_config.h"
 
-/* During shutdown, an idle HTTP/1.1 connection stays open this long, and a response on it has "Connection: close".
-   Closing it immediately would lose a request that is already in transit. HTTP/2 has GOAWAY for this. */
+/* During shutdown, an idle HTTP/1.1 connection stays open this long, because closing it immediately would lose a
+   request that is already in transit. The response to such a request has "Connection: close". HTTP/2 needs no such
+   delay, because it has GOAWAY. */
 #define CLIENTS_STOP_IDLE_TIME (1 * TIME_NS_PER_S)
-/* During shutdown, how often the server polls for empty send queues. The network has no event for that. */
+/* During shutdown, the server checks this often whether the send queues are empty. It must poll, because the network
+   layer has no event for an empty queue. */
 #define CLIENTS_STOP_INTERVAL (10 * TIME_NS_PER_MS)
 
 struct connections;

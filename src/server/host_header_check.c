@@ -22,7 +22,8 @@ bool host_check_is_loopback_listener(const struct client_listener *listener, con
     const char *host = listener->url->host;
     if (is_loopback(host) || strcasecmp(host, "localhost") == 0) return true;
 
-    /* The listener's host name may resolve to a loopback address. */
+    /* The listener is configured with a host name, which may resolve to a loopback address. Assume that it does if the
+       client connected from one. */
     return strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 && is_loopback(peer_address);
 }
 
@@ -88,7 +89,8 @@ bool host_check_allows(const struct client_connection *client, const struct http
     bool has_whitelist = config->host_whitelist != NULL && config->host_whitelist[0] != '\0';
     if (!has_whitelist && !client->is_on_loopback) return true;
 
-    /* If one listener accepts both TLS and plaintext, a connection to an https:// address may be plaintext. */
+    /* TLS prevents DNS rebinding, so TLS connections need no check. But an https:// URL doesn't prove TLS if a listener
+       accepts both TLS and plaintext on one address. */
     bool has_tls = url->https && !server_config_shares_address(&config->listen);
     if (has_tls || strchr(url->host, '/') != NULL) return true;
 

@@ -102,7 +102,8 @@ bool jwt_read(struct bytes token, const char *algorithm, struct jwt *out)
     work_add(token.size * WORK_JSON_BYTE);
     out->signed_part = bytes_of(token.data, header_part.size + 1 + claims_part.size);
 
-    /* "crit" lists extensions that must be understood (RFC 7515 §4.1.11). We support none. */
+    /* Reject a token with a "crit" header. It lists extensions that the verifier must understand (RFC 7515 §4.1.11),
+       and Coracle supports none. */
     struct arena arena = {0};
     const json_t *header = read_object(header_part, &arena);
     bool good = strcmp(json_get_text(header, "alg"), algorithm) == 0 && json_object_get(header, "crit") == NULL &&

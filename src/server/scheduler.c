@@ -3,13 +3,13 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* One in BUSY_SHARE delivered results is for a busy flow (a connection that has caused much work recently), if such a
-   flow is waiting. */
+/* While busy flows (connections that have caused much work recently) are waiting, they get at least one in BUSY_SHARE
+   of the postponed results that are delivered. */
 #define BUSY_SHARE 4u
 
 struct postponed_result {
     STAILQ_ENTRY(postponed_result) next;
-    uint64_t due; /* the iteration in which it is due */
+    uint64_t due; /* the first loop iteration in which the result may be delivered */
     struct kv_result result;
 };
 

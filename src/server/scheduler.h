@@ -31,9 +31,9 @@
 /* A flow (connection) that has caused more work than this in the current second counts as busy; otherwise it is
    light. */
 #define FLOW_LIGHT_WORK_MAX WORK_STEP_MAX
-/* An indivisible step, such as parsing a large JSON body, may exceed all budgets. After a step that costs more than
-   this, only postponed results are processed until the end of the next iteration. So Raft heartbeats are delayed by one
-   such step, not by several in a row. */
+/* An indivisible step, such as parsing a large JSON body, may exceed all budgets. If a step costs more than this, the
+   budgets are set to 0 for this iteration and the next; only the minimum for postponed results remains. That keeps
+   several such steps in a row from delaying Raft heartbeats. */
 #define FLOW_OVERRUN_WORK (4u * ITERATION_WORK_MAX)
 
 struct flow {
@@ -54,8 +54,9 @@ struct scheduler {
     uint64_t number;          /* the number of completed iterations */
     uint32_t delivered_count; /* postponed results delivered in this iteration */
     bool is_draining;
-    bool overran;                                  /* see FLOW_OVERRUN_WORK */
-    TAILQ_HEAD(flow_list, flow) light, busy, next; /* next: flows that are due in the next iteration */
+    bool overran; /* see FLOW_OVERRUN_WORK */
+    /* `next` has the flows whose results are due only in the next iteration */
+    TAILQ_HEAD(flow_list, flow) light, busy, next;
 };
 
 void scheduler_init(struct scheduler *scheduler);
@@ -80,9 +81,9 @@ uint64_t scheduler_budget(const struct scheduler *scheduler, const struct flow *
 /* Queues a result for later delivery. Takes ownership of result->outcome. */
 void scheduler_postpone(struct scheduler *scheduler, struct flow *flow, struct kv_result *result);
 
-/* At the end of an iteration, call scheduler_begin_drain, then scheduler_next until it returns false. The caller owns
-   result->outcome. Flows may be removed between calls. Results that are postponed meanwhile are due in the next
-   iteration. */
+/* These two functions deliver the postponed results. At the end of an iteration, call scheduler_begin_drain, and then
+   scheduler_next until it returns false. The caller owns result->outcome. Flows may be removed between the calls. A
+   result that is postponed during this loop is due in the next iteration. */
 void scheduler_begin_drain(struct scheduler *scheduler);
 bool scheduler_next(struct scheduler *scheduler, struct flow **flow, struct kv_result *result);
 /* Resets the budgets for the next iteration. Returns true if postponed results are due in it. */

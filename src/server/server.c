@@ -29,8 +29,8 @@
    rejected, and their clients get STOP_SENDING_TIME to receive the error. */
 #define STOP_GRACE_PERIOD (5 * TIME_NS_PER_S)
 #define STOP_SENDING_TIME (1 * TIME_NS_PER_S)
-/* The maximum rounds of executing effects per loop iteration. Without this limit, one busy connection could starve the
-   others. */
+/* The maximum number of rounds of server_run_effects per loop iteration. Without this limit, one busy connection could
+   starve the others. */
 #define ITERATION_ROUNDS_MAX 64
 /* The work budget for sending watch events in one loop iteration (base/work.h). */
 #define EVENTS_WORK_MAX (4u * WORK_STEP_MAX)
@@ -170,9 +170,9 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     return ERR_OK;
 }
 
-/* Submits a linearizable read; the node counts as caught up once that read succeeds. A read that times out is retried.
-   So when the node starts serving, its copy of the users and permissions is at most one request timeout old, however
-   long startup took. */
+/* Submits the linearizable read that tells when the node has caught up after startup. If the read times out, a new one
+   is submitted. So however long startup took, the node starts serving with users and permissions that are at most one
+   request timeout old. */
 static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
@@ -282,10 +282,12 @@ static bool server_may_close(struct server *server)
     /* If no other member can take over, there is nothing to wait for. */
     if (server->api.replog == NULL || !member_can_transfer_leadership(server->member)) return true;
     struct replog_status status = replog_status(server->api.replog);
-    /* Canceled calls may have left cleanup commands, such as deleting a lock key that other clients wait for. */
+    /* Wait until this member is no longer the leader, and until its proposals have completed. Canceled calls may have
+       proposed cleanup commands, such as deleting a lock key that other clients wait for. */
     if (status.raft.role == RAFT_LEADER || status.proposals_pending > 0) return false;
     if (member_was_removed(server->member)) return true; /* a removed member never learns of the new leader */
-    /* The new leader may need this member's vote, if the third member is still starting. */
+    /* A former leader waits until there is a new one. The candidate may need this member's vote, for example if the
+       third member is still starting. */
     return !server->was_leader || status.raft.leader != 0;
 }
 
@@ -306,11 +308,11 @@ static void server_set_timer(struct server *server, bool at_once)
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
 }
 
-/* How many election timeouts a node stays stuck before it calls handler->waits. */
+/* After this many election timeouts in which it can't catch up, a starting node calls handler->waits. */
 #define LEADER_WAIT_TIMEOUTS 5
 
 /* Reports once that the node is waiting for other members or for an operator. A rolling start or restart should
-   continue with the next host only after the node has reported either this or that it is ready. */
+   continue with the next host only after this node has reported that it is waiting or ready. */
 static void announce_waiting(struct server *server)
 {
     const struct replog *replog = server->api.replog;
@@ -333,8 +335,8 @@ static void announce_ready(struct server *server)
        member as started. etcd also waits for it. */
     const struct configured_member *self = configuration_find(status.members, status.self);
     if (status.raft.leader == 0 || status.raft.recovering || self == NULL || self->node_id[0] == 0) return;
-    /* Wait until the configuration's log entry is durable and applied here. A new member learns the configuration when
-       it joins, but receives that entry only after all earlier entries. */
+    /* Wait until the log entry of the current cluster configuration is durable and applied on this member. A new member
+       learns the configuration as soon as it joins, but receives that entry only after all earlier entries. */
     raft_index index = status.members->index;
     if (status.raft.applied < index || status.raft.durable_index < index) return;
     server->announced = true;
@@ -385,8 +387,8 @@ static void log_rejections(struct server *server)
     server->rejections_logged = now_of(server);
 }
 
-/* Executes the replog's effects (WAL writes and peer messages), and sends responses. That may unblock pipelined
-   requests, so it repeats for several rounds. */
+/* Executes the replog's effects (WAL writes and peer messages), and sends responses. Sending a response may unblock a
+   pipelined request, which causes new effects, so the function repeats for several rounds. */
 static void server_run_effects(struct server *server)
 {
     bool more = true;
@@ -410,12 +412,13 @@ static bool continue_shutdown(struct server *server)
     return true;
 }
 
-/* The order of these steps matters. */
+/* Does the work at the end of each loop iteration. The order of the steps matters. */
 static void server_on_iteration_end(void *user)
 {
     struct server *server = user;
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
-    /* First run everything that may step the replog, so that it shares this iteration's WAL write and messages. */
+    /* First run everything that may submit events to the replog, so that those events share this iteration's WAL write
+       and peer messages. */
     if (server->phase == SERVER_RUNNING) {
         member_prepare(server->member);
         request_startup_read(server);
@@ -603,7 +606,8 @@ void server_stop(struct server *server)
 void server_free(struct server *server)
 {
     if (server == NULL) return;
-    /* Stop it first, because closing the downloads below may unpin an old snapshot. */
+    /* Stop the snapshot store first. Closing the downloads below may unpin an old snapshot, and that must not make the
+       store start new disk work. */
     snapshot_store_stop(member_snapshots(server->member));
     server->phase = SERVER_ENDED;
     connections_free(server->clients);

@@ -22,8 +22,8 @@
 struct server;
 
 struct server_handler {
-    /* The node has stopped, and no further callbacks follow. `exit_code` is 0 after server_stop. Otherwise `text` has
-       the cause, which was also logged. Free the server only after this callback has returned. */
+    /* Called when the node has stopped; no further callbacks follow. `exit_code` is 0 after server_stop. After a
+       failure, `text` has the cause, which was also logged. Free the server only after this callback has returned. */
     void (*ended)(void *user, int exit_code, const char *text);
     /* Called once, when the node begins to serve clients. May be NULL. */
     void (*ready)(void *user);
@@ -35,9 +35,9 @@ struct server_handler {
 struct server *server_new(const struct server_config *config, const struct server_ports *ports,
                           const struct server_handler *handler, void *user);
 
-/* Recovers the node and starts listening. If this fails, nothing is left running, and `text` says what happened, where,
-   and what to do. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION, ERR_ADDRESS_IN_USE,
-   … */
+/* Loads the node's state from disk, and starts listening. If this fails, nothing is left running, and `text` says what
+   happened, where, and what to do. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION,
+   ERR_ADDRESS_IN_USE, … */
 enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES]);
 
 /* Starts a graceful shutdown: transfers leadership, finishes the requests in flight, notifies the peers, syncs the

@@ -28,11 +28,12 @@ struct server_config {
     uint32_t streams_max;  /* the maximum number of concurrent streams on a client's HTTP/2 connection */
     uint64_t quota_bytes;  /* store size that raises the NOSPACE alarm; 0 means no limit */
     bool quota_is_lowered; /* the configured quota was reduced to fit into memory */
-    /* History retention by age and by revision count (kv/retention.h). The member's config has the memory budget. */
+    /* How much history is retained, by age and by number of revisions (kv/retention.h). The history's memory budget is
+       set in `member`. */
     time_ns history_age;
     store_revision history_revisions;
-    /* These limits are used only when a new cluster is created. Afterwards they are part of the replicated state, and
-       this setting is ignored. */
+    /* The limits for the content scrub. This setting is used only when a new cluster is created. Afterwards the limits
+       are part of the replicated state. */
     struct content_scrub_limits content_scrub;
     uint64_t snapshot_step_bytes; /* bytes of a snapshot that are written per loop iteration */
     uint32_t connections_max;
@@ -41,7 +42,7 @@ struct server_config {
     time_ns watch_progress_interval;
     bool has_console;       /* see struct api_host */
     bool serves_as_learner; /* see struct api_host */
-    time_ns slow_call;      /* gRPC calls that take this long are logged; 0 means none */
+    time_ns slow_call;      /* gRPC calls that take this long are logged; 0 disables that logging */
     time_ns token_ttl;      /* how long an auth token stays valid after its last use */
     bool audits_reads;      /* the audit log also records read-only requests */
 };
@@ -60,12 +61,13 @@ struct server_ports {
     struct disk_queue *disk_queue;
     struct net *net;
     struct net *client_net; /* for clients' connections; NULL means `net` */
-    /* Like client_net, with TLS. NULL if no client URL uses https. Its streams may also be used through client_net. */
+    /* Like client_net, with TLS. NULL if no client URL uses https. The functions of client_net also work on the
+       connections that it accepts. */
     struct net *secured_client_net;
     struct loop *loop;
     const struct keys *keys;
     struct logger *logger;
-    struct passwords *passwords; /* NULL: users with passwords can neither be created nor log in */
+    struct passwords *passwords; /* hashes passwords; if NULL, users with passwords can neither be created nor log in */
     struct signer *signer;       /* signs JWTs; NULL selects built-in auth tokens */
     struct audit_sink *audit;    /* NULL if there is no audit log */
     /* Updates the operating system stats in `host`. May be NULL. */

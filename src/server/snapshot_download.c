@@ -26,7 +26,7 @@ struct snapshot_download {
     void *user;
     bool reading; /* the disk job is in flight */
     bool closed;
-    /* Used by the job's `run`: */
+    /* `path` and the following fields are used by the disk job's `run` function. */
     char *path;
     uint64_t offset, size_bytes;    /* the bytes produced so far, and the total size of the download */
     struct etcd_db_writer *etcd_db; /* converts the snapshot to etcd's format; NULL if the native format is sent */
@@ -59,16 +59,16 @@ static enum error download_report_corruption(struct snapshot_download *download,
                         download->file_offset, what);
 }
 
-/* Sets the total size of a download in the native format, including zero padding, given that `bytes` remain to be
-   copied. */
+/* Computes download->size_bytes for the native format: the bytes produced so far, plus `bytes` that remain to be
+   copied, plus zero padding. */
 static void download_set_size(struct snapshot_download *download, uint64_t bytes)
 {
     bytes += download->offset + download->data.size;
     download->size_bytes = (bytes + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
 }
 
-/* Reads the next block of the file. Outputs the chunks that are now complete, and the zero padding after the last
-   one. */
+/* Reads the next block of the snapshot file. Appends the snapshot chunks that are now complete to download->data. After
+   the last chunk, also appends the zero padding. */
 static enum error download_read_file(struct snapshot_download *download, struct disk *disk)
 {
     uint64_t left = download->pin.snapshot.size_bytes - download->file_offset;
@@ -185,7 +185,7 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, api_s
 static void download_close(struct snapshot_download *download)
 {
     download->closed = true;
-    if (!download->reading) download_free(download); /* otherwise the job's completion frees it */
+    if (!download->reading) download_free(download); /* if a disk job is in flight, its completion frees the download */
 }
 
 const struct api_snapshots snapshot_downloads_functions = {

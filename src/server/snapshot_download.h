@@ -12,8 +12,8 @@
 #include "replog/snapshot/snapshot_store.h"
 
 #define SNAPSHOT_DOWNLOAD_READ_BYTES (128u * 1024)
-/* Limits on concurrent downloads. etcd's format has a lower limit, because it needs memory for each key version
-   (etcd_files/etcd_db.h). */
+/* Limits on concurrent downloads. The limit for etcd's format is lower, because converting to it needs memory for each
+   key version (etcd_files/etcd_db.h). */
 #define SNAPSHOT_DOWNLOADS_MAX 8u
 #define SNAPSHOT_ETCD_DOWNLOADS_MAX 2u
 

@@ -15,8 +15,9 @@
    oldest are logged with the outcome "unknown". */
 #define LATE_BYTES_MAX (16u * 1024 * 1024)
 
-/* Rate limits for logging rejections, as token buckets of bytes. Users are hashed onto one set of buckets, and the
-   hosts of unauthenticated clients onto another, so that unauthenticated clients can't exhaust a user's bucket. */
+/* Lines about rejected requests are rate-limited by token buckets that count bytes. Each user is hashed onto one of
+   USER_BUDGETS buckets. The host of an unauthenticated client is hashed onto one of ANONYMOUS_BUDGETS separate buckets,
+   so that such clients can't exhaust a user's bucket. */
 #define USER_BUDGETS 256u
 #define ANONYMOUS_BUDGETS 32u
 #define BUDGET_BYTES_MAX (256u * 1024)
@@ -29,10 +30,10 @@
  * ---- recent writers: an in-memory ring of who wrote the latest revisions, for GET /v1/audit ----
  */
 
-/* The oldest revisions are dropped above either limit. */
+/* The ring of recent writers drops its oldest revisions when it exceeds either limit. */
 #define RECENT_WRITERS_COUNT_MAX 65536u
 #define RECENT_WRITERS_BYTES_MAX (8u * 1024 * 1024)
-/* The page size of a response. */
+/* The maximum size of one page of GET /v1/audit. */
 #define RECENT_WRITERS_RESPONSE_BYTES (1024u * 1024)
 
 /* Zero-initialized means empty. */
@@ -42,7 +43,8 @@ struct recent_writers {
     size_t bytes;
 };
 
-/* Reference-counted, so that consecutive revisions by the same writer share it. */
+/* The JSON fields that describe a writer. Reference-counted, so that consecutive revisions by the same writer share one
+   copy. */
 struct writer_text {
     uint32_t refs, size;
     uint8_t data[];
@@ -120,7 +122,7 @@ static void recent_writers_append(const struct recent_writers *writers, store_re
 enum call_state {
     CALL_BEGUN,
     CALL_RESPONDED,
-    CALL_LOGGED, /* the call was rejected, or its proposals will be logged in its place */
+    CALL_LOGGED, /* the call was logged as rejected, or it has made proposals, which get their own lines instead */
 };
 
 struct audit_call {
@@ -141,12 +143,12 @@ struct audit_call {
 struct audited_proposal {
     struct hash_link in_proposals;
     TAILQ_ENTRY(audited_proposal) in_late;
-    uint64_t request;               /* 0 once the proposal is late: its call has timed out */
-    struct entry_identity identity; /* set only for a late proposal */
-    raft_term term;                 /* set only for a late proposal */
+    uint64_t request;               /* the request number in the replog; 0 once the proposal has timed out ("late") */
+    struct entry_identity identity; /* set only once the proposal has timed out */
+    raft_term term;                 /* set only once the proposal has timed out */
     uint32_t budget;
-    /* `text` has three consecutive parts: the JSON fields of the caller, those of the command, and a transaction's
-       keys. These are the offsets at which the parts end. */
+    /* `text` has three consecutive parts: the caller's JSON fields, the command's JSON fields, and a transaction's
+       keys. These three offsets are the ends of those parts. */
     uint32_t who_end, command_end, size;
     uint8_t text[];
 };
@@ -172,13 +174,13 @@ struct audit {
     uint64_t left_out, left_out_logged;
     time_ns swept_at, warns_at;
     uint64_t missing_logged, gaps_logged;
-    /* The members reported as auditing fewer requests than this node; 0 in a free slot. */
+    /* The members that were already logged as having a lower audit level than this node; 0 in a free slot. */
     member_id unaudited[MEMBERS_MAX];
 };
 
 /* ---- lines ---- */
 
-/* Begins a line with these fields. */
+/* Starts a new audit line that begins with the JSON text in `fields`. */
 static struct buffer *audit_line_begin(struct audit *audit, const void *fields, size_t size)
 {
     buffer_clear(&audit->line);
@@ -225,7 +227,8 @@ static void log_suppressed_count(struct audit *audit)
     audit->left_out_logged = audit->left_out;
 }
 
-/* The continuation lines that follow a line with a truncated key list. */
+/* The state of writing continuation lines. If a key list didn't fit into its audit line, they follow with the complete
+   list. */
 struct continuation {
     struct audit *audit;
     struct bytes who;
@@ -408,7 +411,7 @@ static void audit_reject_call(struct audit_call *call, const char *reason, bool 
 void audit_rejected(struct audit_call *call, enum error error)
 {
     if (call == NULL) return;
-    if (error == ERR_NOT_FOUND) { /* a missing key is a successful read */
+    if (error == ERR_NOT_FOUND) { /* a read that finds no key is logged as successful */
         audit_responded(call);
         return;
     }
@@ -580,7 +583,7 @@ static void sweep_late(struct audit *audit, const struct replog *log)
     }
 }
 
-/* Logs all keys that a lease revocation has deleted, at most LEASE_REVOKED_KEYS_MAX. */
+/* Logs all keys that a lease revocation has deleted. There are at most LEASE_REVOKED_KEYS_MAX of them. */
 static void write_all_changes(struct audit *audit, struct bytes who, const struct store *store)
 {
     struct continuation lines = {audit, who, false, 0};
@@ -590,7 +593,7 @@ static void write_all_changes(struct audit *audit, struct bytes who, const struc
 }
 
 /* Completes and writes the audit line of an applied command. The line's first `who_end` bytes describe the caller.
-   `who` describes the caller on continuation lines, and must not point into audit->line. */
+   Continuation lines, if any, describe the caller with `who` instead, which must not point into audit->line. */
 static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end, struct bytes who)
 {
     if (applied->change_count == 0) {
@@ -613,7 +616,8 @@ static void write_applied(struct audit *audit, const struct kv_applied *applied,
     write_ok(audit, false);
     if (is_complete) return;
 
-    /* A transaction may delete any number of keys, so log its ranges instead of the keys. */
+    /* Write the complete list on continuation lines. A transaction may delete any number of keys, so list the ranges
+       that it names rather than the deleted keys. */
     if (kind == COMMAND_TXN) {
         write_all_keys(audit, who, &command->txn, false);
     } else {

@@ -34,8 +34,8 @@ struct audit *audit_new(struct audit_sink *sink, struct kv *kv, bool logs_reads,
 /* Logs the outstanding proposals as "unknown". All calls must be freed first, and the replog must not be stepped
    afterwards. */
 void audit_free(struct audit *audit); /* may be NULL */
-/* Call this at the end of each loop iteration. It does the audit log's periodic work once a second, and then returns
-   true. `log` is NULL while the node has no replog. */
+/* Call this at the end of each loop iteration. Once a second, it does the audit log's periodic work and returns true;
+   otherwise it returns false. `log` is NULL while the node has no replog. */
 bool audit_iteration_end(struct audit *audit, const struct replog *log, time_ns now);
 
 /* Which requests a member audits. The numeric values are sent in member reports. */
@@ -55,7 +55,7 @@ void audit_append_writers(const struct audit *audit, store_revision from, store_
 
 /* ---- calls ---- */
 
-/* Where a call comes from. All fields are borrowed. */
+/* Where a client call comes from. All fields are borrowed. */
 struct audit_client {
     const char *address;
     const char *common_name; /* from the client's certificate; NULL if there is none */
@@ -71,22 +71,23 @@ void audit_begin_grpc(struct audit *audit, const struct audit_client *client, co
 void audit_unreadable(struct audit *audit, const struct audit_client *client, uint64_t origin, enum error error);
 
 /* The following functions do nothing if `call` is NULL. */
-/* Frees the call. If the call hasn't been logged yet but may still take effect, like a leadership transfer, logs it
-   with the outcome "unknown". */
+/* Frees the call. Some calls, such as a leadership transfer, may still take effect afterwards. If such a call hasn't
+   been logged yet, it is logged with the outcome "unknown". */
 void audit_call_free(struct audit_call *call);
-/* These two functions record what the call accesses, taken from an etcd request or from a read-only transaction. */
+/* These two functions record what the call accesses, such as its keys. They read that from an encoded etcd request, or
+   from a read-only transaction. */
 void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message);
 void audit_note_txn(struct audit_call *call, const struct txn *txn);
 /* Like audit_responded, for a read-only transaction. Logs all of its keys. */
 void audit_responded_txn(struct audit_call *call, const struct txn *txn);
-/* Call this when the response, or a part of it, is sent. Only the first part is logged. */
+/* Call this whenever the response, or a part of it, is sent. Only the first call writes an audit line. */
 void audit_responded(struct audit_call *call);
 /* Logs that the call failed. Only the first error is logged. If part of the response was already sent, only
    authentication and permission errors are logged. */
 void audit_rejected(struct audit_call *call, enum error error);
 /* Like audit_rejected, for a gRPC status. Does nothing for GRPC_OK. */
 void audit_rejected_grpc(struct audit_call *call, enum grpc_status status, struct bytes text);
-/* Logs one watch creation. A stream may have many. */
+/* Logs the creation of one watch. One Watch stream may create many watches. */
 void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_end, enum error error);
 
 /* ---- proposals ---- */

@@ -26,7 +26,7 @@ void audit_append_text(struct buffer *out, const char *name, struct bytes text)
     struct bytes shown = text;
     if (text.size > AUDIT_TEXT_BYTES_MAX) {
         shown.size = AUDIT_TEXT_BYTES_MAX;
-        /* don't split a character */
+        /* Don't truncate in the middle of a UTF-8 character. */
         for (int i = 0; i < 3 && (text.data[shown.size] & 0xc0) == 0x80; i++) shown.size--;
     }
     if (utf8_valid(shown)) {
@@ -54,7 +54,7 @@ void audit_append_number(struct buffer *out, const char *name, uint64_t number)
     buffer_append_decimal(out, number);
 }
 
-/* IDs are strings, because many JSON parsers round large numbers. */
+/* Writes the ID as a hexadecimal string, because many JSON parsers round large numbers. */
 static void append_id(struct buffer *out, const char *name, uint64_t id)
 {
     if (id != 0) buffer_append_format(out, ",\"%s\":\"%016" PRIx64 "\"", name, id);
@@ -98,8 +98,8 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
         audit_append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
         path.size = root - 1;
-        /* Log the "key" and "prefix" query parameters only for routes that use them. For other routes they could
-           mislead. */
+        /* Log the "key" and "prefix" query parameters only for routes that use them. Otherwise the audit line could
+           name a key that the request never accessed. */
     } else if (defaults_to_all_keys(request)) {
         audit_append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
         audit_append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
@@ -126,7 +126,8 @@ static struct bytes audit_text_of(const ProtobufCMessage *message, const Protobu
     return proto_bytes(*(const ProtobufCBinaryData *)at);
 }
 
-/* Appends the subject of a request that the server unpacks with protobuf-c. */
+/* Appends the key, name or lease that a request refers to, for request types that the server unpacks with
+   protobuf-c. */
 static void append_unpacked(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     bool is_lease = type == &etcdserverpb__lease_time_to_live_request__descriptor; /* its response may list keys */

@@ -33,7 +33,8 @@ const char *audit_action_of(const struct command *command);
 /* Appends the command's subject, such as its key. Appends nothing for a transaction. */
 void audit_append_command(struct buffer *out, const struct command *command);
 
-/* A callback that writes out a full line, and starts the next one in the same buffer. */
+/* A callback for when an audit line has reached its size limit. It writes out the line, and starts the next one in the
+   same buffer. */
 struct audit_line_breaker {
     void (*next_line)(void *user);
     void *user;
@@ -42,9 +43,10 @@ struct audit_line_breaker {
 /* The next two functions append a list of keys. If the line gets full, they end the list with the field "more", and
    continue it on a new line, which `breaker` starts. If `breaker` is NULL, they omit the rest of the list and return
    false. */
-/* Appends "keys": the keys and ranges that the transaction names, whether it uses them or not. */
+/* Appends the JSON field "keys": all keys and ranges that the transaction names, even in the branch that isn't
+   executed. */
 bool audit_append_txn(struct buffer *out, const struct txn *txn, const struct audit_line_breaker *breaker);
-/* Appends "changes": the keys that were put or deleted after the revision. */
+/* Appends the JSON field "changes": the keys that were put or deleted in revisions later than `after`. */
 bool audit_append_changes(struct buffer *out, const struct store *store, store_revision after,
                           const struct audit_line_breaker *breaker);
 

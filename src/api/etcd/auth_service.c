@@ -11,7 +11,7 @@
 #include "proto/coracle.pb-c.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* bcrypt ignores everything after this many bytes. */
+/* bcrypt uses only this many bytes of a password, so longer passwords are rejected. */
 #define PASSWORD_BYTES_MAX 72u
 
 _Static_assert((int)PERMISSION_READ_WRITE == (int)AUTHPB__PERMISSION__TYPE__READWRITE, "the numbers are etcd's");
@@ -117,8 +117,8 @@ static enum api_wait begin_change(struct etcd_call *call)
     return API_HASH_PASSWORD;
 }
 
-/* The values of call->number while changing users or roles: the change is in progress, or the caller awaits a second
-   authorization after a read barrier. */
+/* The values of call->number in a call that changes users or roles. CHANGES_USERS: the change is in progress.
+   CONFIRMS_CALLER: the caller was denied, and will be authorized again after a read barrier. */
 enum { CHANGES_USERS, CONFIRMS_CALLER };
 
 static enum error check_change(const struct etcd_call *call, bool finally)
@@ -132,7 +132,8 @@ static enum api_wait change_begin(struct etcd_call *call)
 {
     etcd_keep_message(call);
     call->number = check_change(call, false) == ERR_OK ? CHANGES_USERS : CONFIRMS_CALLER;
-    /* A denial may come from a stale copy of the users, so check again after a read barrier. */
+    /* This node's copy of the users and roles may be stale. So if the caller was denied, wait for a read barrier and
+       check again. */
     return call->number == CHANGES_USERS ? begin_change(call) : API_READ;
 }
 
@@ -196,7 +197,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         return;
     }
     const struct user *user = users_find_id(kv_users(api->kv), (uint64_t)call->number);
-    if (user == NULL) { /* the password was changed while the old one was being checked */
+    if (user == NULL) { /* the user's ID changed: the password was replaced during the check, so start over */
         call->next = API_READ;
         return;
     }
@@ -288,7 +289,7 @@ static void respond_with_names(struct etcd_call *call, const struct users_names 
     protobuf_pack(&list.base, call->out);
 }
 
-/* Lists the names, for root only. */
+/* Responds with the names of all users or all roles. Only root may list them. */
 static void auth_list_names(struct etcd_call *call, const struct users_names *names)
 {
     enum error rejected = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
@@ -371,8 +372,8 @@ static void role_get_finish(struct etcd_call *call, const struct kv_result *resu
 
 /* ---- the service ---- */
 
-/* A denied caller is authorized again after a read barrier, so a new permission takes effect on all members
-   immediately. */
+/* Declares a method that changes users or roles. A denied caller is authorized again after a read barrier, so that a
+   caller who has just become root is accepted by every member. */
 #define CHANGE(rpc, json, name)                                                                                        \
     {                                                                                                                  \
         ETCD_METHOD(etcdserverpb, "Auth/" rpc, "auth/" json, name), .decodes_by_hand = true, .begin = change_begin,    \

@@ -131,7 +131,8 @@ static void member_add_finish(struct etcd_call *call, const struct kv_result *re
     protobuf_pack(&response.base, call->out);
 }
 
-/* Proposes a change of an existing member. ID 0 is rejected here, because the log format can't represent it. */
+/* Proposes a change of an existing member. Rejects member ID 0 without proposing, because a log entry can't represent
+   that ID. */
 static enum api_wait propose_by_member_id(struct etcd_call *call, const struct member_change *change)
 {
     if (change->member.id == 0) return etcd_fail(call, ETCD_ERROR_MEMBER_NOT_FOUND);
@@ -163,7 +164,8 @@ static enum api_wait member_promote_begin(struct etcd_call *call)
 
 /* ---- the service ---- */
 
-/* Only root may change the membership. The leader enforces that (replog/cluster/membership_change.c). */
+/* Only root may change the membership. The table below still allows any caller, because the leader enforces that rule
+   (replog/cluster/membership_change.c). */
 #define MEMBER_METHOD(rpc, json, name, who, finished)                                                                  \
     {                                                                                                                  \
         ETCD_METHOD(etcdserverpb, "Cluster/" rpc, "cluster/member/" json, name),                                       \

@@ -38,7 +38,7 @@ bool etcd_may_read_locally(const struct api *api, store_revision revision)
 
 bool etcd_is_learner(const struct api *api)
 {
-    const struct replog *log = api->replog; /* api_log is too expensive for every request */
+    const struct replog *log = api->replog; /* api_log would be too expensive to call for every request */
     return configuration_is_learner(replog_members(log), replog_settings(log)->raft.self);
 }
 
@@ -52,9 +52,9 @@ bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *met
     enum error error = api_check_state(api, method->needs);
     if (error == ERR_OK) return false;
 
-    /* Only the error "no leader" tells a client that the request had no effect. But etcd's Go client permanently closes
-       its watches on that error, while it reconnects after any other UNAVAILABLE error. So bidirectional streams get a
-       different error. */
+    /* Prefer the error "no leader", because only that error tells a client that the request had no effect.
+       Bidirectional streams get another UNAVAILABLE error instead: etcd's Go client permanently closes its watches on
+       "no leader", but reconnects after the other errors. */
     if (error == ERR_DIVERGED) {
         *out = etcd_error_of(error);
     } else if (method->stream == NULL || method->one_request) {
@@ -152,7 +152,7 @@ static void trim_call_buffers(struct etcd_call *call)
 
 bool etcd_needs_auth_recheck(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
-    /* A stale copy of the users can't cause a denial for these methods. */
+    /* Methods that any user may call need no permission, so stale permissions can't cause a denial. */
     if (method->callers < ETCD_FOR_READERS_OF_ALL) return false;
     struct caller quiet_caller = *caller;
     quiet_caller.quiet = true;
@@ -169,7 +169,8 @@ static enum api_wait begin_method(struct etcd_call *call)
     if (wait == API_DONE) {
         trim_call_buffers(call);
     } else {
-        /* Saves memory: many calls may wait at once, and an unpacked request may be much larger than its encoding. */
+        /* Free the unpacked request while the call waits. Many calls may wait at once, and an unpacked request may be
+           much larger than its encoding. */
         arena_free(&call->arena);
     }
     return wait;
@@ -220,8 +221,8 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
     call->next = API_DONE;
     bool good = result->error == ERR_OK || call->ignores_error ||
                 (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
-    /* A read returns the current state of the store, so authorize it again, against the users and roles of that same
-       state. */
+    /* Users and roles may have changed while a read was waiting. The read returns the store's current state, so
+       authorize it again against the current users and roles. */
     bool reads = call->awaited_request.wait == API_READ || call->awaited_request.wait == API_LEASE_TIME;
     enum error rejected = good && reads ? etcd_check_caller(call->api, method, &call->awaited_request.caller) : ERR_OK;
     if (rejected != ERR_OK) {
@@ -245,7 +246,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
 
 size_t etcd_call_memory_bytes(const struct etcd_call *call)
 {
-    /* trim_call_buffers keeps at most one chunk */
+    /* The arena counts as one chunk, because trim_call_buffers frees all others. */
     size_t arena_bytes = call->arena.chunks != NULL ? ARENA_CHUNK_BYTES : 0;
     return sizeof *call + call->message.capacity + call->password.capacity + call->problem.capacity + arena_bytes;
 }

@@ -21,15 +21,16 @@ struct etcd_call;
 
 struct etcd_stream_kind;
 
-/* The callers that may use a method while authentication is on. The method itself checks permissions for keys later. */
+/* The callers that may use a method while authentication is on. Permissions for individual keys are checked separately,
+   by each method. */
 enum etcd_callers { ETCD_FOR_ANYBODY, ETCD_FOR_USERS, ETCD_FOR_READERS_OF_ALL, ETCD_FOR_ROOT };
 
 struct etcd_method {
     const char *path;                      /* gRPC's path: "/etcdserverpb.KV/Put" */
     const char *json_path;                 /* the gateway's path: "/v3/kv/put"; or NULL */
     const struct etcd_stream_kind *stream; /* NULL for a unary method */
-    bool one_request;                      /* with a `stream`: the client sends only one message */
-    bool one_response; /* with a `stream`: there is one response, so clients see the method as unary */
+    bool one_request;                      /* for a streaming method: the client sends only one message */
+    bool one_response; /* for a streaming method: there is one response, so clients see the method as unary */
     /* For a unary method: streams a response that is too large to build at once. */
     const struct etcd_stream_kind *large;
     bool finish_missing_lease; /* call `finish` for ERR_LEASE_NOT_FOUND, too, instead of failing the call */
@@ -72,25 +73,26 @@ struct etcd_call {
     struct bytes received;                  /* the encoded request; valid only in `begin` */
     void *request;                          /* the unpacked request; valid only in `begin` */
     struct awaited_request awaited_request; /* the operation that the call is waiting for, or last waited for */
-    enum api_wait next;                     /* set by `finish` to wait again */
+    enum api_wait next;                     /* `finish` sets this to make the call wait for another operation */
     struct buffer message;                  /* a copy of the encoded request, if `finish` needs it */
     struct buffer password;                 /* awaited_request.password points into it */
     struct arena arena;                     /* for the unpacked request, and the structs of the response */
     int64_t number;                         /* for the method's own use */
-    /* Set by the server if the connection has too much output queued. Large responses are then streamed, if
-       possible. */
+    /* Set by the server if the connection has too much output queued. A response above ETCD_SMALL_BYTES_MAX is then
+       streamed, if the method supports that. */
     bool small_only;
     bool ignores_error;      /* call `finish` even if the awaited request failed */
     bool awaits_recheck;     /* the caller was denied, and will be authorized again after a read barrier */
     bool too_large;          /* the response is too large to build in one step */
     enum grpc_status status; /* the message in `out` is valid only with GRPC_OK */
-    const char *text;        /* the error's text; static, or in `problem` */
+    const char *text;        /* the error message; a static string, or a pointer into `problem` */
     struct buffer problem;
 };
 
 /* A response up to this size is sent immediately, even on a backlogged connection. */
 #define ETCD_SMALL_BYTES_MAX 4096u
-/* Limits for a response that is built in one step. A single larger value is allowed. */
+/* A response that exceeds one of these limits is streamed instead of being built in one step. A response with only one
+   value may exceed the byte limit. */
 #define ETCD_INLINE_BYTES_MAX (1024u * 1024)
 #define ETCD_INLINE_KEYS_MAX 4096u
 #define ETCD_INLINE_WORK_MAX (ETCD_INLINE_KEYS_MAX * WORK_KEY_VISIT)
@@ -118,16 +120,16 @@ struct etcd_header etcd_header_at(const struct api *api, store_revision revision
    from a struct without a header. That works because protobuf merges concatenated messages. */
 void etcd_append_header_now(struct etcd_call *call);
 void etcd_append_header_at(struct etcd_call *call, store_revision revision);
-/* Returns true if a serializable read needs no read barrier. A barrier is needed for a revision that this member hasn't
-   applied, because the client may have seen that revision on another member. A diverged member always requires a
-   barrier, so that the read fails. */
+/* Returns true if a serializable read at `revision` needs no read barrier. It needs one if this member hasn't applied
+   that revision, because the client may have seen the revision on another member. It also needs one if this member has
+   diverged: the barrier then fails, so no wrong data is returned. */
 bool etcd_may_read_locally(const struct api *api, store_revision revision);
 enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error);
 /* Fails the call unless `error` is ERR_OK. Returns true if it failed the call. */
 bool etcd_fail_if(struct etcd_call *call, enum error error);
 enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, const char *text);
-/* Fails a call with an error that etcd only detects when applying the command. If an alarm blocks such commands, the
-   alarm's error takes precedence. */
+/* Fails a call before proposing, with an error that etcd would return only when applying the command. etcd checks its
+   alarms first. So if an alarm blocks commands of this `kind`, the alarm's error is returned instead. */
 enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind, enum etcd_error error);
 /* Returns ERR_OK if the caller may use the method, or else an error from kv/users.h. */
 enum error etcd_check_caller(const struct api *api, const struct etcd_method *method, const struct caller *caller);
@@ -151,8 +153,8 @@ void etcd_keep_message(struct etcd_call *call);
 
 /* ---- the wait queue of a lock or election (lock_election_service.c) ---- */
 
-/* Returns the record of the last waiter created before revision `created`, or NULL. The record is borrowed until the
-   store changes. */
+/* Returns the key of the newest waiter that was created before revision `created`, or NULL. The record is borrowed
+   until the store changes. */
 const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created);
 /* Returns the first waiter's record, or NULL. Borrowed until the store changes. */
 const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);

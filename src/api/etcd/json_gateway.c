@@ -58,7 +58,7 @@ static void gateway_reply(struct api_call *call, const struct buffer *message)
     buffer_free(&problem);
 }
 
-/* Streams the response to `message`, because it is too large to build in one step. */
+/* Streams the response to the request `message`, because the response is too large to build in one step. */
 static void reply_in_parts(struct api_call *call, const struct etcd_method *method, struct bytes message)
 {
     gateway_count_call(call->api, method, GRPC_OK);
@@ -114,9 +114,11 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
     return wait;
 }
 
-/* The response buffer is reused up to this capacity. It is small, because many streams are idle for a long time. */
+/* A stream keeps its response buffer between messages only up to this capacity. The limit is small, because many
+   streams are idle for a long time. */
 #define SPARE_BYTES_MAX 1024u
-/* The maximum number of etcd requests in one HTTP body. It is needed because they are all parsed without yielding. */
+/* The maximum number of etcd requests in one HTTP body. Without a limit, one body could block other clients, because
+   its requests are all parsed without yielding. */
 #define REQUESTS_MAX 10000u
 
 struct etcd_text_stream {
@@ -124,7 +126,7 @@ struct etcd_text_stream {
     const struct etcd_method *method;
     const struct etcd_text_format *format;
     struct etcd_stream *stream;
-    struct buffer response; /* the method's next message */
+    struct buffer response; /* the next response message from the streaming method, as protobuf */
     struct buffer requests; /* the HTTP request body; the part from `at` on hasn't been parsed yet */
     size_t at;
     uint32_t request_count;
@@ -185,7 +187,7 @@ static void text_stream_on_sent(void *user)
     bool good = text->in_parts ? transcode_part_to_json(text->method->response, &text->parts, response, out, &problem)
                                : text->format->write(text->method, response, out, &is_last, &problem);
     call->carrier->sent(call->carrier_user);
-    CHECK(good); /* this node encoded the message itself */
+    CHECK(good); /* the conversion can't fail, because this node encoded the message itself */
     buffer_free(&problem);
     if (text->response.capacity > SPARE_BYTES_MAX) buffer_free(&text->response);
     if (is_last) etcd_stream_finish(text->stream, GRPC_OK, "");
@@ -193,7 +195,7 @@ static void text_stream_on_sent(void *user)
 
 static void text_stream_on_announce(void *user, uint64_t size_bytes)
 {
-    (void)size_bytes; /* the size as protobuf, not as JSON */
+    (void)size_bytes; /* unused: it is the message's size as protobuf, and JSON is sent instead */
     ((struct etcd_text_stream *)user)->in_parts = true;
 }
 
@@ -317,7 +319,7 @@ enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_me
     struct etcd_text_stream *text = call->stream;
     if (method->one_request) {
         text_stream_read_request(text, body);
-        /* Limited because the entire body is parsed without yielding. */
+        /* Limit the number of JSON values, because the entire body is parsed without yielding to other clients. */
     } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) {
         etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: the JSON has too many values");
     } else {

@@ -35,20 +35,21 @@ struct etcd_text_format {
                   struct buffer *problem);
     /* Appends the error that terminates the response. */
     void (*write_error)(enum grpc_status status, struct bytes text, struct buffer *out);
-    /* Called after idle_interval without output. It may send the method a request, to trigger a response
-       (etcd_text_stream_request). If that produces no output, idle_text is written. If idle_text is NULL, nothing
-       happens when the stream is idle. */
+    /* `idle` is called when the stream has had no output for idle_interval. It may trigger a response by sending the
+       method a request (etcd_text_stream_request). If there is still no output, idle_text is written. If idle_text is
+       NULL, `idle` is never called. */
     void (*idle)(struct api_call *call);
     const char *idle_text;
     time_ns idle_interval;
 };
 
-/* The gateway's format: {"result":…} and {"error":…}, one in each line. */
+/* The format for streaming methods: one JSON object per line, either {"result":…} or {"error":…}. */
 extern const struct etcd_text_format etcd_json_lines;
 /* The format for methods with one response: that response as JSON, or the error as {"code","message"}. */
 extern const struct etcd_text_format etcd_json_object;
 
-/* Starts the method. `body` is borrowed until the function returns. Responses go to call->carrier. */
+/* Starts a streaming method with the JSON requests in `body`, which is borrowed until the function returns. Responses
+   are sent through call->carrier. */
 enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_method *method,
                                      const struct etcd_text_format *format, struct bytes body);
 /* Starts the method without a JSON body. The caller sends the requests as protobuf, with etcd_text_stream_request. */

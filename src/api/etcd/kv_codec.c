@@ -86,7 +86,7 @@ static struct etcd_header inner_header(const struct txn_response *response)
     return (struct etcd_header){.revision = response->kind == TXN_NESTED ? 0 : response->revision};
 }
 
-/* Returns the field of ResponseOp for this kind. */
+/* Returns the field number in a ResponseOp for this kind of operation. */
 static uint32_t response_field(enum txn_op_kind kind)
 {
     return (uint32_t)kind;
@@ -230,7 +230,8 @@ void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t
 
 /* ---- validating requests ---- */
 
-/* Rejects keys that the log format doesn't allow, because every member must be able to decode every entry. */
+/* Rejects an empty or oversized key before it is proposed. The log format doesn't allow such keys, and every member
+   must be able to decode every entry. */
 static enum etcd_error validate_key(struct bytes key)
 {
     if (key.size == 0) return ETCD_ERROR_EMPTY_KEY;
@@ -267,16 +268,17 @@ static enum etcd_error validate_op(const struct txn_op *op, size_t ops_max, uint
     case TXN_DELETE:
         return validate_key(op->delete.key);
     case TXN_NESTED:
-        /* Each level of nesting reduces the operation limit by at least one, so the depth limit only matters if
-           --max-txn-ops is above etcd's default. */
+        /* Each level of nesting reduces the operation limit by at least one. With the default --max-txn-ops, that limit
+           is therefore reached before TXN_DEPTH_MAX. */
         return depth + 1 < TXN_DEPTH_MAX ? validate_txn(&op->nested, ops_max, depth + 1) : ETCD_ERROR_TOO_MANY_OPS;
     default:
         return ETCD_ERROR_KEY_NOT_FOUND;
     }
 }
 
-/* The operation limit of a nested transaction is its parent's limit minus the length of the parent's longest list. The
-   checks are in etcd's order, so that a request with several errors gets the same error as from etcd. */
+/* Validates a transaction. A nested transaction gets what is left of `ops_max` after subtracting its parent's longest
+   list (compares, success or failure). The checks are in etcd's order, so that a request with several errors gets the
+   same error as from etcd. */
 static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth)
 {
     size_t largest = MAX(txn->compare_count, MAX(txn->success_count, txn->failure_count));
@@ -302,7 +304,7 @@ struct field_slot {
     size_t offset;
 };
 
-/* These tables are indexed by the fields' numbers. */
+/* These tables are indexed by protobuf field number. */
 static const struct field_slot range_slots[] = {
     [1] = {FIELD_BYTES, offsetof(struct range_request, key)},
     [2] = {FIELD_BYTES, offsetof(struct range_request, range_end)},
@@ -334,7 +336,8 @@ static const struct field_slot delete_slots[] = {
     [3] = {FIELD_FLAG, offsetof(struct delete_request, want_previous)},
 };
 
-/* Sets the fields that the message has. Returns false if it is malformed. */
+/* Decodes the message into the struct `out`, leaving absent fields unchanged. Returns false if the message is
+   malformed. */
 static bool decode_fields(struct bytes message, const struct field_slot *slots, size_t count, void *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(message);
@@ -411,7 +414,8 @@ static void replace_unknown(struct txn_compare *compare)
     bool result_known = (unsigned)compare->result <= COMPARE_NOT_EQUAL;
     if (target_known && result_known) return;
     bool holds = !result_known || compare->result == COMPARE_EQUAL;
-    /* A compare with the value of a missing key is never true, whatever the operator. */
+    /* A compare of a value is always false if the key is missing, even with an unknown operator. So in that case, the
+       replacement tests that the key exists (version > 0). */
     bool exists = !result_known && compare->target == COMPARE_VALUE;
     compare->target = COMPARE_VERSION;
     compare->result = holds ? COMPARE_GREATER : COMPARE_LESS;
@@ -440,7 +444,8 @@ static bool decode_compare(struct bytes message, struct txn_compare *out)
         bool is_operand = number >= FIRST_OPERAND && number <= LAST_OPERAND;
         if (is_operand && (number == VALUE_OPERAND ? is_bytes : is_number)) operand = field;
     }
-    /* A missing operand counts as zero, even if the operand of another target is given instead. */
+    /* Use the operand only if it belongs to the compare's target (version, value and so on). Otherwise the operand
+       counts as zero. */
     if (protobuf_field_number(&operand) == FIRST_OPERAND + (uint32_t)out->target) {
         out->number = (int64_t)operand.value;
         out->value = operand.bytes;
@@ -449,8 +454,8 @@ static bool decode_compare(struct bytes message, struct txn_compare *out)
     return !reader.failed;
 }
 
-/* The state of decoding a transaction. Validation comes afterwards, because a malformed message takes precedence over
-   other errors. */
+/* The state of decoding a transaction. The transaction is validated only after it is completely decoded, because the
+   error for a malformed message takes precedence over validation errors. */
 struct etcd_txn_decoder {
     struct arena *arena;
     uint32_t ops_max;
@@ -468,7 +473,8 @@ static bool decode_op(struct etcd_txn_decoder *decoder, struct bytes message, st
     while (protobuf_next(&reader, &field)) {
         uint32_t number = protobuf_field_number(&field);
         if (protobuf_field_type(&field) != PROTOBUF_BYTES || number < TXN_RANGE || number > TXN_NESTED) continue;
-        /* The field is repeated; protobuf would merge the two, but no encoder emits this. */
+        /* Reject a message that has the same field twice. Protobuf would merge the two values, but no real encoder
+           emits them. */
         if (out->kind == number) return false;
         out->kind = (enum txn_op_kind)number;
         request = field.bytes;
@@ -556,7 +562,7 @@ bool etcd_txn_is_serializable(const struct txn *txn)
 /* The work limit for the duplicate key check. Realistic transactions stay far below it. */
 #define DUPLICATE_CHECK_WORK_MAX (4u * WORK_STEP_MAX)
 
-/* Sorted, without duplicates. */
+/* A set of keys: sorted, without duplicates. */
 struct key_set {
     const struct bytes **keys;
     size_t count;
@@ -566,7 +572,7 @@ struct key_set {
    and none contains another. */
 struct delete_span {
     struct bytes first, end;
-    bool one; /* only the key `first` */
+    bool one; /* the delete covers only the key `first` */
 };
 
 struct span_set {
@@ -689,8 +695,8 @@ static struct span_set own_deletes(struct arena *arena, const struct txn_op *ops
     for (uint32_t i = 0; i < count; i++) {
         if (ops[i].kind != TXN_DELETE) continue;
         const struct delete_request *delete = &ops[i].delete;
-        /* Like etcd's duplicate check, this one doesn't treat a range end of "\0" as 'all keys from this one on'. Such
-           a delete therefore conflicts with nothing. */
+        /* Skip a delete whose range is empty. As in etcd's duplicate check, that includes a range end of "\0", although
+           it elsewhere means 'all keys from this one on'. Such a delete therefore conflicts with nothing. */
         if (delete->range_end.size > 0 && bytes_compare(delete->key, delete->range_end) >= 0) continue;
         struct delete_span *span = arena_alloc(arena, sizeof *span);
         *span =
@@ -702,7 +708,7 @@ static struct span_set own_deletes(struct arena *arena, const struct txn_op *ops
     return set;
 }
 
-/* Collects the keys of the puts directly in this list. Returns false if there are duplicates. */
+/* Collects the keys of the puts in `ops`, ignoring nested transactions. Returns false if there are duplicates. */
 static bool own_puts(struct arena *arena, const struct txn_op *ops, uint32_t count, struct key_set *out)
 {
     *out = (struct key_set){.keys = arena_alloc(arena, (count + 1) * sizeof out->keys[0])};
@@ -732,8 +738,9 @@ static bool collect_changed_keys(struct arena *arena, const struct txn_op *ops, 
         out->puts = key_set_union(arena, &out->puts, &then.puts);
         if (keys_conflict(&otherwise.puts, out, &then.puts)) return false;
         out->puts = key_set_union(arena, &out->puts, &otherwise.puts);
-        /* The deletes are added only now, because one branch may put a key that the other one deletes. As in etcd, a
-           delete doesn't conflict with puts before it. */
+        /* Add the nested transaction's deletes only after checking the puts of both its branches, because one branch
+           may put a key that the other one deletes. As in etcd, these deletes aren't checked against the puts of
+           earlier nested transactions. */
         out->deletes = span_set_union(arena, &out->deletes, &then.deletes);
         out->deletes = span_set_union(arena, &out->deletes, &otherwise.deletes);
     }

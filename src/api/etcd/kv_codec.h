@@ -21,13 +21,14 @@ struct etcd_header {
     raft_term term;
 };
 
-/* Writes a record as an mvccpb.KeyValue in field `number`. `keys_only` leaves out only the value. */
+/* These two functions measure and write a record as an mvccpb.KeyValue in field `number`. `keys_only` omits the value,
+   but keeps the revisions and the lease. */
 size_t etcd_kv_size(uint32_t number, const struct store_record *record, bool keys_only);
 uint8_t *etcd_put_kv(uint8_t *at, uint32_t number, const struct store_record *record, bool keys_only);
 /* Appends the record with all of its fields. */
 void etcd_append_kv(struct buffer *out, uint32_t number, const struct store_record *record);
 
-/* Writes a ResponseHeader as field 1. */
+/* These two functions measure and append a ResponseHeader as field 1. */
 size_t etcd_header_size(const struct etcd_header *header);
 void etcd_append_header(struct buffer *out, const struct etcd_header *header);
 
@@ -42,8 +43,8 @@ void etcd_append_range_part_head(struct buffer *out, size_t response_bytes);
 
 /* Appends one event of a WatchResponse: DELETE for a tombstone, otherwise PUT. `previous` may be NULL. */
 void etcd_append_event(struct buffer *out, const struct store_record *record, const struct store_record *previous);
-/* Returns the size of the longest run of complete events that fits into `bytes_max`. The first event is always
-   included. */
+/* Returns how many bytes of the encoded `events` fit into `bytes_max` without splitting an event. The first event is
+   always included, even if it is larger. */
 size_t etcd_fragment_bytes(struct bytes events, uint64_t bytes_max);
 /* Appends a WatchResponse. Its header and events are encoded already, because many watchers share them. */
 void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t watch_id, bool is_fragment,
@@ -55,8 +56,8 @@ void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t
  * or delete leave the fields that they could decode in *out.
  */
 
-/* The default of --max-txn-ops, which is the same as in etcd, and the flag's maximum. The log format has 16 bits for
-   the number of operations. */
+/* The default and the maximum of --max-txn-ops. The default is etcd's. The maximum follows from the log format, which
+   has 16 bits for the number of operations. */
 #define ETCD_TXN_OPS_MAX_DEFAULT 128u
 #define ETCD_TXN_OPS_MAX_HIGH UINT16_MAX
 
@@ -70,8 +71,9 @@ enum etcd_error etcd_read_txn(struct bytes message, uint32_t ops_max, struct are
 bool etcd_txn_is_serializable(const struct txn *txn);
 
 /*
- * etcd rejects a transaction that changes a key twice: that puts it twice, or puts and deletes it, in operations that
- * can both execute. The two branches of a transaction are exclusive, so both may put the same key. Deletes may overlap.
+ * etcd rejects a transaction that changes a key twice. That means two puts of the key, or a put and a delete, if both
+ * operations can execute. Only one branch of a transaction executes, so both branches may put the same key. Deletes may
+ * overlap.
  */
 
 enum etcd_txn_keys {

@@ -7,13 +7,14 @@
 #include "kv/quota.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The bytes that a conditional write may have in addition to one key and value: for protobuf framing, and for the
-   checkpoint key that a mirror writes in the same transaction. */
+/* A conditional write (one compare and one write) may have this many bytes in addition to its key and value. They cover
+   the protobuf framing, and the checkpoint key that `coracle mirror` writes in the same transaction. */
 #define CONDITIONAL_WRITE_BYTES_AROUND 1024u
 
 /*
  * Returns true if the transaction is essentially one compare and one write of a permitted size. Such a transaction may
- * exceed the request size limit. Otherwise a maximum-size value could be stored, but not mirrored or safely restored.
+ * exceed the request size limit. Mirroring and restoring write each key that way, so without this exception they
+ * couldn't copy a value of the maximum size.
  */
 static bool is_conditional_write(const struct txn *txn, size_t message_bytes, uint64_t value_bytes_max)
 {
@@ -43,8 +44,9 @@ static enum api_wait reject_over_limits(struct etcd_call *call)
                           "read large ranges in separate requests");
 }
 
-/* Enforces the transaction limits before proposing, because a committed transaction can't be rejected. Keys that other
-   clients add before the transaction is applied aren't counted. */
+/* Enforces the limits on a transaction's key visits and response size before proposing, because a committed transaction
+   can't be rejected. The check uses the current store, so it misses keys that are added before the transaction is
+   applied. */
 static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
 {
     if (!api_txn_exceeds_limits(call->api, &call->awaited_request.caller, txn)) return false;
@@ -185,14 +187,14 @@ static bool has_nested(const struct txn_op *ops, uint32_t count)
     return false;
 }
 
-/* Runs a read-only transaction on the local store. Returns API_READ if it needs a read barrier first. `confirmed` means
-   that the barrier has passed. */
+/* Runs a read-only transaction on the local store. Returns API_READ if it needs a read barrier first. `confirmed` is
+   true if the call has already waited for that barrier. */
 static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn *txn, bool confirmed)
 {
     struct api *api = call->api;
     audit_note_txn(call->awaited_request.caller.audit, txn);
     /* etcd proposes every transaction that has nested transactions, even a read-only one, so an active alarm may reject
-       it. Do the same. */
+       it. Coracle doesn't propose it, but checks the alarms to return the same error. */
     if (has_nested(txn->success, txn->success_count) || has_nested(txn->failure, txn->failure_count)) {
         enum error alarm = alarms_check(kv_alarms(api->kv), &(struct command){.kind = COMMAND_TXN});
         if (alarm != ERR_OK) return etcd_fail(call, etcd_error_of(alarm));
@@ -273,7 +275,7 @@ static enum api_wait compact_begin(struct etcd_call *call)
 static void compact_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
-    bool physical = call->number != 0; /* the client waits until this member has freed the memory */
+    bool physical = call->number != 0; /* if set, respond only after this member has freed the compacted versions */
     if (physical && kv_is_compacting(call->api->kv)) {
         call->next = API_YIELD;
         return;

@@ -87,7 +87,7 @@ static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_re
     response.grantedttl = found ? result->granted_ttl_s : 0;
     if (found && call->number && !add_keys(call, lease, &response)) {
         call->too_large = true;
-        arena_free(&call->arena); /* the call struct stays allocated while the response is streamed */
+        arena_free(&call->arena); /* free the key list now, because the call struct stays allocated during streaming */
         return;
     }
     etcd_append_header_now(call);
@@ -149,8 +149,8 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
 
 struct renewal {
     uint64_t lease;
-    /* The store's revision when the request arrived. The response header carries this revision, so that it is below the
-       revision of any later revocation of the lease. */
+    /* The store's revision when the request arrived. The response header carries this revision rather than the current
+       one. So if the lease is revoked after the renewal, the revocation has a higher revision than the response. */
     store_revision revision;
     int64_t ttl_s;
     bool done;
@@ -158,7 +158,8 @@ struct renewal {
 
 struct keep_alive {
     struct etcd_stream stream;
-    /* A ring buffer, indexed by the renewal's sequence number, which is also the tag of its awaited request. */
+    /* A ring buffer of the renewals in flight, indexed by their sequence numbers. A renewal's sequence number is also
+       the tag that comes back with its result. */
     struct renewal renewals[RENEWALS_MAX];
     uint64_t first, next;
     bool half_closed;
@@ -176,7 +177,8 @@ static void keep_alive_hold_or_release(struct keep_alive *keep_alive)
     bool held = keep_alive->full || keep_alive->next - keep_alive->first == RENEWALS_MAX;
     if (held == keep_alive->held) return;
     keep_alive->held = held;
-    etcd_stream_hold(&keep_alive->stream, held); /* may deliver further messages, which may pause the stream again */
+    /* Resuming may deliver buffered requests, which may pause the stream again. */
+    etcd_stream_hold(&keep_alive->stream, held);
 }
 
 static void finish_if_done(struct keep_alive *keep_alive)

@@ -67,8 +67,8 @@ static bool is_lease_suffix(struct bytes text)
     return hex_decode_number(text, &lease);
 }
 
-/* Returns the first waiter or, if `before` isn't 0, the last one created before that revision. Scans the entire
-   queue. */
+/* Returns the oldest waiter if `before` is 0. Otherwise returns the newest waiter that was created before revision
+   `before`. Scans the entire queue. */
 static const struct store_record *find_waiter_key(const struct store *store, struct bytes prefix, store_revision before)
 {
     struct buffer end = {0};
@@ -136,13 +136,14 @@ enum waiter_step { GRANT, ENTER, WAIT, CONFIRM, DONE /* the response was sent */
 struct waiter {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
-    struct watcher *own, *before; /* watch this call's key and its predecessor's key; NULL except in WAIT */
+    /* The watchers of this call's key and of its predecessor's key; NULL except in WAIT. */
+    struct watcher *own, *before;
     enum waiter_step step;
-    bool campaigns;  /* false for a Lock */
+    bool campaigns;  /* true for a Campaign call, false for a Lock call */
     bool owns_lease; /* the client gave no lease, so this call has proposed to grant one */
     bool is_unsure;  /* the put of this call's key is in flight, or its outcome is unknown */
     uint64_t lease;
-    store_revision requested; /* the store's revision before the put was proposed */
+    store_revision requested; /* the store's revision just before this call proposed the put of its key */
     store_revision entered;   /* the revision at which this call wrote the key */
     store_revision created;   /* the revision at which the key was created; 0 if not known yet */
     struct buffer prefix, key, value;
@@ -173,8 +174,8 @@ static void append_leader(const struct waiter *waiter, struct buffer *out)
     protobuf_pack(&response.base, out);
 }
 
-/* For a lock, the header's revision increases from holder to holder, so it can serve as a fencing token. For an
-   election, leader.rev does. */
+/* Tells the client that it holds the lock, or is the leader. The response has a fencing token, a number that increases
+   from holder to holder: the header's revision for a lock, and leader.rev for an election. */
 static void waiter_respond(struct waiter *waiter, store_revision revision)
 {
     waiter->step = DONE;
@@ -214,7 +215,8 @@ static bool waiter_validate(struct waiter *waiter)
     }
     const struct api *api = waiter->stream.api;
     struct caller caller = waiter->stream.caller;
-    caller.token_revision = 0; /* an auth token with an old auth revision can't start a call, but may continue one */
+    /* Skip the check for an outdated auth token, which applies only at the start of a call. */
+    caller.token_revision = 0;
     enum error rejected = wait_queue_check(api, &caller, buffer_bytes(&waiter->prefix));
     if (rejected == ERR_OK) rejected = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
     if (rejected != ERR_OK) fail_as_unknown(&waiter->stream, rejected);
@@ -237,7 +239,8 @@ static bool watch_for_delete(struct waiter *waiter, struct bytes key, struct wat
     return error == ERR_OK;
 }
 
-/* Reads the queue, and then waits, confirms or responds. */
+/* Finds this call's position in the queue. If there is a predecessor, waits for it. If there is none, responds, but
+   first confirms with a read barrier if the call had been waiting. */
 static void waiter_advance(struct waiter *waiter)
 {
     if (!waiter_validate(waiter)) return;
@@ -257,7 +260,8 @@ static void waiter_advance(struct waiter *waiter)
     }
 }
 
-/* One of the two watched keys was deleted, or its history was compacted. */
+/* Called when the call's key or its predecessor's key was deleted, or when a watcher missed events because of a
+   compaction. */
 static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                            const struct watch_delivery *delivery)
 {
@@ -307,7 +311,7 @@ static void waiter_on_enqueued(struct waiter *waiter, const struct kv_result *re
     waiter->entered = waiter->created = result->revision;
     /* If a key for this lease already existed, it keeps its position in the queue. */
     if (!txn->succeeded) waiter->created = store_record_create_revision(txn->responses[0].records[0]);
-    buffer_free(&waiter->value); /* the call may wait for days from here on */
+    buffer_free(&waiter->value); /* the value is no longer needed, and the call may now wait for days */
     waiter_count_memory(waiter);
     waiter_advance(waiter);
 }
@@ -380,8 +384,9 @@ static void queue_on_open(struct etcd_stream *stream)
     waiter->owner.deliver = queue_on_event;
 }
 
-/* Returns the command that deletes this call's key, or NULL if none is needed. If the outcome of the put is unknown,
-   the command deletes the key only if the key was created after the put was proposed, and was written exactly once. */
+/* Returns the command that removes this call's key from the queue, or NULL if none is needed. If the outcome of the
+   call's put is unknown, the key may belong to another call. The command then deletes the key only if it was created
+   after the put was proposed, and was written exactly once. */
 static struct entry *command_to_leave(const struct waiter *waiter)
 {
     if (waiter->step == DONE) return NULL;
@@ -438,8 +443,8 @@ struct observation {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
     struct watcher *watcher; /* NULL until the election's keys have first been read */
-    bool has_leader;         /* there is a leader, and the watcher is on its key */
-    /* The revision of the current leader's last proclamation that was sent to the client, or 0. */
+    bool has_leader;         /* the election has a leader, and `watcher` watches the leader's key */
+    /* The modification revision of the leader's key when it was last sent to the client, or 0. */
     store_revision last_sent;
     struct buffer prefix;
 };
@@ -470,7 +475,7 @@ static void observe_on_full(struct etcd_stream *stream)
 
 static void send_leader(struct observation *observation, const struct store_record *record, store_revision revision)
 {
-    /* After a compaction, a record that was already sent may be read again. */
+    /* Don't send the same version twice. The leader's key is read again after a compaction, and may be unchanged. */
     if (record->mod_revision == observation->last_sent) return;
     observation->last_sent = record->mod_revision;
     struct buffer *out = etcd_stream_begin(&observation->stream);
@@ -522,7 +527,7 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
         const struct store_record *record = watch_event(registry, delivery->events[i])->record;
         if (store_record_is_tombstone(record)) {
             observation->last_sent = 0;
-            read_current_leader(observation); /* reads the current state, which includes the remaining events */
+            read_current_leader(observation); /* the store already reflects the remaining events, so skip them */
             return;
         }
         send_leader(observation, record, record->mod_revision);

@@ -171,7 +171,8 @@ static enum api_wait downgrade_begin(struct etcd_call *call)
 struct hash_call {
     struct etcd_stream stream;
     struct etcd_header header;
-    /* Also serves as a HashResponse, if compact_revision and hash_revision are left at 0. */
+    /* The Hash method uses this struct, too: with compact_revision and hash_revision left at 0, it encodes as a
+       HashResponse. */
     Etcdserverpb__HashKVResponse response;
     struct kv_view view;
     struct store_cursor cursor;
@@ -209,7 +210,8 @@ static bool hash_next_batch(struct hash_call *call, const struct store *store)
     return call->cursor.done && call->at == call->record_count;
 }
 
-/* Closes the view before responding, so that a slow client doesn't block compaction. */
+/* Closes the cursor and the view that protects the revision from compaction. Called before responding, so that a slow
+   client doesn't block compaction. */
 static void close_view(struct hash_call *call)
 {
     if (!call->is_open) return;
@@ -257,7 +259,7 @@ static void begin_hash(struct hash_call *call, store_revision requested)
     etcdserverpb__hash_kvresponse__init(&call->response);
     if (stream->kind == &etcd_hash_kv) {
         call->response.compact_revision = compacted > 0 ? compacted : -1;
-        /* As in etcd, a revision below 0 is returned unchanged. */
+        /* As in etcd, a negative revision in the request is echoed in the response. */
         call->response.hash_revision = requested == 0 ? current : requested;
     }
     store_revision revision = requested > 0 ? requested : current;
@@ -318,8 +320,8 @@ struct snapshot_call {
     struct etcd_stream stream;
     struct snapshot_download *download;
     struct api_snapshot_kind kind;
-    bool is_complete;    /* only the SHA-256 is left */
-    bool client_reports; /* the client reports the backup once its file is durable (backup_status.h) */
+    bool is_complete;    /* the snapshot's data was sent; only its SHA-256 is left */
+    bool client_reports; /* the client sends a backup report itself, once its file is durable (backup_status.h) */
     uint64_t sent_bytes;
     time_ns began; /* when measuring the download speed started; 0 before that */
 };
@@ -343,8 +345,9 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     etcd_stream_sent(&call->stream);
 }
 
-/* Records the backup in the registry on behalf of etcd's tools, which send no backup report. The download doesn't wait
-   for the result, because a backup must succeed even if the cluster can't accept writes. */
+/* Proposes to record the backup in the backup registry. This is for etcd's tools, which send no backup report. The
+   download doesn't wait for the proposal's result, because a backup must succeed even if the cluster can't accept
+   writes. */
 static void record_backup(struct etcd_stream *stream)
 {
     if (!api_has_backup_registry(stream->api)) return;
@@ -420,7 +423,8 @@ static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
     uint64_t taken = call->sent_bytes > waiting ? call->sent_bytes - waiting : 0;
     time_ns time_max = SLOW_TIME_MAX + (time_ns)(taken / TAKEN_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
     if (now - call->began < time_max) return;
-    /* Unpin the snapshot now, because the call stays open until the client has read its queued output. */
+    /* Abort the slow download. Release the snapshot file now rather than when the call closes, because the call stays
+       open until the client has read its queued output. */
     stream->api->snapshots->close(call->download);
     call->download = NULL;
     etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,

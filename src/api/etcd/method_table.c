@@ -13,7 +13,8 @@ size_t etcd_method_number(const struct etcd_method *method)
 {
     size_t first = 0;
     for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
-        /* If the method precedes this table in memory, the subtraction wraps around to a huge index. */
+        /* If the method lies before this service's table in memory, the subtraction wraps around to a huge index, which
+           fails the check below. */
         size_t index = ((uintptr_t)method - (uintptr_t)services[i]->methods) / sizeof *method;
         if (index < services[i]->count) return first + index;
         first += services[i]->count;
@@ -41,7 +42,7 @@ static const struct etcd_method *find_etcd_method(bool (*is_meant)(const struct 
     return NULL;
 }
 
-/* Paths that etcd's gateway accepts in addition to those in the table. */
+/* Aliases: additional paths that etcd's JSON gateway accepts, each with the path that it stands for. */
 static const struct {
     const char *path, *meant;
 } json_aliases[] = {

@@ -45,7 +45,7 @@ struct range_call {
     struct range_scan scan;
     bool is_open; /* the view and the scan are open */
     enum phase phase;
-    uint64_t message_bytes;                            /* the size of the unary response, as measured so far */
+    uint64_t message_bytes;                            /* for a unary method: the response's size, as measured so far */
     const struct store_record *records[BATCH_RECORDS]; /* the next records from the scan */
     uint32_t at, record_count;
 };
@@ -101,7 +101,8 @@ static void open_range(struct range_call *call)
     range_call_prepare(call);
 }
 
-/* Closes the view as soon as reading is done, so that a slow client doesn't block compaction. */
+/* Ends the scan, and closes the view that protects the revision from compaction. Called as soon as reading is done, so
+   that a slow client doesn't block compaction. */
 static void close_range(struct range_call *call)
 {
     if (!call->is_open) return;
@@ -117,8 +118,8 @@ static void range_call_finish(struct range_call *call, enum grpc_status status, 
     etcd_stream_finish(&call->stream, status, text);
 }
 
-/* Checks that the caller may still read these keys. An auth token with an old auth revision can't start a call, but may
-   continue one. */
+/* Checks that the caller may still read the call's keys. Skips the check for an auth token with an outdated auth
+   revision, which applies only at the start of a call. */
 static enum error reauthorize_range(const struct range_call *call)
 {
     const struct kv *kv = call->stream.api->kv;
@@ -128,8 +129,8 @@ static enum error reauthorize_range(const struct range_call *call)
     return users_check_lease_read(kv_users(kv), &caller, store_lease_find(kv_store(kv), call->lease));
 }
 
-/* Returns the view's store. Fails the call and returns NULL if the view was compacted, or the caller has lost
-   permission. */
+/* Returns the store to read from. Fails the call and returns NULL if the call's revision was compacted, or if the
+   caller has lost permission. */
 static const struct store *range_call_store_of(struct range_call *call)
 {
     const struct store *store = kv_view_store(call->stream.api->kv, &call->view);
@@ -139,7 +140,8 @@ static const struct store *range_call_store_of(struct range_call *call)
     return NULL;
 }
 
-/* Returns the size of a lease's key as a field of the response, and writes the field unless `at` is NULL. */
+/* Returns the encoded size of one key in a LeaseTimeToLiveResponse. Also writes that key to `at`, unless `at` is
+   NULL. */
 static size_t pack_lease_key(const struct store_record *record, uint8_t *at)
 {
     ProtobufCBinaryData key = proto_binary(store_record_key(record));
@@ -161,8 +163,8 @@ static uint8_t *put_record(const struct range_call *call, uint8_t *at, const str
     return etcd_put_kv(at, 2, record, call->range.keys_only);
 }
 
-/* Selects the next batch of records: those from *first up to call->at. Reads more records from the scan if none are
-   buffered. Returns the encoded size of the batch. */
+/* Selects the next batch of records to send: call->records from index *first up to, but not including, call->at. Reads
+   more records from the scan if none are buffered. Returns the encoded size of the batch. */
 static size_t select_next_records(struct range_call *call, const struct store *store, uint32_t *first)
 {
     if (call->at == call->record_count) {
@@ -271,7 +273,8 @@ static void range_call_write(struct range_call *call, const struct store *store)
         if (bytes == 0 && !last) continue;
         if (range_call_is_stream(call)) {
             send_chunk(call, first, bytes, last);
-        } else if (bytes > 0 || tail_size(call) > 0) { /* an empty part would begin another message */
+            /* Skip an empty last part: the message is complete, so it would start a new one. */
+        } else if (bytes > 0 || tail_size(call) > 0) {
             send_part(call, first, bytes, last);
         }
         if (last) {
@@ -288,8 +291,8 @@ static void range_call_write(struct range_call *call, const struct store *store)
 
 /* ---- counting, sorting and measuring ---- */
 
-/* Starts the writing phase. Even the first records wait for a `drained` event. Otherwise many calls on one connection
-   could all queue their output at once. */
+/* Starts the writing phase. The call waits for a `drained` event even before it writes its first records. Otherwise
+   many calls on one connection could all queue their output at once. */
 static void range_call_begin_writing(struct range_call *call)
 {
     call->phase = WRITING;

@@ -42,8 +42,8 @@ bool etcd_stream_ends(const struct etcd_stream *stream)
 
 /* ---- events ---- */
 
-/* Returns true if the stream may continue. Returns false if it has finished, or if the caller is no longer authorized;
-   in that case, also fails the call. */
+/* Returns true if the stream may continue. Returns false if the stream has already finished. If the caller is no longer
+   authorized, fails the call and returns false. */
 static bool reauthorize_stream(struct etcd_stream *stream)
 {
     if (stream->finished) return false;
@@ -100,7 +100,7 @@ void etcd_stream_half_closed(struct etcd_stream *stream)
 {
     if (stream->finished) return;
     if (!stream->has_request && stream->method->one_request) {
-        etcd_stream_finish(stream, GRPC_INTERNAL, "EOF"); /* like a unary method that got no request */
+        etcd_stream_finish(stream, GRPC_INTERNAL, "EOF"); /* the same error as for a unary call without a request */
     } else if (stream->kind->half_closed != NULL) {
         stream->kind->half_closed(stream);
     }

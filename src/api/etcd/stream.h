@@ -19,7 +19,7 @@
 
 #include "api/etcd/etcd.h"
 
-/* The limit for a stream's queued output. A single larger message is allowed. */
+/* The limit for a stream's queued output. A single message may exceed it. */
 #define ETCD_STREAM_WAITING_BYTES_MAX (256u * 1024)
 
 struct etcd_stream;
@@ -29,8 +29,8 @@ struct etcd_stream_kind {
     size_t bytes; /* size of the method's zero-initialized struct, which starts with a struct etcd_stream */
     bool ends;    /* the stream is finite, so a graceful shutdown waits for it */
     void (*open)(struct etcd_stream *stream);
-    /* A message from the client, either unpacked as method->request or still encoded. Borrowed until the function
-       returns. */
+    /* Called for each message from the client. `request` gets the message unpacked as method->request; `message` gets
+       it still encoded. The message is borrowed until the function returns. */
     void (*request)(struct etcd_stream *stream, const void *request);
     void (*message)(struct etcd_stream *stream, struct bytes message);
     /* The client has finished sending, but may still read responses. */
@@ -57,15 +57,16 @@ struct etcd_stream {
     struct caller caller;  /* the user that called the method */
     bool has_request;      /* a message has arrived */
     bool awaits_recheck;   /* the caller was denied, and will be authorized again after a read barrier */
-    struct buffer message; /* the request to deliver after that read barrier */
+    struct buffer message; /* with awaits_recheck: the request, saved until the read barrier has passed */
     struct bytes received; /* the encoded message; valid only during the `request` handler */
-    bool finished;         /* nothing more may be sent, and only `close` follows */
+    bool finished;         /* nothing more may be sent; the only remaining event is `close` */
 };
 
 /* ---- for the transport (struct api_carrier) ---- */
 
-/* Opens a call of method->stream, or of method->large if the method is unary. `carrier`, the transport, is borrowed
-   until etcd_stream_free. Its functions may be called before this function returns, but only after *out is set. */
+/* Opens a stream of the kind method->stream, or method->large if the method is unary. `carrier`, the transport, is
+   borrowed until etcd_stream_free. This function may already call the carrier's functions, but sets *out before it
+   does. */
 void etcd_stream_open(struct api *api, const struct etcd_method *method, const struct caller *caller,
                       const struct api_carrier *carrier, void *carrier_user, struct etcd_stream **out);
 /* Frees the stream after the call has finished or was canceled. The transport must then cancel all of the stream's
@@ -94,8 +95,8 @@ void etcd_stream_sent(struct etcd_stream *stream);
 /* Starts a message of `size_bytes` that is too large to buffer, and is sent in several pieces. See
    api_carrier.announce. */
 void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes);
-/* Reports the method's memory usage, excluding its own struct, for the connection's memory limit. Call it after
-   significant changes. */
+/* Reports how much memory the method uses in addition to its own struct. That memory counts toward the connection's
+   memory limit. Call this function whenever the amount changes significantly. */
 void etcd_stream_report_memory(struct etcd_stream *stream, size_t bytes);
 /* Completes the call with a status. The `close` event follows later. */
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text);
@@ -103,7 +104,8 @@ void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
 /* Submits an asynchronous operation, such as a proposal or a read barrier. Each gets exactly one `result` event. Any
    number may be in flight. */
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
-/* Only during `close`: proposes a cleanup command, and takes ownership of it. No result is delivered. */
+/* Proposes a cleanup command, and takes ownership of it. Call it only from the `close` handler. No result is
+   delivered. */
 void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command);
 /* Returns the number of bytes queued for the client. */
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);

@@ -30,7 +30,7 @@ struct stream_watch {
     uint32_t share_bytes; /* the memory charged to the client in api->watch_shares */
     bool fragments;       /* large responses may be split into fragments */
     bool notifies;        /* the client requested periodic progress notifications */
-    bool sent_since_tick; /* events were sent since the last progress report was due */
+    bool sent_since_tick; /* the watch got events since the last periodic progress notification was due */
 };
 
 struct watch_stream {
@@ -39,8 +39,8 @@ struct watch_stream {
     struct hash_table watches; /* by id */
     uint32_t notifies_count;
     int64_t next_id;
-    /* The highest start_revision of the stream's watches. If start_is_unsure is set, the watch with the highest one was
-       removed, and this value is only an upper bound. */
+    /* The highest start_revision of the stream's watches. Removing the watch that has it sets start_is_unsure; the
+       value is then only an upper bound. */
     store_revision start_revision_max;
     bool start_is_unsure;
     store_revision sent_revision; /* the highest revision in a response header so far */
@@ -48,7 +48,7 @@ struct watch_stream {
     time_ns notify_at;            /* when progress notifications are next due; 0 before the first tick */
     bool full;                    /* too much output is queued for the client */
     bool held;
-    bool is_current; /* the current request has already passed a read barrier */
+    bool is_current; /* the request being handled has already waited for a read barrier */
     /* A denied create request, to be authorized again after a read barrier; empty if there is none. */
     struct buffer late;
 };
@@ -112,10 +112,11 @@ static void watch_stream_hold_or_release(struct watch_stream *stream)
     bool held = stream->full || stream->late.size > 0;
     if (held == stream->held) return;
     stream->held = held;
-    etcd_stream_hold(&stream->stream, held); /* may deliver further messages */
+    etcd_stream_hold(&stream->stream, held); /* resuming may deliver buffered requests before it returns */
 }
 
-/* Pauses a stream whose client reads too slowly, until its queue is down to half of the limit. */
+/* Pauses a stream whose client reads too slowly, until its queued output is down to half of
+   ETCD_STREAM_WAITING_BYTES_MAX. */
 static void watch_on_full(struct etcd_stream *base)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
@@ -180,8 +181,8 @@ static void watch_stream_respond(struct watch_stream *stream, const struct watch
 static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
 {
     enum etcd_error rejected = etcd_error_of(error);
-    /* Authentication was off on this node when the stream opened, so its credentials were never verified. Close the
-       stream, so that the client reconnects. */
+    /* ERR_NOT_READY means that the stream's credentials were never verified, because authentication was still off on
+       this node when the stream opened. Close the stream, so that the client reconnects and is authenticated. */
     if (error == ERR_NOT_READY) {
         etcd_stream_fail(&stream->stream, rejected);
         return;
@@ -210,8 +211,8 @@ static unsigned classes_of(const Etcdserverpb__WatchCreateRequest *request)
 
 /* ---- permissions ---- */
 
-/* Returns a number that changes whenever the auth state does. The auth revision alone doesn't change when
-   authentication is enabled. */
+/* Returns a number that changes whenever users or roles change, or authentication is switched on or off. The auth
+   revision isn't enough for that, because `auth enable` doesn't increment it. */
 static uint64_t auth_state_of(const struct users *users)
 {
     return 2 * users->revision + users->enabled;
@@ -230,8 +231,8 @@ static void reauthorize_watches(struct watch_stream *stream)
     uint64_t state = auth_state_of(kv_users(stream->stream.api->kv));
     if (state == stream->checked_users) return;
     stream->checked_users = state;
-    /* An auth token with an old auth revision can't create a watch, but may keep an existing one. The user's current
-       permissions apply. */
+    /* Check only the user's current permissions. An auth token with an outdated auth revision can't create a watch, but
+       it doesn't end an existing one. */
     struct caller caller = stream->stream.caller;
     caller.token_revision = 0;
     struct hash_cursor cursor = {0};
@@ -313,7 +314,8 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
 {
     enum error rejected =
         check_read(stream, &stream->stream.caller, proto_bytes(request->key), proto_bytes(request->range_end));
-    /* A denial may come from a stale copy of the users, so check again after a read barrier. */
+    /* This node's copy of the users and roles may be stale. So if the caller was denied, wait for a read barrier and
+       check again. */
     if (rejected == ERR_DENIED && !stream->is_current) {
         buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
         etcd_stream_report_memory(&stream->stream, stream->late.capacity);
@@ -342,15 +344,15 @@ static void watch_on_cancel(struct watch_stream *stream, int64_t id)
     watch_stream_respond(stream, &(struct watch_reply){.id = id, .canceled = true});
 }
 
-/* Returns true if a progress notification would have a lower revision than an earlier response. That happens in the
-   middle of a batch, when only some watchers have received its events. */
+/* Returns true if a progress notification would now have a lower revision than an earlier response on this stream. That
+   happens while a batch of new events has been delivered to only some of its watchers. */
 static bool is_amid_batch(const struct watch_stream *stream)
 {
     return stream->sent_revision > watch_live_revision(watch_stream_hub_of(stream));
 }
 
-/* Returns true if the watcher has received all events, and doesn't start at a later revision. Progress is reported only
-   then. */
+/* Returns true if the watcher has received all events so far, and its start revision isn't in the future. Only such a
+   watcher gets progress notifications. */
 static bool is_up_to_date(const struct watch_stream *stream, const struct stream_watch *watch)
 {
     return watcher_is_synced(watch->watcher) && !is_amid_batch(stream) &&
@@ -374,8 +376,8 @@ static bool all_are_up_to_date(struct watch_stream *stream)
     return stream->start_revision_max <= revision;
 }
 
-/* Sends a progress notification, which guarantees that all events up to its revision were sent. The store may be ahead
-   of that revision, because events are only sent at the end of the loop iteration (etcd_watch_pump). */
+/* Sends a progress notification, which guarantees that all events up to its revision were sent. That revision may be
+   lower than the store's, because new events are sent only at the end of the loop iteration (etcd_watch_pump). */
 static void respond_progress(struct watch_stream *stream, int64_t id)
 {
     watch_stream_respond(stream,
@@ -409,7 +411,8 @@ static void watch_on_request(struct etcd_stream *base, const void *unpacked)
 
 static void watch_on_result(struct etcd_stream *base, uint64_t tag, const struct kv_result *result)
 {
-    (void)tag, (void)result; /* if the read barrier failed, authorize against this node's copy of the users */
+    /* Ignore a failed read barrier: the request is then authorized against this node's copy of the users. */
+    (void)tag, (void)result;
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct buffer message = stream->late;
     stream->late = (struct buffer){0};
@@ -475,17 +478,17 @@ static const struct etcd_stream_kind etcd_watch = {.bytes = sizeof(struct watch_
 
 /* ---- events ---- */
 
-/* Returns the size limit for the events of one message: a quarter of the memory limit for all connections, because
-   events are up to three times as large as JSON. A message above that memory limit would get its connection evicted on
-   every retry. */
+/* Returns the size limit for the events of one watch response. A response that exceeded the memory limit for all
+   connections would get its connection evicted on every retry. Events grow by up to three times when they are converted
+   to JSON, so allow a quarter of that memory limit. */
 static uint64_t events_bytes_max(const struct api_host *host)
 {
     uint64_t memory = host->watch_memory_max / 4;
     return memory > 0 && memory < PROTOBUF_BYTES_MAX ? memory : PROTOBUF_BYTES_MAX;
 }
 
-/* Encodes the delivery's events into the shared message, unless that was already done for another watcher of the group.
-   Returns true if the message is complete. */
+/* Appends the delivery's events to `message`, which all watchers of the same group share (store/watch_registry.h).
+   Skips events that were already encoded for another watcher. Returns true if the message is complete. */
 static bool encode_delivery(const struct api *api, const struct watch_registry *registry,
                             const struct watch_delivery *delivery, struct etcd_watch_message *message)
 {
@@ -555,7 +558,7 @@ static void cancel_compacted_watch(struct watch_stream *stream, struct stream_wa
     watch_stream_respond(stream, &response);
 }
 
-/* Returns the number of bytes that were sent. */
+/* Passes one delivery of events to the watcher's owner. Returns the number of bytes that were sent. */
 static size_t watch_stream_deliver(struct api *api, const struct watch_registry *registry,
                                    const struct watch_delivery *delivery)
 {
@@ -570,7 +573,7 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
     reauthorize_watches(stream);
     if (watch_stream_find(stream, watch_id) != watch) return 0;
     if (stream->stream.finished) {
-        watch_owner_pause(&owner->registry); /* until the stream is closed */
+        watch_owner_pause(&owner->registry); /* the stream has finished, so deliver nothing more to it */
     } else if (delivery->compact_revision != 0) {
         cancel_compacted_watch(stream, watch, delivery->compact_revision, NULL);
     } else if (encode_delivery(api, registry, delivery, api->watch_message)) {

@@ -26,8 +26,8 @@
 /* The owner of watchers in the registry: a Watch stream, or another method that waits for changes of keys. */
 struct etcd_watch_owner {
     struct watch_owner registry;
-    /* Called by etcd_watch_pump for each delivery of events (store/watch_registry.h), and may add and remove watchers.
-       NULL for a Watch stream, whose events etcd_watch_pump sends itself. */
+    /* etcd_watch_pump calls this function for each delivery of events (store/watch_registry.h). The function may add
+       and remove watchers. It is NULL for a Watch stream, whose events etcd_watch_pump sends itself. */
     void (*deliver)(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                     const struct watch_delivery *delivery);
 };
@@ -42,8 +42,8 @@ bool etcd_watch_pump(struct api *api);
 void etcd_watch_pump_free(struct api *api);
 #define ETCD_WATCH_PUMP_BYTES_MAX (4u * 1024 * 1024)
 
-/* The encoded message that all watchers of a group share (store/watch_registry.h). Each watcher's ID is inserted
-   between `header` and `events`. */
+/* An encoded watch response. It is shared by a group of watchers that get the same events (store/watch_registry.h).
+   Each watcher's ID is inserted between `header` and `events`. */
 struct etcd_watch_message {
     uint64_t batch;
     uint32_t group;

@@ -136,8 +136,9 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
     struct buffer why = {0};
     bool serializable = false;
     if (!rest_read_flag(query, "serializable", &serializable, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
-    /* Even a serializable read needs a read barrier for a revision that this member hasn't applied, because the client
-       may have seen it on another member. A diverged member always uses the barrier, so that the read fails. */
+    /* Even a serializable read needs a read barrier if this member hasn't applied the requested revision, because the
+       client may have seen that revision on another member. A diverged member always uses the barrier: the barrier then
+       fails, so no wrong data is returned. */
     bool is_local = serializable && call->past.revision <= store_current_revision(kv_store(api->kv)) &&
                     !replog_current(api->replog)->diverged;
     return is_local ? call->finish(call, &(struct kv_result){.error = ERR_OK}) : API_READ;
@@ -151,7 +152,8 @@ static bool parse_etag(struct bytes text, const char *name, struct api_etag *tag
     tag->given = true;
     tag->any = text.size == 1 && text.data[0] == '*';
     if (tag->any && !is_second) return true;
-    /* A compressing proxy makes an ETag weak, but it still identifies the same revision. */
+    /* Accept a weak ETag (W/"7"). A compressing proxy adds that prefix, but the ETag still identifies the same
+       revision. */
     if (text.size >= 2 && memcmp(text.data, "W/", 2) == 0) text = bytes_of(text.data + 2, text.size - 2);
     bool is_quoted = text.size >= 2 && text.data[0] == '"' && text.data[text.size - 1] == '"';
     if (is_quoted) text = bytes_of(text.data + 1, text.size - 2);
@@ -168,8 +170,9 @@ static void keep_newest_etag(struct bytes text, struct api_etag *tag)
 }
 
 /*
- * Parses the ETag list of a GET request. An ETag that this server didn't issue matches nothing (RFC 9110 §13.1.2). Only
- * the highest revision in the list can match, because no client can have an ETag above the key's current revision.
+ * Parses the ETag list of a GET request. An ETag that this server didn't issue matches nothing (RFC 9110 §13.1.2).
+ * Keeps only the highest revision in the list. No client can have an ETag above the key's current revision, so a lower
+ * one can't be the match.
  */
 static void parse_etag_list(struct bytes text, struct api_etag *tag)
 {
@@ -193,7 +196,8 @@ static bool read_condition(const struct http1_request *request, struct bytes tex
     return true;
 }
 
-/* Reads both headers in one pass, because every put and get calls this function. */
+/* Finds If-Match and If-None-Match in a single pass over the headers. Speed matters, because every put and get calls
+   this function. */
 bool rest_read_condition(const struct http1_request *request, struct api_condition *out, struct buffer *why)
 {
     static const char match[] = "if-match", none_match[] = "if-none-match";

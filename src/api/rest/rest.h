@@ -9,8 +9,8 @@
 #include "base/work.h"
 #include "codec/json.h"
 
-/* A page of results ends at the client's limit (at most REST_LIMIT_MAX items), at REST_PAGE_BYTES_MAX, or once the
-   search has cost REST_SEARCH_WORK_MAX (base/work.h). */
+/* A page of results ends at the first of three limits: the client's `limit` parameter (at most REST_LIMIT_MAX items),
+   REST_PAGE_BYTES_MAX, or a search cost of REST_SEARCH_WORK_MAX (base/work.h). */
 #define REST_LIMIT_MAX 10000
 #define REST_PAGE_BYTES_MAX (1024u * 1024)
 #define REST_SEARCH_WORK_MAX (4u * WORK_STEP_MAX)
@@ -45,10 +45,11 @@ enum error rest_resolve_read_point(const struct api *api, const struct api_read_
 /* Starts a read at the revision or time in call->past. call->finish is called after a read barrier, or immediately if
    the query has serializable=true and this member has applied the revision. */
 enum api_wait rest_begin_read(struct api_call *call, struct bytes query);
-/* Parses If-Match and If-None-Match. An ETag is the key's modification revision. A write may have one ETag per header,
-   and a get any number. */
+/* Parses If-Match and If-None-Match. An ETag is the key's modification revision. In a put or delete, each header may
+   have only one ETag. In a get, it may have any number. */
 bool rest_read_condition(const struct http1_request *request, struct api_condition *out, struct buffer *why);
-/* Reads the conditions and the TTL, which any put may have. The TTL is 0 if there is none. */
+/* Reads the options of a put: the If-Match and If-None-Match headers, and the `ttl` parameter. *ttl_s is 0 if there is
+   no TTL. */
 bool rest_read_put_options(const struct http1_request *request, struct api_condition *condition, int64_t *ttl_s,
                            struct buffer *why);
 static inline bool rest_has_condition(const struct api_condition *condition)
@@ -78,8 +79,8 @@ enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct
 enum error rest_value_bytes(const struct api *api, const struct rest_fields *fields, size_t *size, struct buffer *why);
 /* Decodes the key (REST_K) or value (REST_V) into `to`, which must be large enough. Error: ERR_BAD_REQUEST. */
 enum error rest_field_fill(const struct rest_fields *fields, enum rest_field plain, uint8_t *to, struct buffer *why);
-/* Checks a value's size against the configured limit, and against the space in a log entry beside the largest key.
-   Error: ERR_TOO_LARGE. */
+/* Checks that a value is within the configured size limit, and that it fits into a log entry together with a key of the
+   maximum size. Error: ERR_TOO_LARGE. */
 enum error rest_check_value(const struct api *api, size_t size, struct buffer *why);
 
 /* Appends {"k":…,"v":…,"revision":…}. If `without_value` is set, "v" is replaced by "v_bytes", the value's size. */
@@ -99,11 +100,10 @@ enum error rest_body_reject(const char *name, const char *what, struct buffer *w
 /* Reads a nonnegative integer; 7.0 is accepted as 7. Error: ERR_BAD_REQUEST. */
 enum error rest_body_number(const json_t *value, const char *name, int64_t *out, struct buffer *why);
 
-/* A parsed JSON object with a key or value. Its strings point into the JSON object, and are valid as long as that
-   is. */
+/* The fields of a JSON object that has a key or a value. The strings are borrowed from that JSON object. */
 struct rest_item {
     struct rest_fields fields;
-    struct bytes op; /* NULL data if missing */
+    struct bytes op; /* the field "op"; its data is NULL if the field is missing */
     bool has_revision;
     store_revision revision;
 };
@@ -111,7 +111,7 @@ struct rest_item {
    Error: ERR_BAD_REQUEST. */
 enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why);
 
-/* ---- writes that may need several awaited requests ---- */
+/* ---- writes with a condition or a TTL, which may need several proposals ---- */
 
 void rest_write_free(struct rest_write *write);                 /* may be NULL */
 size_t rest_write_memory_bytes(const struct rest_write *write); /* may be NULL */

@@ -65,8 +65,9 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     struct timeline timeline;
     read_timeline(api, &timeline);
     int64_t reach = timeline_oldest_second(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
-    /* Reject a time in the future, with some slack for clock skew. Allow less slack if a clock was set back: it may
-       still be behind, so a time that seems to be slightly in the future may really be in the past. */
+    /* Reject a time in the future, with some slack for clock skew. Allow only one second of slack if the recorded
+       timestamps show that a clock was set back. That clock may still be behind, so a time that seems to be in the near
+       future may really be in the past. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
         return rest_reject(why, ERR_FUTURE_REVISION,
                            "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
@@ -90,8 +91,9 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
                            calendar_format(reach, text));
     }
 
-    /* Check that the next revision isn't dated in the future. Release 0.4 didn't record clock steps: after a leader's
-       clock had jumped forward, all later changes got that future timestamp. */
+    /* Reject the result if the revision after it is dated in the future, because that revision's real time is then
+       unknown. Release 0.4 could write such timestamps: once a leader's clock had jumped forward, all later changes got
+       that future time. */
     *out = range.first;
     int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
     if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
@@ -180,9 +182,9 @@ static void history_append_next(struct history_query *listing, store_revision re
     buffer_append_byte(&listing->body, '"');
 }
 
-/* Appends the versions of one key, newest first. Stops at the version that is visible at the compacted revision,
-   however old that version is. Still older versions may be in memory, but are omitted, because members free them at
-   different times. */
+/* Appends the versions of one key, newest first. The last one is the version that was current at the compacted
+   revision, even if it was written much earlier. Still older versions are omitted even if they are in memory, because
+   members free them at different times. */
 static void history_append_versions(struct history_query *listing, store_revision revision)
 {
     const struct store *store = kv_store(listing->kv);
@@ -294,7 +296,7 @@ enum api_wait api_audit(struct api_call *call, const struct http1_request *reque
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
     buffer_clear(&call->key);
-    buffer_append_u64(&call->key, (uint64_t)from); /* call->key doubles as scratch space */
+    buffer_append_u64(&call->key, (uint64_t)from); /* keep both revisions in call->key until finish_audit runs */
     buffer_append_u64(&call->key, (uint64_t)to);
     call->finish = finish_audit;
     return API_READ;

@@ -15,7 +15,7 @@
 #define RAW "application/octet-stream"
 #define JSON_END "}\n"
 
-/* api_call.flags: respond to a get with the raw value. */
+/* A bit of api_call.flags: respond to a get with the raw value instead of JSON. */
 #define IS_RAW 1u
 
 /* Decodes the key in the path into call->key. On failure, responds with an error and returns false. */
@@ -49,7 +49,7 @@ enum write_step { GRANT, CHANGE, REVOKE };
 struct rest_write {
     enum write_step step;
     bool deletes;
-    struct buffer value; /* kept while the lease is being granted */
+    struct buffer value; /* the value to put; kept while the lease is being granted */
     uint64_t lease;      /* 0 if there is none */
     enum error rejected; /* the error to return after the lease is revoked */
     int64_t ttl_s;
@@ -125,7 +125,8 @@ static bool is_definite_failure(enum error error)
 static enum api_wait continue_write(struct api_call *call, const struct kv_result *result)
 {
     struct rest_write *write = call->write;
-    /* Ignore a failed revoke: the lease will expire anyway. */
+    /* The write has failed, and its lease was to be revoked. Return the write's error even if the revoke failed, too:
+       the lease will expire anyway. */
     if (write->step == REVOKE) return api_fail(call, write->rejected, NULL);
     if (write->step == GRANT && result->error == ERR_OK)
         return rest_write_propose_change(call, buffer_bytes(&write->value));

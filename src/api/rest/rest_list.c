@@ -109,8 +109,9 @@ static void append_folder(struct bytes folder, struct buffer *body)
     buffer_append_string(body, ",\"folder\":true}");
 }
 
-/* Makes the next page start at `key`, or at its folder (common prefix), by setting page->stop to a string just before
-   it. No key is skipped, because all earlier keys were read. */
+/* Makes the next page start at `key`, or at the folder (common prefix) that contains it. The next page starts after
+   page->stop, so this function sets page->stop to a string that sorts before that start. No key is skipped, because all
+   earlier keys were already read. */
 static void stop_before(struct list_page *page, const struct list_query *list, struct bytes key)
 {
     struct bytes folder = folder_of(list, key), next = folder.size > 0 ? folder : key;
@@ -123,8 +124,8 @@ static void stop_before(struct list_page *page, const struct list_query *list, s
     buffer_set(stop, page->last);
 }
 
-/* Appends the items in the range [first, end), up to and including the first folder (common prefix). Then advances
-   `first` past that folder and returns true. Returns false at the end of the range or of the page. */
+/* Appends the items in the range [first, end). If it meets a folder (common prefix), it appends the folder, advances
+   `first` past the folder's keys, and returns true. Returns false at the end of the range or of the page. */
 static bool append_items(const struct store *store, const struct list_query *list, store_revision revision,
                          struct buffer *first, struct bytes end, struct list_page *page)
 {
@@ -237,7 +238,7 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
     } else if (rest_has_condition(&call->condition)) {
         error = rest_reject(&why, ERR_BAD_REQUEST, "If-Match and If-None-Match apply to a single key, not to a prefix");
     } else if (prefix.size == 0) {
-        /* Otherwise, a script with an empty variable would delete everything. */
+        /* Reject an empty prefix. Otherwise, a script with an unset variable would delete all keys. */
         buffer_append_string(&why, "\"prefix\" is missing or empty; `coracle del \"\" --prefix` deletes all keys");
         error = ERR_BAD_REQUEST;
     } else if (prefix.size > STORE_KEY_BYTES_MAX) {

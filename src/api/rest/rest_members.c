@@ -143,8 +143,8 @@ static enum api_wait reply_members(const struct api_call *call)
     return api_reply_json(call, &body);
 }
 
-/* Rejects a membership change. The error messages contain member names, so a caller who isn't root gets only a
-   permission error instead. */
+/* Rejects a membership change. A caller who isn't root gets a permission error instead of `error`, because the message
+   in `why` may reveal member names. */
 static enum api_wait rest_reject_member_change(struct api_call *call, enum error error, struct buffer *why)
 {
     enum error denied = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
@@ -250,7 +250,7 @@ enum api_wait api_member_add(struct api_call *call, const struct http1_request *
     return error == ERR_OK ? propose_member_change(call, &change) : rest_reject_member_change(call, error, &why);
 }
 
-/* Reads {"release": "0.5"}. If there is no release, this node's is used. */
+/* Reads a body like {"release": "0.5"}. If the body names no release, uses the release that this node runs. */
 static enum error read_release(const struct api *api, struct bytes text, uint32_t *out, struct buffer *why)
 {
     static const char *const names[] = {"release", NULL};

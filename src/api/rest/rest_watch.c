@@ -58,7 +58,8 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     if (response->n_events > 0) return;
     if (response->compact_revision != 0) {
         buffer_append_format(out, "event: compacted\ndata: {\"revision\":%" PRId64 "}\n", response->compact_revision);
-        write_id(response->header->revision, out); /* resume after this revision, skipping the lost events */
+        /* A client that reconnects resumes after this revision, skipping the lost events. */
+        write_id(response->header->revision, out);
         buffer_append_byte(out, '\n');
     } else if (response->cancel_reason[0] != 0) { /* the user has lost read permission */
         buffer_append_format(out, ": %s\n\n", response->cancel_reason);
@@ -84,7 +85,8 @@ static bool sse_write_message(const struct etcd_method *method, struct bytes mes
     return good;
 }
 
-/* Called only at shutdown. The client then reconnects, possibly to another node. */
+/* Writes an error as a comment line of the event stream. That happens only at shutdown. The client then reconnects,
+   possibly to another node. */
 static void write_error(enum grpc_status status, struct bytes text, struct buffer *out)
 {
     (void)status;
@@ -101,8 +103,8 @@ static void sse_send_request(struct api_call *call, const Etcdserverpb__WatchReq
     buffer_free(&packed);
 }
 
-/* Requests a progress notification, which the client receives as an event ID. That ID lets the client resume later even
-   if the watched keys haven't changed for a long time. A lagging watcher gets no notification. */
+/* Requests a progress notification, which the client receives as a new event ID. Without it, a client whose keys rarely
+   change would resume from an old revision, which may have been compacted. A lagging watcher gets no notification. */
 static void sse_request_progress(struct api_call *call)
 {
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
@@ -127,9 +129,9 @@ enum { IS_PREFIX = 1, RESUMES = 2 };
 struct watch_request {
     struct buffer key;
     struct buffer range_end;
-    store_revision from; /* 0: only new changes */
+    store_revision from; /* the first revision to send; 0 means only new changes */
     bool is_prefix;
-    bool resumes; /* resumes after Last-Event-ID */
+    bool resumes; /* the request has a Last-Event-ID header */
 };
 
 /* Returns false, with a message in `why`, if the request is invalid. */
@@ -214,7 +216,8 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
 
 static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct kv_result *result)
 {
-    (void)result; /* if the read barrier failed, authorize against this node's copy of the users */
+    /* Ignore a failed read barrier: the request is then authorized against this node's copy of the users. */
+    (void)result;
     struct watch_request request = {.key = call->key,
                                     .from = call->past.revision,
                                     .is_prefix = call->flags & IS_PREFIX,

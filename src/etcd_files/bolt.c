@@ -16,8 +16,8 @@ bool bolt_has_magic(struct bytes beginning)
            get_u32(beginning.data + BOLT_PAGE_HEADER_BYTES) == BOLT_MAGIC;
 }
 
-/* Loads the meta page at `offset`, if it is valid and newer than the one loaded so far. *transaction is the loaded
-   page's transaction id plus 1, or 0 if there is none. */
+/* Loads the meta page at `offset`, if it is valid and newer than the meta page loaded so far. *transaction tracks the
+   newest loaded page: it holds that page's transaction id plus 1, or 0 if no page has been loaded. */
 static void bolt_read_meta(struct bolt *bolt, uint64_t offset, uint64_t *transaction)
 {
     if (bolt->file.size < BOLT_META_BYTES || offset > bolt->file.size - BOLT_META_BYTES) return;
@@ -38,7 +38,8 @@ enum error bolt_open(struct bolt *bolt, struct bytes file)
     if (!bolt_has_magic(file)) return bolt_set_corrupt(bolt, 0, "not an etcd database");
     if (get_u32(file.data + 20) != BOLT_VERSION) return ERR_BAD_VERSION;
     bolt_read_meta(bolt, 0, &transaction);
-    /* The second meta page's offset is the page size. If the first meta page is invalid, try all plausible sizes. */
+    /* The second meta page starts at an offset equal to the page size. If the first meta page is invalid, the page size
+       is unknown, so try all plausible sizes. */
     for (uint64_t size = transaction > 0 ? bolt->page_bytes : 1024; size <= 65536; size *= 2) {
         bolt_read_meta(bolt, size, &transaction);
         if (transaction > 0) break;
@@ -105,7 +106,8 @@ void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struc
     *cursor = (struct bolt_cursor){.bolt = bolt, .bucket = *bucket};
 }
 
-/* Returns a view of `size` bytes at `offset` from the element. Returns false if they aren't within the page. */
+/* Sets *out to the `size` bytes that start at position `element` + `offset` in the page. Returns false if that range
+   extends beyond the page. */
 static bool bolt_page_range(struct bytes page, size_t element, uint32_t offset, uint32_t size, struct bytes *out)
 {
     if (offset > page.size - element || size > page.size - element - offset) return false;
@@ -233,7 +235,7 @@ static bool bolt_next_page_ref(struct reader *pages, struct bytes *first_key, ui
     return true;
 }
 
-/* Returns the position of the key offset field within an element. */
+/* Returns the position, within a page element, of the field that holds the key's offset (see the layout in bolt.h). */
 static size_t bolt_key_offset_field(enum bolt_page_kind kind)
 {
     return kind == BOLT_LEAF ? 4 : 0;

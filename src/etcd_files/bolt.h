@@ -93,15 +93,15 @@ struct bolt_cursor {
 };
 struct bolt_item {
     struct bytes key, value; /* views into the file */
-    const uint8_t *element;  /* for bolt_element_get */
+    const uint8_t *element;  /* the item's element in its page; pass it to bolt_element_get */
     bool is_bucket;
     struct bolt_bucket bucket;
 };
 void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struct bolt_bucket *bucket);
 /* Reads the next item into *out. Errors: ERR_NOT_FOUND if there are no more items; ERR_CORRUPT_FILE. */
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out);
-/* Returns the key and value of an element that a cursor has validated. This lets a caller store one pointer per
-   item. */
+/* Returns the key and value of a bolt_item.element that bolt_cursor_next has returned. A caller that remembers many
+   items can therefore store just that one pointer for each. */
 void bolt_element_get(const uint8_t *element, struct bytes *key, struct bytes *value);
 
 /* ---- writing sequentially ---- */
@@ -129,7 +129,8 @@ void bolt_writer_begin_writing(struct bolt_writer *writer, struct buffer *out);
 /* Adds a key to the current bucket. Returns the address at which the caller must write the value before using the
    writer again, or NULL during the first pass. */
 uint8_t *bolt_writer_put(struct bolt_writer *writer, struct bytes key, size_t value_bytes);
-/* Creates a bucket from all keys that were put since the previous bucket. */
+/* Finishes the current bucket under the name `name`. The bucket holds all keys that were put since the previous bucket
+   was finished. */
 void bolt_writer_end_bucket(struct bolt_writer *writer, const char *name);
 void bolt_writer_end(struct bolt_writer *writer);
 /* Returns the size of the file. Valid after the first pass. */

@@ -33,8 +33,9 @@
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES]);
 
-/* Verifies a backup's trailing SHA-256, and removes it from `file`. A member's own `db` file has none. Stores the
-   database's SHA-256 in `digest` (32 bytes). Error: ERR_CORRUPT_FILE, described in `text`. */
+/* If `file` ends with a SHA-256 checksum, verifies the checksum and removes it from `file`. An etcd backup has such a
+   checksum, but an etcd member's `db` file doesn't. In both cases, stores the database's SHA-256 in `digest` (32
+   bytes). Error: ERR_CORRUPT_FILE, described in `text`. */
 enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[static ERROR_TEXT_BYTES]);
 
 /* What `etcdutl snapshot status` reports: a CRC-32C of all buckets, the bytes in use, and the storage version (""

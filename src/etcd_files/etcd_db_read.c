@@ -24,10 +24,12 @@
 /* The size of a key in the bucket "key": revision, '_', sub revision. A tombstone has an additional 't'. */
 #define REVISION_BYTES 17u
 
-/* The maximum number of sub revisions that may be missing at the compaction revision; see etcd_db_importer.gaps. */
+/* The maximum number of changes (sub revisions) that etcd's compaction may have dropped from the compaction revision
+   itself. An import with more fails. See etcd_db_importer.gaps. */
 #define GAPS_MAX (1u << 20)
 
-/* The sort key of one version. Its value stays in the file until the version is emitted. */
+/* One version of a key, reduced to the fields needed for sorting. The value stays in etcd's file until the version is
+   written to the imported snapshot. */
 struct imported_version {
     const uint8_t *element;
     store_revision mod_revision;
@@ -45,8 +47,8 @@ struct etcd_db_importer {
     uint64_t chunk_count;
     struct buffer payload; /* the payload of the next chunk */
 
-    /* The data is loaded into this scratch store before it is emitted. That proves that a node can start from the
-       imported snapshot. */
+    /* A scratch store. Keys and leases are loaded into it before they are passed to `consume`, which verifies that a
+       node will be able to load the imported snapshot. */
     struct store *store;
     struct store_loader *loader;
 
@@ -56,9 +58,9 @@ struct etcd_db_importer {
     size_t version_count, version_capacity;
     struct arena version_arena;
 
-    /* The sub revisions that are missing at the compaction revision, before the last change that etcd kept there.
-       etcd's compaction may have dropped tombstones from that revision. The store requires contiguous sub revisions, so
-       a placeholder is emitted for each missing one. */
+    /* The sub revisions that are missing from the compaction revision, because etcd's compaction may drop that
+       revision's tombstones. Coracle's store requires contiguous sub revisions, so a placeholder key is emitted for
+       each gap. Sub revisions after the last one that etcd kept need no placeholder. */
     struct buffer gaps;
     struct reader gaps_left; /* the gaps that haven't been emitted yet */
     uint32_t next_at_floor;
@@ -173,8 +175,8 @@ static int compare_imported_versions(const void *a, const void *b, const void *u
     return left->sub_revision > right->sub_revision ? -1 : 1;
 }
 
-/* Call it for each change whose revision is the compaction revision, in order. Adds to importer->gaps every sub
-   revision that is missing between the previous change and this one. */
+/* Adds to importer->gaps every sub revision that is missing between the previous change and this one. Must be called,
+   in order, for each change that was made at the compaction revision. */
 static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t sub_revision)
 {
     if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
@@ -216,7 +218,8 @@ static enum error import_version(struct etcd_db_importer *importer, const struct
     return version.mod_revision == header->floor ? import_record_gaps(importer, version.sub_revision) : ERR_OK;
 }
 
-/* Emits the collected versions, once the scratch store has accepted them. */
+/* Feeds the key versions in importer->payload to the scratch store. If the store accepts them, emits them as a snapshot
+   chunk. */
 static enum error import_emit_collected(struct etcd_db_importer *importer)
 {
     enum error error = store_loader_feed(importer->loader, buffer_bytes(&importer->payload));
@@ -228,8 +231,8 @@ static enum error import_emit_if_full(struct etcd_db_importer *importer)
     return importer->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? ERR_OK : import_emit_collected(importer);
 }
 
-/* Emits the placeholders for missing sub revisions whose keys sort before the key of `next`. If `next` is NULL, emits
-   all remaining placeholders. */
+/* Emits the placeholder keys that sort before the key of `next`, or all remaining ones if `next` is NULL. Each
+   placeholder stands for a missing sub revision (see etcd_db_importer.gaps). */
 static enum error import_emit_gaps(struct etcd_db_importer *importer, const struct snapshot_item *next)
 {
     enum error error = ERR_OK;
@@ -263,8 +266,9 @@ static enum error import_emit_versions(struct etcd_db_importer *importer)
         if (is_other) {
             error = import_emit_gaps(importer, &item);
             if (error != ERR_OK) break;
-            /* If the key's lease doesn't exist, detach the key from it. Otherwise a lease granted later with the same
-               id would own the key on members that load a snapshot, but not on the other members. */
+            /* If the key's lease doesn't exist, detach the key from that lease. Otherwise the members could diverge
+               when a lease with the same id is granted later: the key would belong to the new lease only on members
+               that load a snapshot afterward. */
             if (store_lease_find(importer->store, item.lease) == NULL) item.lease = 0;
         } else {
             item.same_key = true;

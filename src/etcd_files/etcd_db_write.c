@@ -17,11 +17,11 @@
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 
-/* A step reads or writes about this many bytes, or processes this many versions. */
+/* One step of the export reads or writes about STEP_BYTES, or processes at most STEP_VERSIONS key versions. */
 #define STEP_BYTES (128u * 1024)
 #define STEP_VERSIONS 8192u
 
-/* A version's location in the snapshot file. */
+/* The location of one version of a key in the snapshot file. */
 struct exported_version {
     store_revision revision;
     uint32_t sub_revision;
@@ -46,8 +46,8 @@ struct etcd_db_writer {
     struct alarms alarms;
 
     struct arena arena;
-    /* The last version whose snapshot item included the key. Later items with same_key set omit the key and use this
-       one. */
+    /* The most recent version whose snapshot item included its key. A snapshot item with same_key set omits its key,
+       and shares the key of this version. */
     const struct exported_version *last_key;
     struct buffer key; /* a copy of the key of last_key */
     struct pointer_array {
@@ -301,7 +301,8 @@ static void export_alarms(struct etcd_db_writer *writer)
         alarm.alarm = (Etcdserverpb__AlarmType)writer->alarms.items[i].type;
         protobuf_pack(&alarm.base, &keys[i]);
     }
-    qsort(keys, count, sizeof keys[0], compare_buffers); /* encoded alarms sort differently than the structs */
+    /* Bbolt needs the keys in byte order, which differs from the order of alarms.items. */
+    qsort(keys, count, sizeof keys[0], compare_buffers);
     for (uint32_t i = 0; i < count; i++) {
         export_put(writer, buffer_bytes(&keys[i]), bytes_of(NULL, 0));
         buffer_free(&keys[i]);
@@ -369,7 +370,8 @@ static void export_leases(struct etcd_db_writer *writer)
         put_big_endian(id, get_u64(lease));
         EtcdFiles__Lease message = ETCD_FILES__LEASE__INIT;
         message.id = (int64_t)get_u64(lease);
-        message.ttl = (int64_t)(get_u64(lease + 8) & INT64_MAX); /* without the flags of store/store_leases.h */
+        /* Mask out the flag in the top bit (store/store_leases.h). */
+        message.ttl = (int64_t)(get_u64(lease + 8) & INT64_MAX);
         message.remainingttl = (int64_t)(get_u64(lease + 16) & INT64_MAX);
         export_put_message(writer, bytes_of(id, sizeof id), &message.base);
     }
@@ -434,8 +436,8 @@ static enum error export_version(struct etcd_db_writer *writer, const struct exp
     return ERR_OK;
 }
 
-/* Passes the next batch of versions to the bbolt writer. The first batch is preceded by the buckets that sort before
-   "key", and the last batch is followed by the remaining buckets. */
+/* Writes the next batch of key versions to the bbolt bucket "key". Buckets must be written in name order, so the first
+   call also writes the buckets that sort before "key", and the last call writes those that sort after it. */
 static enum error export_versions_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
                                        char *text)
 {

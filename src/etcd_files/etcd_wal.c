@@ -38,8 +38,8 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
     return ERR_OK;
 }
 
-/* etcd records both its own snapshots and those received from the leader. A received snapshot is ahead of the entries
-   read so far, and supersedes them. */
+/* Handles a snapshot record. etcd writes such a record both for a local snapshot and for one received from the leader.
+   A received snapshot has a higher index than all entries read so far, so those entries are dropped. */
 static enum error etcd_wal_add_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset,
                                         char *text)
 {
@@ -107,7 +107,8 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
     }
     if (record != NULL) wal->checksum = crc32c(wal->checksum, record->data.data, record->data.len);
     if (record == NULL || wal->checksum != record->crc) {
-        wal->torn = etcd_wal_is_torn(file, begin, *offset); /* a torn write was never acknowledged */
+        /* Ignoring a torn record is safe: etcd never acknowledged it. */
+        wal->torn = etcd_wal_is_torn(file, begin, *offset);
         return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, "corrupt record", text);
     }
 

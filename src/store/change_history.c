@@ -3,10 +3,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* Tag bit of a lazy slot, which points to an index leaf instead of a record. */
+/* This bit is set in a lazy history slot (change_history.h), which points to an index leaf instead of a record. */
 #define SLOT_LAZY 1u
-/* How many slots ahead history_prefetch reads a record, in order to prefetch the previous version of the record's
-   key. */
+/* The prefetch distance of history_prefetch, in slots. It prefetches the previous version of the record that is this
+   many slots ahead, and the record itself at twice the distance. */
 #define SLOTS_AHEAD 8u
 
 struct history_block {
@@ -18,7 +18,8 @@ static uint64_t record_cost(const struct store_record *record)
 {
     uint64_t cost = store_record_is_tombstone(record) ? store_record_bytes(record) : 0;
     const struct store_record *previous = store_record_previous(record);
-    /* A tombstone's size counts toward the cost of its own slot, not toward the slot of the key's next version. */
+    /* Add the size of the superseded version, unless it is a tombstone. A tombstone's size was already counted in its
+       own history slot. */
     if (previous && !store_record_is_tombstone(previous)) cost += store_record_bytes(previous);
     return cost;
 }
@@ -40,8 +41,8 @@ static struct store_record *slot_materialize(const uintptr_t *slot)
     return (struct store_record *)*slot;
 }
 
-/* Returns the total cost of the blocks before the slot's block. The total is only valid once the block's first slot has
-   been materialized. */
+/* Returns the total cost (bytes that compaction would release) of all blocks before the one that contains slot
+   `sequence`. If the block's first slot is lazy, it is materialized first, because that is what computes the total. */
 static uint64_t cost_before(const struct history *history, uint64_t sequence)
 {
     const struct history_block *block = history_block_of(history, sequence);
@@ -70,7 +71,8 @@ void history_free(struct history *history)
 
 static void history_append_slot(struct history *history, uintptr_t slot)
 {
-    /* Start a new block at every block boundary. The previous block may already have been popped and freed. */
+    /* Add a block whenever `end` is at a block boundary, regardless of how many blocks exist: history_pop may already
+       have freed the previous one. */
     if (history->end % HISTORY_BLOCK_SLOTS == 0) history_add_block(history);
     *history_slot(history, history->end) = slot;
     history->end++;
@@ -116,8 +118,8 @@ void history_prefetch(const struct history *history)
     if (record != NULL) __builtin_prefetch(store_record_previous(record), 1);
 }
 
-/* Returns the slot's revision without materializing tombstones. Otherwise every step of a binary search could copy the
-   keys of a leaf, up to 8 MiB. */
+/* Returns the revision of a history slot, without creating the tombstones of a lazy slot. Creating them copies all keys
+   of an index leaf, up to 8 MiB, which is too slow for each step of a binary search. */
 static store_revision slot_revision(const struct history *history, uint64_t sequence)
 {
     uintptr_t slot = *history_slot(history, sequence);
@@ -140,10 +142,10 @@ uint64_t history_after(const struct history *history, store_revision revision)
     return low;
 }
 
-/* Prepares for summing the costs of the slots in the block that contains `sequence`. Returns the slot at which to
-   start, and sets *cost to the total cost of all earlier slots. That slot is normally the block's first. If
-   history->compacted is in the same block, it is returned instead, because the records before it may have been
-   freed. */
+/* Returns the history slot from which to add up costs in order to reach slot `sequence`, and sets *cost to the total
+   cost of all slots before the returned one. The result is normally the first slot of the block that contains
+   `sequence`. If history->compacted is in that block, the result is history->compacted, because earlier records may
+   have been freed. */
 static uint64_t cost_scan_start(const struct history *history, uint64_t sequence, uint64_t *cost)
 {
     uint64_t start = sequence - sequence % HISTORY_BLOCK_SLOTS;
@@ -165,7 +167,7 @@ uint64_t history_cost_before(const struct history *history, uint64_t sequence)
 uint64_t history_first_within_budget(const struct history *history, uint64_t bytes)
 {
     if (history_cost(history) <= bytes) return history->compacted;
-    uint64_t wanted = history->cost_end - bytes; /* compacting must release at least this total cost */
+    uint64_t wanted = history->cost_end - bytes; /* the slots before the result must cost at least this much in total */
     /* Binary search for the last block whose cost_before is below `wanted`. */
     uint64_t low = history->compacted / HISTORY_BLOCK_SLOTS, high = (history->end - 1) / HISTORY_BLOCK_SLOTS;
     while (low < high) {
@@ -219,8 +221,8 @@ bool history_fill(struct history *history, const uint64_t *sequences, struct sto
         uintptr_t *slot = history_slot(history, sequences[i]);
         if (*slot != 0) return false;
         *slot = (uintptr_t)records[i];
-        /* Until history_fill_end, cost_before holds the block's own cost. This avoids a second, cache-unfriendly pass
-           over the records in history order. */
+        /* While loading, cost_before temporarily accumulates the cost of the block's own slots. history_fill_end turns
+           these sums into running totals. That avoids a second pass over the records, which would miss the cache. */
         history_block_of(history, sequences[i])->cost_before += record_cost(records[i]);
     }
     return true;

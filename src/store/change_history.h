@@ -43,16 +43,18 @@ struct history {
 
 void history_free(struct history *history);
 
-/* Appends a record. Its previous version must already be linked, because it determines the cost. */
+/* Appends a record. The record must already be linked to its previous version, because that version's size is part of
+   the new slot's cost. */
 void history_append(struct history *history, struct store_record *record);
-/* Appends `count` lazy slots for the keys of a deleted leaf. `cost` is their total cost in bytes. */
+/* Appends `count` lazy slots, which stand for the tombstones of a deleted index leaf that haven't been created yet.
+   `cost` is the number of bytes that compacting these slots would release. */
 void history_append_lazy(struct history *history, struct index_leaf *leaf, uint32_t count, uint64_t cost);
-/* Replaces a lazy slot with its tombstone. *cost is the total cost of all earlier slots, and is increased by this
-   slot's cost. */
+/* Stores the newly created tombstone `record` in the lazy slot `sequence`. On entry, *cost must be the total cost of
+   all earlier slots. This slot's cost is added to it. */
 void history_fill_lazy(struct history *history, uint64_t sequence, struct store_record *record, uint64_t *cost);
 /* Returns the record in slot `sequence`, which must be in [begin, end). */
 struct store_record *history_record(const struct history *history, uint64_t sequence);
-/* Prefetches the records of the next slots to be popped, and the versions that they superseded. */
+/* Prefetches the records that history_pop will soon remove, and the versions that those records superseded. */
 void history_prefetch(const struct history *history);
 /* Returns the first slot whose record's revision is above `revision`, or history->end if there is none. O(log n). */
 uint64_t history_after(const struct history *history, store_revision revision);
@@ -61,13 +63,15 @@ void history_compact(struct history *history, store_revision revision);
 /* Returns the total cost of all slots before `sequence`, including freed ones. `sequence` must not be below
    `compacted`. Visits the records of at most one block. */
 uint64_t history_cost_before(const struct history *history, uint64_t sequence);
-/* Returns the earliest slot, at or after history->compacted, from which the rest of the history costs at most `bytes`.
-   Takes O(log n), and visits the records of one block. */
+/* Returns the first slot that can be kept if the history may cost at most `bytes`: the slots from it to the end stay
+   within that budget. The result is at least history->compacted. Takes O(log n), and visits the records of one
+   block. */
 uint64_t history_first_within_budget(const struct history *history, uint64_t bytes);
 /* Removes the slot at `begin`, which must be below `compacted`. */
 void history_pop(struct history *history);
 
-/* Returns the cost of the slots from `compacted` to `end`. */
+/* Returns the bytes that compacting the entire history would release: the cost of the slots from `compacted` to
+   `end`. */
 static inline uint64_t history_cost(const struct history *history)
 {
     return history->cost_end - history->cost_compacted;

@@ -8,7 +8,7 @@
 
 /* The cost of one tree search, in key visits (base/work.h). */
 #define SEEK_VISITS 4u
-/* A node with fewer slots borrows from a sibling, or is merged with it. */
+/* A tree node with fewer used slots than this takes slots from a sibling, or is merged with that sibling. */
 #define LEAF_SLOTS_MIN (INDEX_LEAF_SLOTS / 4)
 #define INNER_SLOTS_MIN (INDEX_INNER_SLOTS / 4)
 _Static_assert(INNER_SLOTS_MIN >= 2, "an inner node must keep two children, so that each has a sibling");
@@ -20,7 +20,8 @@ _Static_assert(INDEX_LEAF_SLOTS <= UINT16_MAX && INDEX_INNER_SLOTS <= UINT16_MAX
 /* The value of prefix_bytes while the hints of a node aren't valid. */
 #define PREFIX_UNKNOWN UINT32_MAX
 
-/* The shortest prefix of a key that distinguishes it from the preceding key. The bytes are copied. */
+/* A separator key between two children of an inner node. When two leaves are split or rebalanced, it is created as a
+   copy of the shortest prefix of the right leaf's first key that sorts after the left leaf's last key. */
 struct separator {
     uint32_t size;
     uint8_t data[];
@@ -39,8 +40,9 @@ struct index_leaf {
 struct index_inner {
     uint32_t prefix_bytes;
     uint16_t count;
-    int32_t hints[INDEX_INNER_SLOTS];                /* hints of the separators; [0] is unused */
-    struct separator *separators[INDEX_INNER_SLOTS]; /* [0] is NULL: an ancestor holds that separator */
+    int32_t hints[INDEX_INNER_SLOTS]; /* hints of the separators; [0] is unused */
+    /* [0] is NULL: the lower bound of the first child is stored in an ancestor */
+    struct separator *separators[INDEX_INNER_SLOTS];
     void *children[INDEX_INNER_SLOTS];
     uint64_t live[INDEX_INNER_SLOTS]; /* live keys below each child */
 };
@@ -247,8 +249,8 @@ static void inner_set_prefix(struct index_inner *inner, uint32_t prefix_bytes)
     }
 }
 
-/* Returns the length of the common prefix of the two separators that bound a child. `depth` is the level of the child's
-   parent in the path. */
+/* Returns the length of the prefix that all keys in a child node must share. That is the common prefix of the two
+   separators around the child. `depth` is the level of the child's parent in the path. */
 static uint32_t prefix_of_child(const struct index_path *path, unsigned depth, unsigned child)
 {
     const struct separator *low = NULL;
@@ -280,7 +282,8 @@ static uint32_t prefix_of_child(const struct index_path *path, unsigned depth, u
 
 static void leaf_shift(struct index_leaf *left, struct index_leaf *right, int moved)
 {
-    /* Hints stay valid only if both leaves have the same prefix length. Otherwise leaf_set_prefix recomputes them. */
+    /* Hints (key_index.h) are relative to a leaf's prefix length. If the two leaves have different prefix lengths, the
+       moved hints become invalid. Mark both leaves, so that leaf_set_prefix recomputes their hints. */
     if (right->count == 0) right->prefix_bytes = left->prefix_bytes;
     if (left->prefix_bytes != right->prefix_bytes) left->prefix_bytes = right->prefix_bytes = PREFIX_UNKNOWN;
     struct index_leaf *source = moved > 0 ? right : left, *destination = moved > 0 ? left : right;
@@ -296,7 +299,8 @@ static void leaf_shift(struct index_leaf *left, struct index_leaf *right, int mo
     right->count = (uint16_t)(right->count - moved);
 }
 
-/* `between` is the parent's separator between the two nodes. It is rotated along with the slots. */
+/* Moves `moved` slots between two inner nodes, as SHIFT does. *between is the parent's separator between the two nodes.
+   It is replaced by the separator at their new boundary, or by NULL if `right` becomes empty. */
 static void inner_shift(struct index_inner *left, struct index_inner *right, int moved, struct separator **between)
 {
     if (right->count > 0) right->separators[0] = *between;
@@ -434,17 +438,17 @@ static bool leaf_spill_to_sibling(struct index *index, struct index_path *path)
     return false;
 }
 
-/* Takes one step toward freeing a slot in the path's full leaf: moves slots to a sibling, splits a node, or adds a
-   root. Invalidates the path. */
+/* Performs one step toward freeing a slot in the full leaf at `path`: moves slots to a sibling, splits a node, or adds
+   a new root. Invalidates the path. The caller seeks again, and repeats until the leaf has a free slot. */
 static void index_split_step(struct index *index, struct index_path *path)
 {
     bool right_edge = path_is_right_edge(index, path);
-    /* Don't move slots to a sibling when the new key is the largest in the tree. With ascending inserts, that would
-       only fill a sibling that gets no more keys. */
+    /* Try to move slots to a sibling instead of splitting, except if the new key is the largest in the tree. That
+       suggests ascending inserts, for which the split below already leaves the left node nearly full. */
     if (!right_edge && leaf_spill_to_sibling(index, path)) return;
 
-    /* Split top-down. Ascend from the leaf while the parent is full, and split the node that is reached, because its
-       parent has a free slot. */
+    /* A node can be split only if its parent has a free slot. So ascend from the leaf while the parent is full, and
+       split the first node whose parent isn't. If even the root is full, add a new root. */
     unsigned depth = index->height;
     while (depth > 0 && path->levels[depth - 1].inner->count == INDEX_INNER_SLOTS) depth--;
     if (depth == 0) {
@@ -461,8 +465,8 @@ static void index_split_step(struct index *index, struct index_path *path)
     unsigned at = path->levels[depth - 1].child;
     inner_insert_child(path->levels[depth - 1].inner, at + 1, right);
     unsigned slots = is_leaf ? INDEX_LEAF_SLOTS : INDEX_INNER_SLOTS;
-    /* For ascending inserts, leave the left node 7/8 full rather than half full. The rest is headroom for later
-       inserts. */
+    /* If keys are being inserted in ascending order, leave the left node 7/8 full rather than half full. Its remaining
+       eighth is headroom for out-of-order inserts. */
     unsigned moved = right_edge ? slots / 8 : slots / 2;
     shift_children(index, path, depth - 1, at, -(int)moved);
 }
@@ -482,7 +486,8 @@ static void index_remove_live(struct index *index, const struct index_path *path
     leaf_sum_subtract(&path->leaf->live, record);
 }
 
-/* Counts a key that has become live at the path. */
+/* Adds `record`, a key that has become live in the path's leaf, to the live-key totals of the leaf, its ancestors and
+   the index. */
 static void index_add_live(struct index *index, const struct index_path *path, const struct store_record *record)
 {
     index_adjust_live(index, path, 1);

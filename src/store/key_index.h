@@ -33,7 +33,8 @@
 
 #define INDEX_LEAF_SLOTS 128u
 #define INDEX_INNER_SLOTS 64u
-/* Nodes that aren't on the right edge are at least a quarter full, so 12 levels hold more keys than fit into memory. */
+/* The maximum height of the tree. Every node is at least a quarter full, except the rightmost one of each level, so 12
+   levels hold more keys than fit into memory. */
 #define INDEX_HEIGHT_MAX 12u
 
 struct index_leaf;
@@ -51,12 +52,13 @@ struct leaf_deletion;
 
 /* Callback that materializes the tombstones of a lazily deleted leaf. */
 struct tombstone_factory {
-    /* Returns a new tombstone for `record`, and advances the sub revision, sequence and cost in `deletion` for the next
-       tombstone. */
+    /* Creates the tombstone that supersedes `record`. Also advances sub_revision, sequence and cost in `deletion`, so
+       that they describe the next tombstone. */
     struct store_record *(*create)(struct leaf_deletion *deletion, struct store_record *record);
 };
 
-/* A pending deletion of all live keys of a leaf, in key order, in a single revision. */
+/* Records that all live keys of a leaf were deleted in one revision, but their tombstones haven't been created yet. The
+   tombstones get consecutive sub revisions, in key order. */
 struct leaf_deletion {
     struct tombstone_factory *factory;
     store_revision revision; /* 0 if no tombstones are pending */
@@ -106,8 +108,9 @@ void index_path_next(struct index_path *path);
    there is none. A subtree without live keys is skipped in one step, regardless of its number of tombstones. */
 struct store_record *index_path_seek_live(const struct index *index, struct index_path *path);
 
-/* Returns the totals of the path's leaf if all its live keys are at or after the path's position and below `end`. An
-   empty `end` means no upper bound. Otherwise returns totals with a count of 0. */
+/* Checks whether all live keys of the path's leaf are in the range from the path's position up to, but excluding,
+   `end`. If so, returns the leaf's totals. If not, returns totals with a count of 0. An empty `end` means no upper
+   bound. */
 struct leaf_sum index_path_leaf_sum(const struct index_path *path, struct bytes end);
 /* Deletes all live keys of the path's leaf. The path stays valid. */
 void index_delete_leaf(struct index *index, const struct index_path *path, const struct leaf_deletion *deletion);
@@ -125,7 +128,7 @@ void index_path_prefetch_value(const struct index_path *path);
 void index_replace(struct index *index, const struct index_path *path, struct store_record *record);
 /* Inserts a record. `path` must be the result of an index_seek for its key that found no match. */
 void index_insert(struct index *index, struct index_path *path, struct store_record *record);
-/* Adds a record whose key is above all others. This leaves the earlier leaves nearly full. */
+/* Adds a record whose key is greater than all keys in the index. Repeated appends leave the leaves nearly full. */
 void index_append(struct index *index, struct store_record *record);
 /* Removes the record at the path. */
 void index_remove(struct index *index, struct index_path *path);

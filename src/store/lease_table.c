@@ -10,8 +10,8 @@
 #define TABLE_CAPACITY_MIN 16u
 /* Estimated allocator overhead of a lease and its key array. */
 #define LEASE_OVERHEAD_BYTES 32u
-/* The longest probe sequence that lease_table_verify accepts. A longer one would mean that clients can force hash
-   collisions. */
+/* The longest linear-probing distance in the hash table that lease_table_verify accepts. A longer distance would
+   suggest that clients can choose lease IDs that collide. */
 #define PROBE_DISTANCE_MAX 256u
 
 /* ---- the keys of one lease ---- */
@@ -168,8 +168,8 @@ struct lease *lease_table_find(const struct lease_table *table, uint64_t id)
     return table->capacity == 0 ? NULL : table->slots[lease_slot(table, id)];
 }
 
-/* Returns the free hash slot at which to insert `id`, which must not be in the table. Unlike lease_slot, it
-   dereferences no lease. */
+/* Returns the free hash slot at which to insert `id`, which must not be in the table. This is faster than lease_slot,
+   because it doesn't read the leases in occupied slots. */
 static size_t lease_free_slot(const struct lease_table *table, uint64_t id)
 {
     size_t mask = table->capacity - 1, slot = lease_home_slot(table, id);
@@ -220,7 +220,8 @@ void lease_table_remove(struct lease_table *table, struct lease *lease)
     lease_free(lease);
 }
 
-/* Attaches, replaces or detaches a key, and updates the table's totals. Returns false if `before` isn't attached. */
+/* Attaches `after` to the lease if `before` is NULL, detaches `before` if `after` is NULL, and otherwise replaces
+   `before` by `after`. Updates the table's totals. Returns false if `before` isn't attached to the lease. */
 static bool lease_table_update_key(struct lease_table *table, struct lease *lease, const struct store_record *before,
                                    struct store_record *after)
 {
@@ -246,10 +247,11 @@ static struct lease *lease_of_record(const struct lease_table *table, const stru
 void lease_table_key_changed(struct lease_table *table, struct store_record *before, struct store_record *after)
 {
     struct lease *old = lease_of_record(table, before), *new = lease_of_record(table, after);
-    /* Fast path for a key that is overwritten under the same lease, as heartbeats do: replace the record in its
-       slot. */
+    /* Fast path for a key that is overwritten under the same lease, as a client's periodic heartbeat key is: replace
+       the record in place, instead of detaching and reattaching the key. */
     if (old != NULL && new == old && lease_table_update_key(table, old, before, after)) return;
-    /* Does nothing if the key was written before the lease was granted. */
+    /* Detach the key from its old lease. This does nothing if the key was written before that lease was granted, since
+       it was then never attached. */
     if (old != NULL) lease_table_update_key(table, old, before, NULL);
     if (old != NULL && old->is_key_bound && old->key_count == 0) buffer_append_u64(&table->keyless, old->id);
     if (new != NULL) lease_table_update_key(table, new, NULL, after);

@@ -17,7 +17,8 @@
 struct lease {
     uint64_t id;
     int64_t ttl_s; /* as granted */
-    /* Remaining TTL at the last checkpoint. 0 if there has been none since the grant or the last renewal. */
+    /* The remaining TTL in seconds, as recorded by the last lease checkpoint in the Raft log. 0 means the full TTL:
+       there has been no checkpoint since the lease was granted or last renewed. */
     int64_t remaining_s;
     struct store_record **keys; /* the keys' newest records, unordered; at most LEASE_ARRAY_KEYS_MAX */
     struct index *key_tree;     /* replaces the array `keys` once it overflows; NULL until then */
@@ -31,13 +32,14 @@ struct lease {
     bool revoke_proposed;
     bool checkpointed; /* a checkpoint with less than the full TTL has been proposed or applied */
     bool renewed : 1;  /* renewed since this member became leader */
-    /* The lease predates this member's leadership, and hasn't been renewed since. `deadline` includes a grace
-       period. */
+    /* The lease was granted before this member became leader, and hasn't been renewed since then. If this is set,
+       `deadline` includes a grace period. */
     bool inherited : 1;
     /* The next two fields are replicated. */
     bool is_key_bound; /* revoked automatically when its last key is detached */
     bool is_revoking;  /* revoked, but not all of its keys are deleted yet */
-    uint32_t owner;    /* hashed owner, for kv.lease_shares; not replicated */
+    /* Identifies the client whose lease quota (kv.lease_shares) this lease counts against; not replicated. */
+    uint32_t owner;
 };
 
 #define LEASE_ARRAY_KEYS_MAX 16u
@@ -49,8 +51,9 @@ void lease_first_keys(const struct lease *lease, uint32_t count, const struct st
 uint32_t lease_keys_between(const struct lease *lease, struct bytes key, struct bytes end);
 
 /*
- * Clients choose lease IDs, so the hash is seeded, and nothing may depend on the order of `slots`. To iterate, use
- * `leases`, whose order depends only on the sequence of grants and revokes.
+ * All leases, indexed by ID. Clients choose the IDs, so the hash function is seeded against collision attacks. The
+ * order of `slots` depends on the seed, and must never affect a result. To iterate, use `leases`, whose order depends
+ * only on the sequence of grants and revokes.
  */
 struct lease_table {
     uint64_t seed;
@@ -60,7 +63,8 @@ struct lease_table {
     size_t count;
     uint64_t key_memory_bytes; /* memory of all leases' key arrays and trees */
     uint64_t key_count;        /* keys attached to any lease */
-    /* The u64 IDs of key-bound leases that lost their last key. Some may have gained another key since. */
+    /* The IDs, as u64 values, of leases with is_key_bound set that lost their last key and are due to be revoked. Some
+       of them may have gained another key since. */
     struct buffer keyless;
 };
 

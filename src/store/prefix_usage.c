@@ -9,8 +9,8 @@ struct bytes usage_child_prefix(struct bytes key, size_t prefix_bytes, struct by
     if (separator.size == 0 || key.size < prefix_bytes) return bytes_of(NULL, 0);
     const uint8_t *found = memmem(key.data + prefix_bytes, key.size - prefix_bytes, separator.data, separator.size);
 
-    /* Charge for memmem's worst case, which compares the separator at every offset. The factor is capped at 256,
-       because glibc uses a linear-time algorithm for longer separators. */
+    /* Add memmem's worst-case cost to the work counter: a comparison of the separator at every offset. The separator's
+       length counts as at most 256, because glibc uses a linear-time algorithm for longer separators. */
     size_t searched_bytes = (found != NULL ? (size_t)(found - key.data) : key.size) - prefix_bytes;
     work_add(searched_bytes * ((separator.size < 256 ? separator.size : 256) / WORK_BYTES_PER_UNIT));
     if (found == NULL) return bytes_of(NULL, 0);
@@ -56,14 +56,16 @@ static void usage_finish_item(struct usage_scan *scan)
     scan->total.bytes += item->usage.bytes;
     scan->total.history_bytes += item->usage.history_bytes;
     scan->total.changes += item->usage.changes;
-    /* An item has size 0 if all its keys are deleted and compacted, but not freed yet. */
+    /* Don't count an item of size 0. The index can contain such an item if all its keys are deleted and compacted, but
+       not freed yet. */
     scan->item_count += usage_item_bytes(item) > 0;
     if (item->is_prefix || !scan->only_prefixes) usage_rank_item(scan, item);
     item->usage = (struct usage_counts){0};
     buffer_clear(&item->name);
 }
 
-/* Sets scan->item to the item that contains `key`, finishing the previous item if it is a different one. */
+/* Makes scan->item the item (child prefix or single key) that contains `key`. If the previous item is a different one,
+   finishes that item first. */
 static void usage_enter_item(struct usage_scan *scan, struct bytes key)
 {
     struct usage_item *item = &scan->item;
@@ -77,8 +79,9 @@ static void usage_enter_item(struct usage_scan *scan, struct bytes key)
     buffer_append(&item->name, key.data, item->is_prefix ? child.size : key.size);
 }
 
-/* Counts a key's changes from `version` back to the oldest uncompacted one, with the same rules as store_history_bytes.
-   Returns 0 when done. If work_done() reaches `work_end` first, returns the revision at which to resume. */
+/* Adds a key's uncompacted changes to the current item, from `version` back to the oldest. Their bytes are counted by
+   the same rules as in store_history_bytes. Returns 0 when done. If work_done() reaches `work_end` first, returns the
+   revision at which to resume. */
 static store_revision usage_count_changes(struct usage_scan *scan, const struct store *store,
                                           const struct store_record *version, uint64_t work_end)
 {
@@ -124,7 +127,8 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         if (!usage_key_has_prefix(key, &scan->prefix)) break;
         index_path_prefetch(&path);
         work_add_key_visits(2);
-        /* Reading a tombstone may just have created it (key_index.h), which copies the key. Charge for that work. */
+        /* Tombstones can be created lazily on first access (key_index.h), which copies the key. That may just have
+           happened, so add its cost to the work counter. */
         if (store_record_is_tombstone(record)) work_add(2 * WORK_KEY_VISIT + key.size);
         if (work_done() >= work_end || !usage_count_key(scan, store, record, work_end)) {
             buffer_set(&scan->next, key);

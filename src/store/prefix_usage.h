@@ -46,7 +46,7 @@ struct usage_scan {
     struct buffer next;     /* the key to continue from; empty at the start */
     /* If not 0, the versions of key `next` at or below this revision are still to be counted. */
     store_revision next_older;
-    uint64_t too_small_bytes; /* size of the last item evicted from `largest` */
+    uint64_t too_small_bytes; /* size of the last item evicted from `largest`; an item must be larger to be listed */
     size_t names_bytes;
 };
 

@@ -10,8 +10,8 @@
 
 /* The number of records that are read from a cursor at a time. */
 #define BATCH_RECORDS 256u
-/* To count keys at an old revision, the changes since then are inspected. If there are more changes than this, the
-   range is scanned instead. */
+/* The number of keys in a range at an old revision is derived from the current number and the changes since that
+   revision. If there are more than this many changes, the range is scanned instead. */
 #define COUNT_CHANGES_MAX 8192u
 /* The maximum number of batches in one step of range_scan_prepare. */
 #define SCAN_STEP_BATCHES 32u
@@ -29,7 +29,8 @@ bool range_has_bounds(const struct range_request *request)
     return request->mod_min != 0 || request->mod_max != 0 || request->create_min != 0 || request->create_max != 0;
 }
 
-/* Returns the effective order: if no order is given, a target other than the key sorts ascending. */
+/* Returns the sort order to apply. If the request sorts by a field other than the key but gives no order, the order is
+   ascending. */
 static enum range_order range_effective_order(const struct range_request *request)
 {
     if (request->order != RANGE_ORDER_NONE) return request->order;
@@ -47,8 +48,9 @@ bool range_is_plain(const struct range_request *request)
     return range_is_in_key_order(request) && !range_has_bounds(request);
 }
 
-/* Returns true if the request's limit is applied before sorting. As in etcd 3.7, that is the case if the request has no
-   filters and no explicit sort order, even if its sort target implies an order. */
+/* Returns true if the request's limit is applied before sorting. As in etcd 3.7, that requires that the request has no
+   revision filters, and either is in key order or gives no explicit sort order. The latter holds even if the request
+   names a field to sort by. */
 static bool range_limits_before_sort(const struct range_request *request)
 {
     bool in_key_order = request->order == RANGE_ORDER_NONE || range_is_in_key_order(request);
@@ -96,8 +98,8 @@ static int range_compare_records(const void *a, const void *b, const void *user)
     return range_effective_order(request) == RANGE_DESCENDING ? -order : order;
 }
 
-/* Copies the record that sorts first to the front, without sorting the rest. Clients that wait for a lock often request
-   only that record. */
+/* Copies the record that sorts first to result->records[0], without sorting the rest. This speeds up requests with a
+   limit of 1, which clients often send while they wait for a lock. */
 static void range_select_first(const struct range_request *request, struct range_result *result)
 {
     for (size_t i = 1; i < result->record_count; i++) {
@@ -145,7 +147,8 @@ static enum error range_collect_key(const struct store *store, const struct rang
 
 enum error range_check_revision(const struct store *store, store_revision revision)
 {
-    /* The open transaction's changes belong to the next revision, and are visible only to reads at revision 0. */
+    /* Check against the last committed revision. An open transaction's changes belong to the next revision, and can
+       only be read by passing revision 0, which means the current state. */
     if (revision > store_current_revision(store)) return ERR_FUTURE_REVISION;
     return revision > 0 && revision < store_compacted_revision(store) ? ERR_COMPACTED : ERR_OK;
 }
@@ -162,8 +165,8 @@ uint64_t range_count_changes(const struct store *store, store_revision revision)
     return changes > COUNT_CHANGES_MAX ? UINT64_MAX : changes;
 }
 
-/* Sets *created to the net number of keys created in the span since the revision, modulo 2^64. Returns false if there
-   are too many changes to inspect. */
+/* Sets *created to the number of keys created in the span after `revision`, minus the number deleted. A negative result
+   wraps modulo 2^64. Returns false if there are too many changes to inspect. */
 static bool range_count_created_since(const struct store *store, const struct range_span *span, store_revision revision,
                                       uint64_t *created)
 {
@@ -196,8 +199,9 @@ static uint64_t range_limit(const struct range_request *request)
     return request->limit > 0 ? (uint64_t)request->limit : UINT64_MAX;
 }
 
-/* Returns how many matching records must be read: the limit plus one, to detect `more`, or all of them if they have to
-   be sorted or filtered first. */
+/* Returns how many matching records must be read. Normally that is the limit plus one; the extra record shows whether
+   `more` must be set. Returns UINT64_MAX if there is no limit, or if the records must be sorted or filtered before the
+   limit applies. */
 static uint64_t range_records_needed(const struct range_request *request)
 {
     uint64_t limit = range_limit(request);
@@ -376,7 +380,7 @@ size_t range_scan_next(struct range_scan *scan, const struct store *store, const
         for (size_t i = 0; i < count; i++) __builtin_prefetch(records[i]); /* the records are scattered */
     } else {
         count = store_cursor_next(store, &scan->cursor, records, count);
-        CHECK(count > 0 || !scan->cursor.done); /* the cursor can't end before record_count */
+        CHECK(count > 0 || !scan->cursor.done); /* record_count records exist, so the cursor can't be exhausted yet */
     }
     scan->at += count;
     return count;

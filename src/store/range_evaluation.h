@@ -32,7 +32,8 @@ static inline bool range_span_is_empty(const struct range_span *span)
 struct range_result {
     /* The array is freed by range_result_free. The records are borrowed until the store changes. */
     const struct store_record **records;
-    /* If a single key was requested, `records` points to this field. So this struct must not be copied. */
+    /* Storage for the result of a single-key request. `records` then points to this field, so the struct must not be
+       copied. */
     const struct store_record *one;
     size_t record_count;
     uint64_t count;
@@ -43,8 +44,8 @@ bool range_has_bounds(const struct range_request *request);
 /* Returns ERR_COMPACTED or ERR_FUTURE_REVISION if the revision can't be read. */
 enum error range_check_revision(const struct store *store, store_revision revision);
 
-/* Returns how many later changes must be inspected to count the keys of a range at `revision`. Returns UINT64_MAX if
-   there are so many that the range is scanned instead. */
+/* Counting the keys of a range at `revision` requires inspecting every change made after that revision. Returns the
+   number of those changes, or UINT64_MAX if there are so many that the range is scanned instead. */
 uint64_t range_count_changes(const struct store *store, store_revision revision);
 
 /* Returns true if the request is *plain*: in key order and unfiltered, so that its response can be streamed from a
@@ -52,11 +53,11 @@ uint64_t range_count_changes(const struct store *store, store_revision revision)
 bool range_is_plain(const struct range_request *request);
 
 /*
- * Evaluates a request. A revision of 0 or less reads the current state, including the open transaction's changes. The
- * caller frees *out with range_result_free. Errors, which leave *out empty: ERR_COMPACTED, ERR_FUTURE_REVISION.
+ * Evaluates a range request. A revision of 0 or less reads the current state, including the open transaction's changes.
+ * The caller frees *out with range_result_free. Errors, which leave *out empty: ERR_COMPACTED, ERR_FUTURE_REVISION.
  *
- * A count takes O(log n), and a plain request O(log n + limit). A count at an old revision also visits each later
- * change or, if there are thousands, each key of the range.
+ * Counting the keys takes O(log n). An unfiltered request in key order takes O(log n + limit). At an old revision,
+ * counting also visits each later change. If there are thousands of those, it visits each key of the range instead.
  */
 enum error range_collect(const struct store *store, const struct range_request *request, struct range_result *out);
 /* Like range_collect, but fails with ERR_TOO_LARGE after about `work_max` units of work (base/work.h). This bounds how
@@ -69,10 +70,10 @@ void range_result_free(struct range_result *result);
 
 /*
  * Produces the same result as range_collect in bounded steps, for ranges of any size. The store may change between
- * steps, so the caller must pin the scan's revision (store_pin) from begin to end. Once prepared, the scan can be read
- * any number of times.
+ * steps, so the caller must pin the scan's revision (store_pin) from range_scan_begin to range_scan_end. Once
+ * range_scan_prepare has returned true, the result can be read any number of times.
  *
- * A plain request needs constant memory. Any other needs two pointers per matching record.
+ * An unfiltered request in key order needs constant memory. Any other request needs two pointers per matching record.
  */
 struct range_scan {
     struct range_request request; /* its revision is always above 0 */

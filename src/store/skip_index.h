@@ -23,10 +23,12 @@ struct skip_index {
 
 void skip_index_free(struct skip_index *skip_index);
 
-/* Returns true if the record is one of the sampled changes. */
+/* Returns true if the record belongs in the skip index. About one in SKIP_INDEX_INTERVAL records does, as chosen by a
+   seeded hash. */
 bool skip_index_selects(const struct skip_index *skip_index, const struct store_record *record);
-/* Adds the record if skip_index_selects it. The record must be newer than all versions of its key that were added so
-   far or, while a snapshot is loaded, older than all of them. */
+/* Adds the record if skip_index_selects returns true for it. A key's versions must be added in order: normally the
+   record must be newer than all added versions of its key. While a snapshot is being loaded, it must be older than all
+   of them. */
 void skip_index_add(struct skip_index *skip_index, struct store_record *record);
 /* Removes the record if skip_index_selects it. The record must be its key's oldest version in the history. */
 void skip_index_remove(struct skip_index *skip_index, const struct store_record *record);

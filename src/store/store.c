@@ -9,8 +9,8 @@
 #include "base/work.h"
 #include "store/store_internal.h"
 
-/* How many keys store_cursor_next may visit per requested record. A visited key yields no record if it doesn't exist at
-   the cursor's revision. */
+/* store_cursor_next visits at most this many keys for each record requested. The limit is needed because a key that
+   doesn't exist at the cursor's revision takes time to visit, but yields no record. */
 #define CURSOR_KEYS_PER_RECORD 8u
 /* The cost of lazily deleting a leaf, in key visits (base/work.h). */
 #define LEAF_DELETION_VISITS 8u
@@ -61,7 +61,8 @@ struct store_record *store_version_at(const struct store *store, struct store_re
     return record;
 }
 
-/* Materializes a tombstone of a lazily deleted leaf. store_delete_leaf has already added it to the store's totals. */
+/* Creates a tombstone that store_delete_leaf deferred. The store's totals aren't updated, because store_delete_leaf has
+   already counted the tombstone. */
 static struct store_record *store_create_tombstone(struct leaf_deletion *deletion, struct store_record *record)
 {
     struct store *store = CONTAINER_OF(deletion->factory, struct store, factory);
@@ -93,14 +94,16 @@ void store_free(struct store *store)
     if (!store) return;
     struct index_path path;
     struct store_record *record;
-    /* Materialize pending tombstones first, while the history and the skip index still exist. */
+    /* Visit every key once, so that all deferred tombstones (key_index.h) are created. That must happen first, because
+       creating them updates the history and the skip index. */
     index_seek(&store->index, bytes_of(NULL, 0), &path);
     while (index_path_record(&store->index, &path) != NULL) index_path_next(&path);
     index_seek(&store->index, bytes_of(NULL, 0), &path);
     for (; (record = index_path_record(&store->index, &path)) != NULL; index_path_next(&path)) {
         while (record) {
             struct store_record *previous = store_record_previous(record);
-            /* Other references may keep the record alive, so don't leave a dangling link. */
+            /* Clear the link to the previous version, which is about to be dropped. Another reference may keep this
+               record alive. */
             store_record_set_previous(record, NULL);
             record_drop(store, record);
             record = previous;
@@ -319,7 +322,8 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
     uint64_t begun = work_done();
     size_t count = 0;
     size_t keys_left = max > SIZE_MAX / CURSOR_KEYS_PER_RECORD ? SIZE_MAX : max * CURSOR_KEYS_PER_RECORD;
-    /* At the current revision, tombstones are invisible, so subtrees without live keys can be skipped. */
+    /* `now` is true if the cursor reads the current revision. A deleted key then yields no record, so index subtrees
+       without live keys can be skipped. */
     bool now = cursor->revision <= 0 || (cursor->revision == store->revision && !store->in_transaction);
     struct index_path path;
     index_seek(&store->index, buffer_bytes(&cursor->next), &path);
@@ -336,7 +340,8 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
         }
         keys_left--;
         work_add_key_visits(1);
-        /* If `now` is set, the record is known to be live. Not dereferencing it saves a cache miss. */
+        /* When reading the current revision (`now`), the record is known to be live. Skip the tombstone check in that
+           case, because reading the record would cost a cache miss. */
         const struct store_record *version = now ? record : store_version_at(store, record, cursor->revision);
         if (now || (version && !store_record_is_tombstone(version))) records[count++] = version;
     }
@@ -412,8 +417,8 @@ static bool compaction_can_release(const struct store *store, store_revision lim
     return sequence < history->compacted && history_record(history, sequence)->mod_revision <= limit;
 }
 
-/* Frees the version that `record` superseded, if it is older than revision `before`. That version must not be visible
-   at any readable revision. */
+/* Frees the version that `record` superseded, if that version is older than revision `before`. The caller ensures that
+   no readable revision still shows the superseded version. */
 static void release_superseded(struct store *store, struct store_record *record, store_revision before)
 {
     struct store_record *previous = store_record_previous(record);
@@ -428,12 +433,12 @@ static void compaction_pop_slot(struct store *store)
     struct store_record *record = history_record(&store->history, store->history.begin);
     history_pop(&store->history);
     skip_index_remove(&store->skip_index, record);
-    /* The history slot of the superseded version was removed earlier, so nothing else in the store refers to that
-       version. */
+    /* Free the version that this record superseded. Its own history slot was removed earlier, so nothing else in the
+       store refers to it. */
     release_superseded(store, record, INT64_MAX);
     if (!store_record_is_tombstone(record)) return;
     /* If the tombstone is the key's newest record, free it now. Otherwise it is freed when the history slot of the
-       key's next version is removed. #fcd8x - */
+       key's next version is removed. */
     struct index_path path;
     index_seek(&store->index, store_record_key(record), &path);
     CHECK(path.found);
@@ -446,7 +451,8 @@ static void compaction_release_slot(struct store *store)
 {
     if (store->released < store->history.begin) store->released = store->history.begin;
     struct store_record *record = history_record(&store->history, store->released++);
-    /* Keep a version that was superseded within the same revision: its slot is still in the history. */
+    /* Free the superseded version only if it is from an earlier revision. A version from the same revision must stay,
+       because its history slot still exists. */
     release_superseded(store, record, record->mod_revision);
 }
 
@@ -552,8 +558,8 @@ uint64_t store_used_bytes(const struct store *store)
 /* ---- digests ---- */
 
 #define DIGEST_FIELDS_BYTES (4u * 8u + 3u * 4u)
-/* The number of records that are prefetched together, and the bytes prefetched of each. The hardware prefetcher handles
-   the rest of a long record. */
+/* store_digest prefetches DIGEST_BATCH_RECORDS records at a time, and at most DIGEST_PREFETCH_BYTES_MAX of each. The
+   hardware prefetcher handles the rest of a long record. */
 #define DIGEST_BATCH_RECORDS 16u
 #define DIGEST_PREFETCH_BYTES_MAX 512u
 
@@ -565,7 +571,8 @@ static uint64_t digest_add_lease(uint64_t digest, const struct lease *lease)
     return random_mix(digest ^ lease->key_count);
 }
 
-/* Mixes a record into the digest. CRC-32C detects every single-bit error, and runs at memory speed. */
+/* Mixes a record into the digest. The record is hashed with CRC-32C, which detects every single-bit error and runs at
+   memory speed. */
 static uint64_t digest_add_record(uint64_t digest, const struct store *store, const struct store_record *record)
 {
     uint8_t fields[DIGEST_FIELDS_BYTES];

@@ -105,9 +105,9 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
 size_t store_history_next(const struct store *store, store_revision revision, uint64_t *position,
                           const struct store_record **records, size_t max);
 
-/* These iterate over the history backward. store_history_end returns the position after the last change at or before
-   `revision`. store_history_before returns the change before a position (borrowed), or NULL if that change is
-   compacted. Decrement the position to continue. */
+/* These iterate over the history backward. store_history_end returns the starting position: just after the last change
+   with a revision of at most `revision`. store_history_before returns the change just before `position` (borrowed), or
+   NULL if that change is compacted. To get the next older change, decrement the position. */
 uint64_t store_history_end(const struct store *store, store_revision revision);
 const struct store_record *store_history_before(const struct store *store, uint64_t position);
 /* Returns the key's last change at or before `revision`, which must be readable. The record is borrowed, and may be a
@@ -124,8 +124,8 @@ const struct store_record *store_last_change(const struct store *store, struct b
  * current one.
  */
 enum error store_compact(struct store *store, store_revision revision);
-/* Frees the memory of up to `max` compacted changes. Returns true if more can be freed now. Pinned versions are not
-   freed and don't affect the return value, so call this function again after store_unpin. No transaction may be
+/* Frees the memory of up to `max` compacted changes. Returns true if more can be freed now. Versions that a pin retains
+   aren't freed, so after store_unpin, call this function again even if it had returned false. No transaction may be
    open. */
 bool store_compact_step(struct store *store, size_t max);
 
@@ -147,15 +147,19 @@ void store_unpin(struct store *store, uint32_t pin);
  * O(1).
  */
 uint64_t store_history_bytes(const struct store *store);
-/* Returns the lowest revision at which compacting leaves at most `bytes` of history. Returns the compacted revision if
-   the history is already that small. O(log n). */
+/* Returns the lowest revision at which the store must be compacted so that store_history_bytes is at most `bytes`.
+   Returns the compacted revision if the history is already that small. O(log n). */
 store_revision store_revision_within_budget(const struct store *store, uint64_t bytes);
 /* Returns the cumulative bytes of history that have been compacted, measured like store_history_bytes. O(1). */
 uint64_t store_compacted_bytes(const struct store *store);
-/* Returns what store_compacted_bytes would be after compacting at `revision`, which must be readable. Once
-   store_compacted_bytes exceeds this value, the difference is the memory that a pin at `revision` retains. O(log n). */
+/*
+ * Returns what store_compacted_bytes would be after compacting at `revision`, which must be readable. O(log n).
+ *
+ * This measures the memory that a pin at `revision` retains: after later compactions, it is store_compacted_bytes minus
+ * this value.
+ */
 uint64_t store_compacted_bytes_at(const struct store *store, store_revision revision);
-/* Returns the bytes of the keys and values of all live versions. O(1). */
+/* Returns the total size of the keys and values that currently exist, excluding old versions. O(1). */
 uint64_t store_live_bytes(const struct store *store);
 /* Returns a counter of changes, including compacted ones. It only grows. O(1). */
 uint64_t store_change_count(const struct store *store);

@@ -16,12 +16,12 @@ struct store {
     struct tombstone_factory factory;
     struct index index;
     struct history history;
-    struct skip_index skip_index; /* samples the history's slots */
+    struct skip_index skip_index; /* speeds up finding an old version of a frequently updated key */
     struct lease_table leases;
     store_revision revision;
     store_revision compacted_revision;
-    /* A history sequence number. For all slots before max(released, history.begin), the versions that their records
-       superseded have already been freed. */
+    /* The progress of store_compact_step, as a history sequence number. For each history slot before max(released,
+       history.begin), the version that the slot's record superseded has already been freed. */
     uint64_t released;
     bool in_transaction;   /* between store_begin and store_end */
     uint32_t sub_revision; /* sub revision of the transaction's next change */
@@ -37,8 +37,9 @@ struct store {
 struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
                                       const struct store_record_numbers *numbers);
 
-/* Returns the newest version at or below `revision` in the chain that starts at `record` (may be NULL), or NULL if
-   there is none. The revision must be readable; 0 or less returns `record`. Uses the skip index for long chains. */
+/* Returns a key's newest version at or below `revision`, or NULL if there is none. The search starts at `record`, which
+   may be NULL, and follows the links to older versions. The revision must be readable. If it is 0 or less, `record`
+   itself is returned. Uses the skip index if the key has many versions. */
 struct store_record *store_version_at(const struct store *store, struct store_record *record, store_revision revision);
 
 #endif

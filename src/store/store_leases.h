@@ -14,20 +14,24 @@
 #include "store/lease_table.h"
 #include "store/store.h"
 
-/* The most keys that one revoke deletes. Larger leases are revoked in batches, to avoid blocking the event loop. */
+/* The most keys that one call of store_lease_revoke deletes. A lease with more keys is revoked in several calls, to
+   avoid blocking the event loop. */
 #define LEASE_REVOKED_KEYS_MAX 16384u
 
 /* Creates a lease. `id` must not be 0. Returns ERR_LEASE_EXISTS if it is in use. */
 enum error store_lease_grant(struct store *store, uint64_t id, int64_t ttl_s);
 /* Marks a newly granted lease as key-bound: it must be revoked when its last key is detached. */
 void store_lease_bind(struct store *store, uint64_t id);
-/* Returns the ID of a key-bound lease that has lost its last key and must be revoked, or 0 if there is none. After
-   applying each log command, call this function until it returns 0. */
+/* Returns the ID of a lease that must be revoked because it is key-bound (store_lease_bind) and has lost its last key.
+   Returns 0 if there is none. After applying each log command, call this function until it returns 0. */
 uint64_t store_lease_next_keyless(struct store *store);
-/* Deletes the lease and its keys, in key order, in one revision. If it has more than LEASE_REVOKED_KEYS_MAX keys,
-   deletes only that many and sets lease->is_revoking: the lease accepts no new keys, and must be revoked again until it
-   is gone. *deleted (may be NULL) is set to the number of deleted keys. No transaction may be open. Errors:
-   ERR_LEASE_NOT_FOUND. */
+/*
+ * Deletes the lease and its keys, in key order, in one revision. *deleted (may be NULL) is set to the number of deleted
+ * keys. No transaction may be open. Errors: ERR_LEASE_NOT_FOUND.
+ *
+ * If the lease has more than LEASE_REVOKED_KEYS_MAX keys, only that many are deleted, and the lease remains with
+ * is_revoking set. It then accepts no new keys, and the caller must repeat the revoke until the lease is gone.
+ */
 enum error store_lease_revoke(struct store *store, uint64_t id, uint64_t *deleted);
 /* Records the lease's remaining TTL in seconds; 0 means the full TTL. Does nothing if the lease doesn't exist. */
 void store_lease_checkpoint(struct store *store, uint64_t id, int64_t remaining_s);

@@ -43,8 +43,8 @@ struct store_record {
     /* If set, `tail` stores the version number and the difference mod_revision - create_revision, as 32 bits each. If
        neither this flag nor has_long_origin is set, the record is a key's first version or a tombstone. */
     uint32_t has_origin : 1;
-    /* If set, `tail` stores the version number and create_revision as 64 bits each. This replaces has_origin for a
-       record whose values don't fit into that flag's 32-bit fields. */
+    /* If set, `tail` stores the version number and create_revision as 64 bits each. It is set instead of has_origin if
+       those values don't fit into 32 bits. */
     uint32_t has_long_origin : 1;
     uint32_t has_lease : 1;
     uint8_t tail[]; /* optional fields, key, value */
@@ -103,7 +103,8 @@ static inline struct store_record *store_record_previous(const struct store_reco
     return (struct store_record *)((uintptr_t)record->previous_address * STORE_RECORD_ALIGNMENT);
 }
 
-/* Returns the record's accounted size, including STORE_RECORD_COST_BYTES. */
+/* Returns the size that the record counts for in budgets and limits: its key, its value, and
+   STORE_RECORD_COST_BYTES. */
 static inline uint64_t store_record_bytes(const struct store_record *record)
 {
     return (uint64_t)STORE_RECORD_COST_BYTES + record->key_bytes + record->value_bytes;

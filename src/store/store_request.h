@@ -51,7 +51,7 @@ struct range_request {
     enum range_order order;
     enum range_target target;
     bool keys_only, count_only;
-    bool serializable; /* may be served from local, possibly stale state; only the API reads this */
+    bool serializable; /* the read may be served from local, possibly stale state; the store ignores this field */
     store_revision mod_min, mod_max, create_min, create_max; /* 0 if there is no bound */
 };
 
@@ -107,8 +107,8 @@ struct txn_op {
     };
 };
 
-/* The maximum nesting depth of transactions, including the outermost one. etcd's limit on operations implies a similar
-   bound. */
+/* The maximum nesting depth of transactions, including the outermost one. etcd has no explicit depth limit, but its
+   limit on the number of operations per transaction implies a similar one. */
 #define TXN_DEPTH_MAX 130u
 
 #endif

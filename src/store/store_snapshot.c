@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "store/store_internal.h"
 
-/* A key that is visited may produce no output, so store_snapshot_next also limits how many keys it visits: KEYS_MIN,
-   plus one for every TARGET_BYTES_PER_KEY of its `target_bytes`. */
+/* One call of store_snapshot_next visits at most KEYS_MIN + target_bytes / TARGET_BYTES_PER_KEY keys. Limiting only its
+   output wouldn't bound its time, because a visited key may produce no output. */
 #define TARGET_BYTES_PER_KEY 64u
 #define KEYS_MIN 64u
 
@@ -69,8 +69,9 @@ void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item
     buffer_append(chunk, item->value.data, item->value.size);
 }
 
-/* Builds the placeholder key with this number (see snapshot_absent_key_is_next). The number is big-endian, so that the
-   keys sort by number. The key is short, because a snapshot may have a million placeholders. */
+/* Builds a placeholder key, whose deletion stands in for a lost change (see snapshot_absent_key_is_next). The key is a
+   zero byte followed by `number` in big-endian order, so that placeholders sort by number. It is kept short because a
+   snapshot may have a million placeholders. */
 static struct bytes absent_key(uint32_t number, uint8_t key[static ABSENT_KEY_BYTES])
 {
     key[0] = 0;
@@ -149,8 +150,8 @@ static const struct store_record *snapshot_next_version(const struct store_snaps
 {
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return NULL;
-    /* If the previous version was superseded at or before the compacted revision, it is included only if it was also
-       written at the compacted revision. */
+    /* Omit a version that compaction has made invisible: it was written before the compacted revision, and superseded
+       at or before that revision. */
     if (record->mod_revision <= writer->compacted_revision && previous->mod_revision < writer->compacted_revision) {
         return NULL;
     }
@@ -194,7 +195,8 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
     if (!writer->version && !index_path_record(&store->index, &path)) {
         writer->done = true;
     } else if (last) {
-        /* Resume at the smallest key after this one. This works even if the key is removed before the next step. */
+        /* Resume after the last key visited. Appending a zero byte gives the smallest greater key, which works even if
+           the visited key is removed before the next step. */
         buffer_set(&writer->next_key, store_record_key(last));
         buffer_append_byte(&writer->next_key, 0);
     }
@@ -229,8 +231,8 @@ void store_loader_free(struct store_loader *loader)
     mem_free(loader);
 }
 
-/* Returns true if a version chain may end with this record: it is the key's first version, or its predecessor is
-   compacted. */
+/* Returns true if this record may be its key's oldest version in the snapshot. That requires that it is the key's first
+   version, or that its predecessor is compacted. */
 static bool loader_chain_may_end(const struct store_loader *loader, const struct store_record *record)
 {
     return record->mod_revision <= loader->compacted_revision || store_record_version(record) == 1;
@@ -274,11 +276,12 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
                                            .sub_revision = item->sub_revision};
     struct store_record *record = store_record_new(store, key, item->value, &numbers);
     if (item->same_key) {
-        /* If this version was superseded at or before the compacted revision, it is valid only if it was also written
-           at the compacted revision. */
+        /* Reject a version that compaction would have removed: one that was written before the compacted revision, and
+           superseded at or before that revision. */
         bool is_retained =
             last->mod_revision > loader->compacted_revision || record->mod_revision >= loader->compacted_revision;
-        store_record_set_previous(last, record); /* link it first, so that store_free frees it on error */
+        /* Link the record before validating it, so that store_free frees it after an error. */
+        store_record_set_previous(last, record);
         if (!is_retained || !record_may_supersede(last, record)) return false;
     } else {
         index_append(&store->index, record);
@@ -367,9 +370,9 @@ static bool loader_fill_history(struct store *store, store_revision first, const
 }
 
 /*
- * Builds the history with a counting sort. Revisions from `first` on are consecutive, and so are the sub revisions of
- * each, so the number of changes per revision determines every record's slot. Returns false if there is a gap or a
- * duplicate.
+ * Builds the history, which orders the loaded records by revision, with a counting sort. From revision `first` on,
+ * revisions are consecutive, and so are the sub revisions within each revision. Counting the changes of each revision
+ * therefore gives every record's position in the history. Returns false if there is a gap or a duplicate.
  */
 static bool loader_build_history(struct store_loader *loader, store_revision first)
 {
@@ -395,7 +398,8 @@ static bool loader_build_history(struct store_loader *loader, store_revision fir
 enum error store_loader_finish(struct store_loader *loader)
 {
     struct store *store = loader->store;
-    /* A fresh store is at revision 1, which has no change. */
+    /* The history starts at the compacted revision, or at 2 if nothing was compacted: revision 1 is the empty store and
+       has no change. */
     store_revision first = loader->compacted_revision > 1 ? loader->compacted_revision : 2;
     bool valid = !loader->failed && (!loader->last || loader_chain_may_end(loader, loader->last)) &&
                  loader_build_history(loader, first);

@@ -62,10 +62,13 @@ bool snapshot_item_next(struct reader *chunk, struct snapshot_item *out);
 void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item);
 
 /*
- * The loader rejects gaps in the history. Tools that build a snapshot therefore represent a lost change as the deletion
- * of a placeholder key: a zero byte followed by a counter, *number, which starts at 0. snapshot_absent_key_is_next
- * returns true if the placeholder sorts before `next`, the next real key. If the placeholder equals that key, it
- * increments *number and returns false.
+ * The snapshot loader rejects a history with missing changes. A tool that builds a snapshot therefore represents each
+ * lost change as the deletion of a placeholder key. That key is a zero byte followed by a counter, *number, which
+ * starts at 0.
+ *
+ * Items must be written in key order. snapshot_absent_key_is_next returns true if the placeholder must be written
+ * before `next`, the next real key. If the placeholder equals that key, the function increments *number to avoid the
+ * collision, and returns false.
  */
 bool snapshot_absent_key_is_next(uint32_t *number, struct bytes next);
 void snapshot_append_absent_key(struct buffer *chunk, uint32_t number, store_revision revision, uint32_t sub_revision);
@@ -76,9 +79,10 @@ struct store_snapshot_writer {
     store_revision revision;
     store_revision compacted_revision; /* as of store_snapshot_begin */
     uint32_t pin;
-    /* The key to continue with, after `version` and the older versions of its key are written. */
+    /* The key at which writing continues. If `version` is set, the remaining versions of the previous key are written
+       first. */
     struct buffer next_key;
-    /* If the last step stopped within a key's versions, the next one of them to write. Otherwise NULL. */
+    /* The next version to write, if the last step stopped partway through one key's versions. Otherwise NULL. */
     const struct store_record *version;
     bool done;
 };

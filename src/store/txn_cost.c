@@ -11,8 +11,8 @@
 #define DELETED_KEYS_PER_VISIT 8u
 #define LEASED_KEY_VISITS 4u
 
-/* All puts in both branches of a transaction. The transaction's range operations may return the keys that these puts
-   write, although they aren't in the store yet when the cost is estimated. */
+/* All puts in both branches of a transaction. They matter for estimating the response size: a range operation of the
+   same transaction may return the keys that they write, and those keys aren't in the store yet. */
 struct own_puts {
     const struct put_request **puts; /* sorted by key */
     struct own_sum {
@@ -87,7 +87,7 @@ static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_r
         const struct store_record *batch[64];
         size_t max = left < ARRAY_COUNT(batch) ? (size_t)left : ARRAY_COUNT(batch);
         size_t count = store_cursor_next(store, &cursor, batch, max);
-        cost->visits += max; /* charge the full batch, because deleted keys are visited too */
+        cost->visits += max; /* count `max` rather than `count`, because the cursor also visits deleted keys */
         for (size_t i = 0; i < count && !request->count_only; i++)
             bytes += response_record_bytes(batch[i], with_values);
         left -= count;
@@ -155,8 +155,9 @@ static uint32_t own_puts_count_below(const struct own_puts *own, struct bytes ke
     return low;
 }
 
-/* Returns an upper bound on the bytes that the transaction's own puts add to the range's response. It includes puts
-   that are executed after the range, or that overwrite a key that was already counted. */
+/* Returns an upper bound on the bytes that puts of the same transaction add to the response of a range operation. It is
+   only a bound because it counts every put in the range, even one that runs after the range operation or overwrites an
+   existing key. */
 static uint64_t own_puts_bytes(struct txn_cost *cost, const struct range_request *request)
 {
     if (request->count_only || request->revision != 0) return 0;
@@ -224,8 +225,9 @@ bool txn_exceeds_limits(const struct store *store, const struct txn *txn)
 
 /* ---- execution cost ---- */
 
-/* Estimates the key visits of a delete. A range is deleted a leaf at a time (key_index.h), which is cheap, but keys
-   with a lease are detached from it one by one. */
+/* Estimates the cost of a delete, in key visits (base/work.h). Deleting a range is cheap per key, because whole index
+   leaves are deleted at once (key_index.h). Keys with a lease cost more, because each is detached from its lease
+   individually. */
 static uint64_t deletion_visits(const struct store *store, const struct delete_request *request)
 {
     uint64_t keys = span_visits(store, request->key, request->range_end), leased = store_leased_key_count(store);

@@ -9,21 +9,23 @@
 #include "store/store.h"
 #include "store/store_request.h"
 
-/* A transaction blocks the event loop, and its response is held in memory at once, so both its cost and its response
-   size are limited. */
+/* The maximum size of a transaction's response. It is limited because the whole response is held in memory at once. A
+   transaction also blocks the event loop, so its cost is limited as well (TXN_VISITS_MAX). */
 #define TXN_RESPONSE_BYTES_MAX (16u * 1024 * 1024)
-/* When a response is checked against TXN_RESPONSE_BYTES_MAX, each value counts as at most this many bytes. A response
-   can therefore hold one or two values of any size. Larger values exist only if --max-request-bytes was raised. */
+/* When a response is checked against TXN_RESPONSE_BYTES_MAX, each value counts as at most this many bytes. This cap
+   lets a response hold up to two values of any size. Values above the cap exist only if --max-request-bytes was
+   raised. */
 #define TXN_RESPONSE_VALUE_BYTES_COUNTED (7u * 1024 * 1024)
 static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 {
     return value_bytes < TXN_RESPONSE_VALUE_BYTES_COUNTED ? value_bytes : TXN_RESPONSE_VALUE_BYTES_COUNTED;
 }
-/* A transaction whose compares need more than this many key visits (txn_compare_visits) is rejected when it is applied.
-   All members must reach the same decision, so changing this value changes the log format. */
+/* A transaction whose compares need more than this many key visits (txn_compare_visits) is rejected when it is
+   applied. All members must reach the same decision, so this value can't change without breaking compatibility
+   between releases. */
 #define TXN_VISITS_MAX 200000u
-/* The limit on the work (base/work.h) that a transaction's range operations may do. Exceeding it affects only the
-   response, not the store, so this value isn't part of the log format. */
+/* The limit on the work (base/work.h) that a transaction's range operations may do. Exceeding it only makes the
+   response fail, and the writes are still applied. So unlike TXN_VISITS_MAX, this value may differ between releases. */
 #define TXN_WORK_MAX ((uint64_t)TXN_VISITS_MAX * WORK_KEY_VISIT)
 
 /*
@@ -38,8 +40,9 @@ bool txn_exceeds_limits(const struct store *store, const struct txn *txn);
 /* Estimates the cost of executing the transaction, in key visits. Takes O(log n) per range. */
 uint64_t txn_visits(const struct store *store, const struct txn *txn);
 #define TXN_CHANGE_VISITS 16u /* the cost of changing one key */
-/* Returns an upper bound on the key visits of a compare. A value comparison costs one more visit per key for every
-   TXN_BYTES_PER_VISIT bytes of compare->value. This formula is part of the log format, like TXN_VISITS_MAX. */
+/* Returns an upper bound on the key visits of a compare. Comparing values costs one more visit per key for every
+   TXN_BYTES_PER_VISIT bytes of compare->value. The result decides whether a transaction is applied (TXN_VISITS_MAX), so
+   all releases must use the same formula. */
 #define TXN_BYTES_PER_VISIT 256u
 uint64_t txn_compare_visits(const struct store *store, const struct txn_compare *compare);
 

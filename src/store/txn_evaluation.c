@@ -10,10 +10,12 @@ struct txn_evaluation {
     struct store *writable;  /* NULL for a read-only transaction */
     struct arena *arena;     /* NULL if no response is built */
     uint64_t response_bytes; /* bytes collected so far, counted as in txn_exceeds_limits */
-    uint64_t work_end; /* if a range operation passes this value of work_done(), the response counts as too large */
+    /* Range operations abort once work_done() reaches this value, and the response is then too large. */
+    uint64_t work_end;
 };
 
-/* The branch that each transaction in the tree selected, in preorder. */
+/* For a transaction and each nested transaction that it executes, whether the compares succeeded. The results are
+   stored in preorder. */
 struct txn_branches {
     bool *succeeded;
     uint32_t count, next;
@@ -134,8 +136,8 @@ static enum error txn_check_put(const struct store *store, const struct put_requ
     return store_get(store, put->key, 0, &record) == ERR_OK ? ERR_OK : ERR_KEY_MISSING;
 }
 
-/* Within a transaction, only revision 0 means the current one. A negative revision is treated as compacted, except for
-   -1 before the first compaction. */
+/* Checks the revision of a range operation inside a transaction. There, only revision 0 means the current revision. A
+   negative revision yields ERR_COMPACTED, except that -1 is accepted if the store was never compacted. */
 static enum error txn_check_range(const struct store *store, const struct range_request *range)
 {
     store_revision first = store->compacted_revision > 0 ? store->compacted_revision : -1;
@@ -159,14 +161,16 @@ static enum error txn_check_selected(const struct store *store, const struct txn
 
 /* ---- operations ---- */
 
-/* Returns the current revision, counting the open transaction if it has changed anything. */
+/* Returns the store's revision as the open transaction sees it: one higher than store->revision once the transaction
+   has changed anything. */
 static store_revision txn_visible_revision(const struct store *store)
 {
     return store->revision + (store->in_transaction && store->sub_revision > 0 ? 1 : 0);
 }
 
-/* Returns true if records are still being added to the response. Only the member that proposed the transaction builds a
-   response, so the result must never affect what the transaction writes. */
+/* Returns true if a response is being built and hasn't exceeded its size limit. Only the member that proposed the
+   transaction builds a response, so this function's result differs between members. It must never affect what the
+   transaction writes. */
 static bool txn_is_collecting(const struct txn_evaluation *evaluation)
 {
     return evaluation->arena != NULL && evaluation->response_bytes <= TXN_RESPONSE_BYTES_MAX;
@@ -414,7 +418,7 @@ bool txn_may_put(const struct txn *txn)
 
 void txn_response_ref(struct txn_response *response)
 {
-    /* Records are const outside the store, except for their reference counts. */
+    /* Casting away const is safe: only the reference count is modified. */
     for (uint32_t i = 0; i < response->record_count; i++) store_record_ref((struct store_record *)response->records[i]);
     for (uint32_t i = 0; i < response->response_count; i++) txn_response_ref(&response->responses[i]);
 }

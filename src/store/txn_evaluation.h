@@ -24,8 +24,8 @@ struct txn_response {
     bool more;               /* range: the limit dropped at least one record */
     bool keys_only;          /* range: values weren't requested */
     bool succeeded;          /* nested: its compares held */
-    /* Set only in the outermost response: records are missing, because collecting them would exceed
-       TXN_RESPONSE_BYTES_MAX or TXN_WORK_MAX. All writes were still applied. */
+    /* True if the response is incomplete, because collecting its records would exceed TXN_RESPONSE_BYTES_MAX or
+       TXN_WORK_MAX. All writes were still applied. Only the outermost response has this flag set. */
     bool too_large;
     /* range: the requested records; put: the previous version, if there is one; delete: the deleted records */
     const struct store_record **records;

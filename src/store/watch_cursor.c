@@ -69,8 +69,8 @@ void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *c
 
 /* ---- batches ---- */
 
-/* A batch's arrays are kept for the next batch up to these capacities. Larger arrays, which only a huge revision needs,
-   are freed. */
+/* When a batch of watch events is cleared, its arrays are kept for reuse if they are within these capacities. Larger
+   arrays are freed, since only a huge revision needs them. */
 #define KEPT_EVENTS (2 * WATCH_BATCH_EVENTS_MAX)
 #define KEPT_MATCHES (2 * WATCH_BATCH_MATCHES_MAX)
 
@@ -108,7 +108,8 @@ void watch_batch_clear(struct watch_batch *batch)
     while (!watch_batch_clear_step(batch)) continue;
 }
 
-/* Returns the number of the target's group. Adds a group if the batch has none for this target yet. */
+/* Returns the index of the batch's event group for `target`, a watched key or range. Adds a group if the batch has none
+   for this target yet. */
 static uint32_t watch_batch_group(struct watch_batch *batch, struct watch_target *target)
 {
     if (target->group == WATCH_GROUP_NONE) {
@@ -119,8 +120,8 @@ static uint32_t watch_batch_group(struct watch_batch *batch, struct watch_target
     return target->group;
 }
 
-/* Returns the key's version before the record's revision. Returns NULL if there is none, or if this revision created
-   the key. */
+/* Returns the value for an event's prev_kv: the version that the key had before the record's revision. Returns NULL if
+   there is none, or if this revision created the key. */
 static struct store_record *watch_previous_version(const struct store_record *record)
 {
     if (store_record_create_revision(record) == record->mod_revision) return NULL;
@@ -129,7 +130,8 @@ static struct store_record *watch_previous_version(const struct store_record *re
     return previous && !store_record_is_tombstone(previous) ? previous : NULL;
 }
 
-/* Adds an event for one or more targets. `has_previous` is true if the record's previous version is readable. */
+/* Adds `record` to the batch as one event, shared by all of `targets`, the watched keys and ranges that it matches.
+   `has_previous` is true if the record's previous version is readable. */
 static void watch_batch_add(struct watch_batch *batch, struct store_record *record, bool has_previous,
                             struct watch_target *const *targets, size_t target_count)
 {
@@ -160,8 +162,8 @@ static bool watch_batch_is_full(const struct watch_batch *batch)
            batch->bytes >= WATCH_BATCH_BYTES_MAX;
 }
 
-/* Completes the batch by filling in batch->numbers, the event numbers of each group. No event may be added
-   afterward. */
+/* Completes the batch by filling in batch->numbers, which lists the events of each watched key or range. No event may
+   be added afterward. */
 static void watch_batch_seal(struct watch_batch *batch)
 {
     if (batch->match_count > batch->number_capacity) {
@@ -191,11 +193,11 @@ uint64_t watch_batch_memory_bytes(const struct watch_batch *batch)
 
 /* ---- gathering a batch ---- */
 
-/* The cost of each match between an event and a target, in units of work (base/work.h). */
+/* The cost of each match between an event and a watched key or range, in units of work (base/work.h). */
 #define MATCH_WORK 16u
 
-/* Adds the record to the batch as an event for the targets in registry->matches. Skips targets none of whose watchers
-   receive this batch. */
+/* Adds the record to the batch as an event for the watched keys and ranges in registry->matches. Skips those that have
+   no watcher in this batch. */
 static void watch_add_matches(struct watch_registry *registry, struct store_record *record)
 {
     struct watch_matches *matches = &registry->matches;
@@ -281,14 +283,15 @@ void watch_gather_end(struct watch_registry *registry)
 void watch_gather_live(struct watch_registry *registry)
 {
     watch_batch_begin(registry, WATCH_PHASE_LIVE, NULL);
-    /* If watchers are waiting for a future revision, end the batch before that revision, because they can become live
-       only between batches. */
+    /* End the batch before the first revision at which a watcher is waiting to start. That watcher must join the live
+       watchers first, and it can do so only between batches. */
     store_revision last = store_current_revision(registry->store);
     const struct watch_cursor *future = watch_cursor_from(registry, registry->live_revision + 1);
     if (future && future->revision <= last) last = future->revision - 1;
 
     registry->targets.count = FEW_TARGETS + 1;
-    registry->has_previous = true; /* the registry's pin retains the superseded versions */
+    /* Previous versions are readable, because the registry has pinned the live revision. */
+    registry->has_previous = true;
     registry->batch_sequence = registry->live_sequence;
     registry->gathering = true;
     store_revision revision = watch_peek_revision(registry);
@@ -301,8 +304,8 @@ void watch_gather_live(struct watch_registry *registry)
     watch_gather_end(registry);
 }
 
-/* Adds each of the cursor's watchers to its target's catch_up_ring, so that it receives the events gathered from now
-   on. Returns the number of watchers. */
+/* Makes the cursor's watchers recipients of the current catch-up batch, by adding each to the catch_up_ring of its
+   watched key or range. They receive only the events gathered from now on. Returns the number of watchers. */
 static uint64_t watch_attach_cursor(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     struct few_targets *few = &registry->targets;
@@ -331,7 +334,8 @@ static uint64_t catch_up_records_max(uint64_t watchers)
     return MIN(records, WATCH_CATCH_UP_RECORDS_MAX);
 }
 
-/* Merges `next`, a cursor whose revision the catch-up batch has reached, into the batch's own cursor. */
+/* Called when a catch-up batch reaches the revision at which the cursor `next` is waiting. Moves that cursor's watchers
+   to the batch's own cursor, and frees `next`. */
 static void watch_merge_cursor(struct watch_registry *registry, struct watch_cursor *next)
 {
     watch_cursor_unlink(registry, next);
@@ -352,7 +356,7 @@ void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor 
     const struct history *history = &registry->store->history;
     if (cursor->sequence == SEQUENCE_UNKNOWN) cursor->sequence = history_after(history, cursor->revision - 1);
     registry->batch_sequence = cursor->sequence;
-    registry->batch_revision = 1; /* the only revision without a change */
+    registry->batch_revision = 1; /* the value if the history is empty: revision 1 is the only one without a change */
     for (;;) {
         store_revision revision = watch_peek_revision(registry);
         bool is_full = watch_batch_is_full(&registry->batch) || registry->batch_sequence - cursor->sequence >=

@@ -64,8 +64,8 @@ uint64_t watch_batch_memory_bytes(const struct watch_batch *batch);
 
 /* ---- the state of the registry ---- */
 
-/* If a cursor's watchers have at most this many distinct targets, each change is compared with those targets directly,
-   instead of being looked up in the index of watched ranges. */
+/* An optimization for catch-up batches. If a batch's watchers watch at most this many distinct keys or ranges, each
+   change is compared with those directly, instead of being looked up in the index of all watched ranges. */
 #define FEW_TARGETS 4u
 
 #define SEQUENCE_UNKNOWN UINT64_MAX
@@ -85,19 +85,21 @@ struct watcher {
     struct watch_target *target;
     union {
         struct watch_owner *owner;
-        struct watcher *next_removed; /* in WATCHER_REMOVED, replaces `owner`, which may already be freed */
+        /* In WATCHER_REMOVED, the link in registry->removed; it overwrites `owner`, which may already be freed. */
+        struct watcher *next_removed;
     };
     void *user;
     union {
-        /* In WATCHER_BEHIND and WATCHER_FUTURE, except while a catch-up batch for that cursor is in progress. */
+        /* The cursor that this watcher belongs to, in the states WATCHER_BEHIND and WATCHER_FUTURE. During a catch-up
+           batch for that cursor, next_in_ring overwrites this field. */
         struct watch_cursor *cursor;
-        /* While a catch-up batch for the watcher's cursor is in progress: the next watcher of the same target, in a
-           circular list whose tail is target->catch_up_ring. */
+        /* During a catch-up batch for this watcher's cursor: the next watcher of the same key or range. These watchers
+           form a circular list whose tail is target->catch_up_ring. */
         struct watcher *next_in_ring;
-        store_revision next_revision; /* if parked */
+        store_revision next_revision; /* in WATCHER_PARKED, the revision that the watcher needs next */
     };
-    /* During a catch-up batch: how many events of the target's group this watcher skips, because they precede the
-       revision that it needs next. */
+    /* During a catch-up batch: the number of matching events at the start of the batch that this watcher must skip.
+       They precede the revision at which the watcher joined the batch. */
     uint32_t skipped;
     uint8_t state;
     uint8_t state_before; /* WATCHER_REMOVED: the previous state */
@@ -123,7 +125,7 @@ enum watch_phase {
     WATCH_PHASE_CANCEL,   /* cancels the watchers of registry->cursor, whose revision is compacted */
 };
 
-/* The targets of a catch-up batch, if there are at most FEW_TARGETS. */
+/* The watched keys and ranges of a catch-up batch, if there are at most FEW_TARGETS. */
 struct few_targets {
     struct watch_target *targets[FEW_TARGETS];
     size_t count; /* FEW_TARGETS + 1 if there are too many */
@@ -154,7 +156,8 @@ struct watch_registry {
     struct few_targets targets;  /* used while gathering */
     bool has_previous;           /* the versions that batch_revision superseded are still readable */
     uint64_t gathering_watchers; /* number of watchers in the catch-up batch */
-    uint32_t gathering_pin;      /* a store pin, held while gathering a catch-up batch spans several loop iterations */
+    /* Keeps compaction from freeing a revision whose events take several loop iterations to gather; else PIN_NONE. */
+    uint32_t gathering_pin;
     store_revision batch_revision;  /* the last revision of the batch */
     uint64_t batch_sequence;        /* the history slot after the batch */
     struct watch_cursor *cursor;    /* the batch's cursor, which is in neither the tree nor the queue */
@@ -165,8 +168,8 @@ struct watch_registry {
     uint32_t group_skipped;         /* watcher.skipped of the previously visited watcher */
     struct watch_delivery delivery; /* the delivery that is being split into pieces */
     uint32_t delivered_count;       /* how many events of `delivery` have been returned so far */
-    /* The group number reported to the caller. Watchers of one target get different numbers if they skip different
-       events. */
+    /* The value for watch_delivery.group. Deliveries with the same value have the same events, so watchers of one key
+       or range get different values if they skip different numbers of events. */
     uint32_t delivery_group;
     struct watcher *removed;
 
@@ -185,29 +188,30 @@ void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *c
 /* Frees an empty, unlinked cursor. */
 void watch_cursor_free(struct watch_registry *registry, struct watch_cursor *cursor);
 
-/* The minimum and maximum number of history records that a catch-up batch scans, not counting the rest of its last
-   revision. Starting a batch takes time for each watcher, so between these bounds a batch scans one record per
-   WATCH_WATCHERS_PER_RECORD watchers. */
+/* A catch-up batch scans one history record for every WATCH_WATCHERS_PER_RECORD of its watchers, within these bounds.
+   Starting a batch takes time for each watcher, so a batch with more watchers scans more records to amortize that time.
+   The batch's last revision is always completed, even beyond the maximum. */
 #define WATCH_CATCH_UP_RECORDS_MIN 256u
 #define WATCH_CATCH_UP_RECORDS_MAX 16384u
 #define WATCH_WATCHERS_PER_RECORD 4u
 
 /* Begins a batch. `cursor` must be unlinked, and is NULL in WATCH_PHASE_LIVE. */
 void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, struct watch_cursor *cursor);
-/* These begin a batch and gather its events: watch_gather_live for the live watchers, and watch_gather_catch_up for a
-   cursor and all other cursors whose revisions the batch reaches. If a revision has too many changes for one loop
-   iteration, registry->gathering stays set; continue with watch_gather_resume. */
+/* These begin a batch and gather its events. watch_gather_live does so for the live watchers. watch_gather_catch_up
+   does so for the watchers of `cursor`, and absorbs any other cursor whose revision the batch reaches. If a revision
+   has too many changes for one loop iteration, registry->gathering stays set, and the caller must continue with
+   watch_gather_resume. */
 void watch_gather_live(struct watch_registry *registry);
 void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor *cursor);
 /* Resumes gathering. Returns true once the batch is complete. */
 bool watch_gather_resume(struct watch_registry *registry);
-/* Completes the batch that is being gathered. A catch-up batch is deducted from the loop iteration's budget. Also call
-   this function to abort gathering. */
+/* Finishes gathering events into the current batch. For a catch-up batch, deducts the scanned records and bytes from
+   this loop iteration's catch-up budget. Also call this function to abort gathering. */
 void watch_gather_end(struct watch_registry *registry);
 
-/* Returns the last revision that a new or resumed watcher can receive only by catching up from the history. That is the
-   live revision or, while a live batch is in progress, that batch's last revision, because its recipients are already
-   fixed. */
+/* Returns the last revision that it is too late to receive as a live watcher. A new or resumed watcher that needs this
+   revision or an earlier one must catch up from the history. The result is normally the live revision. During a live
+   batch it is that batch's last revision, because no watcher can join the batch. */
 static inline store_revision watch_live_boundary(const struct watch_registry *registry)
 {
     return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;

@@ -40,17 +40,21 @@ struct watch_delivery {
     /* If not 0, the watcher is canceled because the history that it needs is compacted, and this is the store's
        compacted revision. The delivery has no events, and the caller must remove the watcher. */
     store_revision compact_revision;
-    /* The watcher's events are watch_event(registry, events[i]), in order. They are borrowed until the next call of
-       watch_next. Consecutive deliveries with the same `batch` and `group` have the same events and classes, so the
-       caller can encode them once. Batches are numbered from 1. Events are numbered consecutively from 0 within a
-       batch, and have the same number in every group. */
+    /*
+     * The watcher's events are watch_event(registry, events[i]), in order. They are borrowed until the next call of
+     * watch_next.
+     *
+     * Consecutive deliveries with the same `batch` and `group` have the same events and watch options, so the caller
+     * can encode them once. Batches are numbered from 1. The numbers in `events` count from 0 within a batch, and
+     * identify the same event for every watcher of that batch.
+     */
     uint64_t batch;
     uint32_t group;
     uint32_t event_count;
     const uint32_t *events;
-    /* A large delivery is returned in several pieces. These fields give the number of events in earlier pieces, and
-       whether this is the last piece. If watch_next moves on to another watcher before the last piece, the delivery was
-       interrupted, and will be repeated from its start. */
+    /* A large delivery is returned in several pieces. events_before is the number of events in earlier pieces, and
+       is_last is true for the last piece. If watch_next moves on to another watcher before the last piece, the delivery
+       was interrupted, and will be repeated from its start. */
     uint32_t events_before;
     bool is_last;
 };

@@ -34,7 +34,8 @@ static void watch_unpin(struct watch_registry *registry)
     registry->pin = PIN_NONE;
 }
 
-/* Pins the live revision, so that changes survive a compaction until the live watchers have received them. */
+/* Pins the live revision, the last one delivered to all live watchers. The pin keeps a compaction from freeing changes
+   that those watchers haven't received yet. Releases the pin if there are no live watchers. */
 static void watch_update_pin(struct watch_registry *registry)
 {
     if (registry->live_count == 0) {
@@ -42,7 +43,8 @@ static void watch_update_pin(struct watch_registry *registry)
         return;
     }
     if (registry->pin != PIN_NONE && registry->pin_revision == registry->live_revision) return;
-    /* If the live revision is compacted already, keep the older pin. */
+    /* A compacted revision can't be pinned. Keep the existing pin in that case, which also protects all later
+       revisions. */
     if (registry->live_revision < store_compacted_revision(registry->store)) return;
     watch_unpin(registry);
     registry->pin = store_pin(registry->store, registry->live_revision);
@@ -73,7 +75,8 @@ static void cursor_set_state(struct watch_registry *registry, struct watch_curso
     TAILQ_FOREACH (watcher, &cursor->watchers, in_list) watcher_set_state(registry, watcher, state);
 }
 
-/* Returns true if watchers that need `revision` next can become live now. */
+/* Returns true if a watcher that needs `revision` next can join the live watchers now. It must be exactly caught up,
+   and no live batch may be in progress. */
 static bool watch_can_go_live(const struct watch_registry *registry, store_revision revision)
 {
     if (registry->phase == WATCH_PHASE_LIVE) return false;
@@ -89,8 +92,8 @@ static void watcher_go_live(struct watch_registry *registry, struct watcher *wat
 
 static void watch_skip_to_current(struct watch_registry *registry);
 
-/* Reinserts an unlinked cursor into the registry. If its watchers have caught up, they become live instead. If another
-   cursor is at the same revision, they move to that cursor. In both of these cases, `cursor` is freed. */
+/* Puts an unlinked cursor back into the registry, with two exceptions that free the cursor instead. If its watchers
+   have caught up, they become live. If another cursor is at the same revision, they move to that cursor. */
 static void cursor_reinsert(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     watch_skip_to_current(registry);
@@ -140,8 +143,8 @@ static void watcher_schedule(struct watch_registry *registry, struct watcher *wa
     cursor_reinsert(registry, cursor);
 }
 
-/* Call it after the live revision has advanced. Watchers that were waiting for the next revision become live. Watchers
-   that were waiting for a revision that has now passed must catch up. */
+/* Updates the watchers with a future start revision, after the live revision has advanced. Those that start at the next
+   revision become live. Those whose start revision has already passed must catch up from the history. */
 static void watch_activate_future_cursors(struct watch_registry *registry, store_revision live_revision_before)
 {
     CHECK(registry->phase != WATCH_PHASE_LIVE);
@@ -150,7 +153,7 @@ static void watch_activate_future_cursors(struct watch_registry *registry, store
         struct watch_cursor *cursor = watch_cursor_from(registry, from);
         if (!cursor || cursor->revision > registry->live_revision + 1) return;
         from = cursor->revision + 1;
-        /* A cursor that was created during the live batch is already in the catch-up queue. */
+        /* Skip a cursor that is already catching up. It was created during the live batch that has just finished. */
         if (cursor->state == WATCHER_BEHIND) continue;
         watch_cursor_unlink(registry, cursor);
         cursor_reinsert(registry, cursor);
@@ -215,7 +218,7 @@ enum error watch_add(struct watch_registry *registry, const struct watch_options
         .target = watch_index_acquire(&registry->index, options->key, options->range_end, options->classes),
         .owner = options->owner,
         .user = options->user,
-        .state = WATCHER_CANCELED, /* the state of an unlinked watcher */
+        .state = WATCHER_CANCELED, /* a temporary state that means "in no list", until watcher_schedule below */
     };
     registry->watcher_count++;
     watcher->owner->watcher_count++;
@@ -225,8 +228,8 @@ enum error watch_add(struct watch_registry *registry, const struct watch_options
     return ERR_OK;
 }
 
-/* Removes the watcher from its list. Frees its cursor if that becomes empty, unless it is the current batch's
-   cursor. */
+/* Removes the watcher from the list that it is in. If that leaves the watcher's cursor empty, frees the cursor, unless
+   the current batch is using it. */
 static void watcher_unlink(struct watch_registry *registry, struct watcher *watcher)
 {
     if (watcher->state == WATCHER_LIVE) TAILQ_REMOVE(&watcher->target->live, watcher, in_list);
@@ -258,7 +261,8 @@ void watch_remove(struct watch_registry *registry, struct watcher *watcher)
     }
     watch_index_release(&registry->index, watcher->target);
     mem_free(watcher);
-    /* A live batch in progress still needs the pin, even if its last watcher is gone. */
+    /* Release the pin on the store's history once no live watcher is left. A live batch in progress still needs the
+       pin, even if its last watcher is gone. */
     if (registry->live_count == 0 && registry->phase != WATCH_PHASE_LIVE) watch_unpin(registry);
 }
 
@@ -276,9 +280,13 @@ static void watch_free_removed(struct watch_registry *registry)
 
 /* ---- batches ---- */
 
-/* Called after a batch's last delivery. For a catch-up batch, clears each target's catch_up_ring and restores
-   watcher->cursor. One loop does both, because iterating over the watchers dominates the cost of catching up. Then
-   frees the watchers that were removed during the batch. */
+/*
+ * Cleans up the watchers after a batch's last delivery, and frees those that were removed during the batch.
+ *
+ * A catch-up batch links its watchers into rings through next_in_ring, which shares a union with watcher->cursor. So
+ * after such a batch, this function dissolves the rings, and points each watcher->cursor at the batch's cursor again.
+ * One loop does both, because iterating over the watchers dominates the cost of catching up.
+ */
 static void watch_release_batch_watchers(struct watch_registry *registry)
 {
     if (registry->phase == WATCH_PHASE_CATCH_UP) {
@@ -316,21 +324,24 @@ static bool watch_finish_batch(struct watch_registry *registry)
     return true;
 }
 
-/* Moves a watcher of the current batch to the list `parked`. The watcher keeps only the revision that it needs next. */
+/* Takes a watcher out of the current batch, and appends it to the list `parked`. Its undelivered events are dropped.
+   Only `next_revision` is recorded, from which the watcher will later catch up. */
 static void watcher_park(struct watch_registry *registry, struct watcher *watcher, store_revision next_revision,
                          struct watcher_list *parked)
 {
     struct watcher_list *from =
         registry->phase == WATCH_PHASE_LIVE ? &watcher->target->live : &registry->cursor->watchers;
     TAILQ_REMOVE(from, watcher, in_list);
-    /* Clear it now, because watch_release_batch_watchers visits only the watchers left in the cursor. */
+    /* Clear catch_up_ring here, because this watcher is leaving the cursor, and watch_release_batch_watchers clears it
+       only for the watchers that remain. */
     watcher->target->catch_up_ring = NULL;
     watcher_set_state(registry, watcher, WATCHER_PARKED);
     watcher->next_revision = next_revision;
     TAILQ_INSERT_TAIL(parked, watcher, in_list);
 }
 
-/* Returns the next watcher of the current group, or NULL at the end of the group. */
+/* Returns the next watcher that receives the events of `group`, or NULL if there are no more. All these watchers watch
+   the same key or range. */
 static struct watcher *watch_next_in_group(struct watch_registry *registry, const struct watch_group *group)
 {
     bool begins = !registry->group_begun;
@@ -527,12 +538,12 @@ void watch_owner_resume(struct watch_registry *registry, struct watch_owner *own
 
 /* ---- replacing the store ---- */
 
-/* Aborts the current batch. Watchers that still had events in it are parked in `missed`. The batch's cursor, if any, is
-   appended to `cursors`. */
+/* Aborts the current batch. Watchers that haven't received all their events from it are moved to `missed`. The batch's
+   cursor, if any, is appended to `cursors`. */
 static void watch_abort_batch(struct watch_registry *registry, struct watcher_list *missed,
                               struct watch_cursor_list *cursors)
 {
-    /* A partially gathered revision counts as not delivered. */
+    /* If the batch was still being gathered, its last revision is incomplete. Treat that revision as not delivered. */
     store_revision last_complete = registry->gathering ? registry->batch_revision - 1 : registry->batch_revision;
     registry->gathering_pin = PIN_NONE;
     if (registry->gathering) watch_gather_end(registry);

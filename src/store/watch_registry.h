@@ -88,11 +88,12 @@
 
 #define WATCH_WATCHERS_MAX (1u << 24)
 
-/* A delivery with more events than this is split into pieces. */
+/* A delivery with more events than this is split into pieces, which consecutive calls of watch_next return. */
 #define WATCH_PIECE_EVENTS_MAX 8192u
 
-/* The limits on catching up in one loop iteration. No further catch-up batch begins once this many history records have
-   been scanned, or this many bytes of events gathered. */
+/* These limit how much work one loop iteration spends on watchers that are catching up. No further catch-up batch
+   begins once WATCH_ITERATION_RECORDS_MAX history records have been scanned, or WATCH_ITERATION_BYTES_MAX of events
+   gathered. */
 #define WATCH_ITERATION_RECORDS_MAX 4096u
 #define WATCH_ITERATION_BYTES_MAX ((uint64_t)4 << 20)
 
@@ -144,7 +145,8 @@ void watch_iteration_begin(struct watch_registry *registry);
 bool watch_next(struct watch_registry *registry, struct watch_delivery *delivery);
 /* Returns an event of the current batch. */
 const struct watch_event *watch_event(const struct watch_registry *registry, uint32_t number);
-/* Returns true if watch_next has work left, even if it is only for paused owners. */
+/* Returns true if watch_next has work left. That work may deliver nothing, if it concerns only the watchers of paused
+   owners. */
 bool watch_has_work(const struct watch_registry *registry);
 
 /* Returns the last revision that has been delivered to all live watchers. */
@@ -161,8 +163,8 @@ void watch_registry_store_replaced(struct watch_registry *registry, struct store
 uint32_t watch_watcher_count(const struct watch_registry *registry);
 /* Returns the number of watchers that are behind or parked. etcd calls them slow watchers. */
 uint32_t watch_behind_count(const struct watch_registry *registry);
-/* Returns true if the registry has pinned a revision that is now compacted, which keeps that data from being freed.
-   Call store_compact_step again once this function returns false. */
+/* Returns true if the registry has pinned a revision that is now compacted, which keeps store_compact_step from freeing
+   that revision's data. Once this function returns false, call store_compact_step again to free it. */
 bool watch_holds_compacted(const struct watch_registry *registry);
 /* Returns an estimate of the memory that the registry has allocated. */
 uint64_t watch_memory_bytes(const struct watch_registry *registry);

@@ -140,8 +140,8 @@ static void target_match_keys(const struct watch_index *index, struct bytes key,
                               struct watch_matches *matches)
 {
     if (index->keys.count == 0) return;
-    /* Order the matches by class, to be deterministic. The order of a hash chain depends on earlier insertions and
-       removals. */
+    /* Collect the matches in an array indexed by watch_class bits, so that they are appended in a deterministic order.
+       The order of the hash chain depends on earlier insertions and removals. */
     struct watch_target *found[WATCH_CLASS_COUNT] = {NULL};
     bool any = false;
     for (struct hash_link *link = hash_table_chain(&index->keys, bytes_hash(key, index->seed)); link;

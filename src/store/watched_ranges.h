@@ -36,7 +36,8 @@ struct watch_target {
     /* During a catch-up batch: the tail of the circular list of this target's watchers in that batch. */
     struct watcher *catch_up_ring;
     uint32_t watcher_count; /* watchers of this target, in any state */
-    /* While a batch is gathered: the index of the target's group in it. Otherwise WATCH_GROUP_NONE. */
+    /* While events are being gathered into a batch: this target's index in watch_batch.groups, once an event has
+       matched it. Otherwise WATCH_GROUP_NONE. */
     uint32_t group;
     uint32_t key_bytes;
     uint32_t end_bytes;
@@ -75,19 +76,20 @@ void watch_index_init(struct watch_index *index, uint64_t seed);
 /* The index must be empty. */
 void watch_index_free(struct watch_index *index);
 
-/* Finds or creates the target, and increments its watcher count. `key` and `range_end` are as in watch_options, and are
-   copied. The range must not be empty. */
+/* Returns the target for this key or range and these watch_class bits, creating it if necessary, and increments its
+   watcher count. `key` and `range_end` are as in watch_options, and are copied. The range must not be empty. */
 struct watch_target *watch_index_acquire(struct watch_index *index, struct bytes key, struct bytes range_end,
                                          unsigned classes);
 /* Decrements the target's watcher count, and frees the target when it reaches 0. */
 void watch_index_release(struct watch_index *index, struct watch_target *target);
-/* Returns key and range_end as they were given. Both are valid as long as the target. */
+/* Returns the target's key and range_end, in the form in which they were passed to watch_index_acquire. Both views are
+   valid until the target is freed. */
 void watch_target_range(const struct watch_target *target, struct bytes *key, struct bytes *range_end);
 /* Returns true if no key can be in the range. */
 bool watch_range_is_empty(struct bytes key, struct bytes range_end);
 
-/* Appends to `matches` the targets that contain `key`. Skips targets that have one of the watch_class bits in
-   `unwanted`. */
+/* Appends to `matches` every watched key or range that contains `key`. Skips those that have one of the watch_class
+   bits in `unwanted`. */
 void watch_index_match(const struct watch_index *index, struct bytes key, unsigned unwanted,
                        struct watch_matches *matches);
 /* Returns true if the target contains `key`, and has none of the watch_class bits in `unwanted`. */

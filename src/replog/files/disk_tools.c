@@ -69,8 +69,9 @@ enum error disk_read_file(struct disk *disk, const char *path, uint64_t offset, 
     return error;
 }
 
-/* The byte that replaces the content of unreadable sectors. It is nonzero, so a WAL block filled with it looks corrupt
-   rather than unwritten or partial. A length field filled with it exceeds every size limit. */
+/* The byte value with which disk_read_tolerant fills unreadable sectors in its output. It is chosen so that the
+   filled data fails validation: a WAL block looks corrupt rather than unwritten, and a length field exceeds every
+   size limit. */
 #define UNREADABLE_FILL 0xDB
 
 enum error disk_read_tolerant(struct disk *disk, struct disk_file *file, uint64_t offset, uint8_t *data, size_t size,

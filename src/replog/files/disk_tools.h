@@ -7,8 +7,8 @@
 
 #include "port/disk.h"
 
-/* A large background write is synced each time this many bytes have been written. Without O_DIRECT, one long fsync at
-   the end would stall WAL appends. */
+/* A large background write is synced each time this many bytes have been written. Otherwise, on a file system without
+   O_DIRECT, dirty pages would pile up, and the one long fsync at the end would stall WAL appends. */
 #define DISK_UNSYNCED_BYTES_MAX (2u * 1024 * 1024)
 
 /* Returns "directory/name", owned by the caller (mem_free). */

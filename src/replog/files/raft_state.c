@@ -153,8 +153,9 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->recovering = recovering == 1;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
-    /* Files from releases before 0.4 end here. They aren't corrupt and must not be repaired: member_config_is_compatible rejects
-       them by their release number, and explains how to upgrade. */
+    /* A raft state written by a release before 0.4 has no further fields. Accept it as valid, so that startup doesn't
+       treat it as corrupt and repair it. member_config_is_compatible rejects it later, with a message that explains how
+       to upgrade. */
     if (reader_left(&reader) == 0) return true;
     struct bytes key = reader_bytes(&reader, KEY_BYTES);
     if (!reader.failed) memcpy(out->key.bytes, key.data, KEY_BYTES);

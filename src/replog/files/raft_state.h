@@ -45,15 +45,17 @@
 #define RAFT_STATE_MAGIC 0x54535243u /* "CRST" */
 #define RAFT_STATE_VERSION 5u
 
-/* Slot bytes that must remain free with the largest possible payload. */
+/* The number of bytes that must remain free in a slot (slots.h) even if the raft state has its maximum size. */
 #define RAFT_STATE_HEADROOM_BYTES 64u
 
-/* How many of its own past incarnations a member remembers individually. */
+/* The maximum number of its own past incarnations (earlier runs of the process) that a member records in the raft
+   state. */
 #define RAFT_STATE_INCARNATIONS_MAX 32u
-/* The maximum number of peer records: one per member, plus a few for joining nodes. */
+/* The maximum number of peers whose latest incarnation the raft state records: every member, plus a few joining
+   nodes. */
 #define RAFT_STATE_OTHERS_MAX (MEMBERS_MAX + 4u)
 
-#define RAFT_STATE_UPGRADE_SECONDS (1u << 25) /* more than a year */
+#define RAFT_STATE_UPGRADE_SECONDS (1u << 25) /* exclusive upper bound of upgrade_waited_s; more than a year */
 #define RAFT_STATE_UPGRADE_RELEASES (1u << 7)
 
 enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
@@ -70,7 +72,7 @@ struct raft_state {
     bool recovering;
     bool stopped;
     bool removed;
-    uint8_t spent_settings;    /* SPENT_… bits */
+    uint8_t spent_settings;    /* SPENT_… bits: the one-time settings that were already used */
     uint32_t upgrade_waited_s; /* seconds waited to finish an upgrade; below RAFT_STATE_UPGRADE_SECONDS */
     /* The release that the cluster is upgrading to, modulo RAFT_STATE_UPGRADE_RELEASES. If it changes, upgrade_waited_s
        restarts at 0. */
@@ -82,9 +84,10 @@ struct raft_state {
         struct incarnation_record record; /* the latest known incarnation of that member */
     } others[RAFT_STATE_OTHERS_MAX];
     uint32_t other_count;
-    uint64_t cluster_token;                                  /* hash of the cluster token; 0 if there is none */
-    uint64_t incarnations_handled_below;                     /* see stale_disk_mark_handled */
-    uint64_t file_identity;                                  /* 0 if unknown */
+    uint64_t cluster_token; /* hash of the cluster token; 0 if there is none */
+    /* A peer's report of a lower incarnation doesn't indicate a stale disk (stale_disk_mark_handled). */
+    uint64_t incarnations_handled_below;
+    uint64_t file_identity; /* disk_identity of the raft state file, used to detect a copy; 0 if unknown */
     uint64_t past_incarnations[RAFT_STATE_INCARNATIONS_MAX]; /* newest first */
     uint32_t past_incarnation_count;
     struct private_key key;
@@ -95,8 +98,8 @@ struct raft_state {
    of a node that isn't in the configuration is evicted. Returns NULL if none can be evicted. */
 struct incarnation_record *raft_state_peer_record(struct raft_state *state, member_id member);
 
-/* These encode and decode the payload without a slot header, for the copy of the raft state in the WAL metadata
-   (wal_format.h). Decoding returns false if the payload is malformed. */
+/* These encode and decode the raft state's payload alone, without a slot header. The WAL metadata (wal_format.h) stores
+   its copy of the raft state in this form. Decoding returns false if the payload is malformed. */
 void raft_state_append_payload(const struct raft_state *state, struct buffer *out);
 bool raft_state_decode_payload(struct bytes payload, struct raft_state *out);
 /* Returns true if both states have the same cluster, member, log ID, private key, configuration and spent_settings.

@@ -20,8 +20,8 @@ struct state_file {
     struct raft_state last;    /* the most recently submitted state, which may not be durable yet */
     struct raft_state written; /* the state that the save in flight is writing */
     struct raft_state saved;   /* the last durable state */
-    /* Set if the save of `last` is queued behind a repair. waiting_number is the number that state_file_save was given
-       for it. */
+    /* `waiting` is set while the save of `last` is queued behind a repair. waiting_number is the `number` argument of
+       that state_file_save call. */
     bool waiting;
     uint64_t waiting_number;
     struct slot_save save;       /* the job's input */
@@ -59,7 +59,8 @@ enum error state_file_load(struct state_file *file, struct raft_state *out, char
         error = raft_state_decode(content, out, &generation, corruption);
         if (error != ERR_OK) {
             disk_text_format(text, "%s: %s", file->slots.path, corruption[0] != 0 ? corruption : error_text(error));
-            if (error == ERR_NO_FILE) error = ERR_CORRUPT_FILE; /* the file exists, so it was saved once */
+            /* The file exists but is all zeros, so a saved state was lost. */
+            if (error == ERR_NO_FILE) error = ERR_CORRUPT_FILE;
         }
     }
     if (error == ERR_OK && file->slots.slots_differ) {
@@ -131,7 +132,7 @@ static void submit_state_save(struct state_file *file, uint64_t number)
 void state_file_save(struct state_file *file, const struct raft_state *state, uint64_t number)
 {
     CHECK(!file->waiting && (!file->saving || file->number == 0));
-    if (file->failed) return; /* durability rule 7: nothing is written after a failure */
+    if (file->failed) return; /* nothing is written after a disk failure (durability rule 7 in raft.h) */
     file->last = *state;
     if (file->saving) {
         file->waiting = true;

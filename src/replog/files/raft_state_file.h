@@ -32,12 +32,13 @@ enum error state_file_load(struct state_file *file, struct raft_state *out, char
    durable on success. */
 enum error state_file_save_now(struct state_file *file, const struct raft_state *state,
                                char text[static ERROR_TEXT_BYTES]);
-/* Starts saving a copy of `state`, and calls `saved(number)` once it is durable. Only one save may be in flight, not
-   counting repairs. Number 0 is reserved for state_file_repair. */
+/* Starts saving a copy of `state`, and calls the handler's `saved` with `number` once the copy is durable. The previous
+   save must have completed, but a repair may be in flight. `number` must not be 0, which is reserved for
+   state_file_repair. */
 void state_file_save(struct state_file *file, const struct raft_state *state, uint64_t number);
-/* Repairs a slot that the scrub found bad by saving the last state again, bad slot first. If a save is already in
-   flight, it serves as the repair. Calls `repaired` once both slots are durable. A save that starts during the repair
-   is queued. */
+/* Repairs a corrupt slot of the file by saving the last state again, starting with `bad_slot`. If a save is already in
+   flight, that save serves as the repair. Calls the handler's `repaired` once both slots are durable. A save that is
+   requested during the repair is queued. */
 void state_file_repair(struct state_file *file, unsigned bad_slot);
 /* Returns the last durable state. */
 const struct raft_state *state_file_saved(const struct state_file *file);

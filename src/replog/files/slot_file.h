@@ -49,7 +49,8 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
 /* Syncs the file and its directory. Errors are described in disk->error_text. */
 enum error slot_file_make_durable(struct slot_file *file, struct disk *disk);
 
-/* Logs a warning with file and offset if the slots differed in the last load, which must have succeeded. */
+/* Logs `event` as a warning, with the path and offset, if slot_file_load found one slot corrupt or outdated. Call it
+   only after slot_file_load has succeeded. */
 void slot_file_warn(const struct slot_file *file, struct logger *logger, const char *event);
 
 /* A self-contained save request, which the writer thread can execute without accessing the slot_file. */
@@ -62,7 +63,8 @@ struct slot_save {
     uint8_t slot[SLOT_BYTES];
 };
 
-/* Initializes `save`, except for `slot`, and returns the generation to encode. Only one save may be in flight. */
+/* Prepares `save` for slot_save_run, and returns the new generation number. The caller must then encode the content,
+   with that generation, into save->slot. Only one save may be in flight. */
 uint64_t slot_file_begin(struct slot_file *file, struct slot_save *save);
 /* Writes and syncs both slots. It blocks, so call it on the writer thread or at startup. Errors, such as ERR_NO_SPACE
    and ERR_IO, are described in disk->error_text. */

@@ -30,9 +30,9 @@
 #include "base/types.h"
 
 #define ENTRY_HEADER_BYTES 32
-/* The largest request size that can be configured (64 MiB), plus headroom for the key and the command's encoding.
-   Members always accept entries up to this size from each other. The size limit for client requests is a separate,
-   per-node setting, which is checked before a command is proposed. */
+/* The maximum payload of a log entry: the largest configurable request size (64 MiB), plus headroom for the key and the
+   command's encoding. Members always accept entries up to this size from each other. Client requests have a separate,
+   per-node size limit, which is checked before a command is proposed. */
 #define ENTRY_PAYLOAD_BYTES_MAX (65u * 1024 * 1024)
 
 enum entry_type {
@@ -92,24 +92,25 @@ struct entry_identity entry_identity(const struct entry *entry);
 /* Writes the identity to the start of the payload, which must have at least ENTRY_IDENTITY_BYTES. */
 void entry_set_identity(struct entry *entry, const struct entry_identity *identity);
 
-/* Identifies an entry and, through its chain value, the log up to it. Typically the base of a log: the last entry
-   before the first one that is stored. */
+/* Identifies a log entry. `chain` is the running checksum of the log, so it identifies all earlier entries, too.
+   Typically used for the base of a log: the entry just before the first stored one. */
 struct log_position {
     raft_index index; /* 0 if there is none */
     raft_term term;
     uint32_t chain;
 };
 
-/* Assigns the entry its index and term, and computes its chain value. */
+/* Assigns the entry its index and term, and computes its chain value (the running checksum of the log). */
 void entry_seal(struct entry *entry, raft_index index, raft_term term, uint32_t previous_chain);
 
-/* Verifies the entry's chain value, given that of the previous entry. */
+/* Returns true if the entry's chain value (the running checksum of the log) is correct, given the previous entry's
+   chain value. */
 bool entry_follows(const struct entry *entry, uint32_t previous_chain);
 
 /*
- * Reads the next record from `reader` into a new entry (out, owned by the caller). Checks size and
- * type; the caller checks index and chain, which need the previous entry. Returns ERR_BAD_FRAME,
- * and allocates nothing, if the record is malformed.
+ * Reads the next record from `reader` into a new entry, which the caller owns (*out). Checks the record's size and
+ * type. The caller must check the index and the chain value, because that requires the previous entry. Returns
+ * ERR_BAD_FRAME, and allocates nothing, if the record is malformed.
  */
 enum error entry_read(struct reader *reader, struct entry **out);
 

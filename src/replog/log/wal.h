@@ -68,11 +68,11 @@ struct wal;
 struct wal_config {
     const char *directory; /* borrowed for the lifetime of the WAL, like every pointer in this struct */
     const char *metadata_file;
-    /* The member's current raft state, of which the metadata keeps a copy; NULL for no copy. If it shows that the
-       member is the sole voter, recovery leaves an uncertain WAL unchanged. */
+    /* The member's current raft state, or NULL. The WAL metadata stores a copy of it. If this state shows that the
+       member is the only voter, wal_recover changes no file of a WAL that may have lost entries. */
     const struct raft_state *identity;
     uint64_t segment_bytes;
-    size_t fill_bytes; /* bytes to preallocate per step; an append may have to wait for one step */
+    size_t fill_bytes; /* bytes of a segment to preallocate per disk job; an append may have to wait for one such job */
     struct disk *disk; /* used by wal_recover, and by wal_free to close files */
     struct disk_queue *queue;
     struct logger *logger;
@@ -87,8 +87,9 @@ struct wal_callbacks {
     void (*corrupt)(void *user);
 };
 
-/* Receives the entries that recovery replays, and owns them. After each batch, `commit` reports the commit index
-   known so far and the batch's on-disk size. An entry at or below a reported commit index is never replayed again. */
+/* Callbacks through which wal_recover replays the WAL. `entry` receives each entry and takes ownership of it. `commit`
+   is called after each batch, with the highest commit index so far and the batch's on-disk size. Once a commit index
+   has been reported, no entry at or below it is replayed again. */
 struct wal_replay_sink {
     void (*entry)(void *user, struct entry *entry);
     void (*commit)(void *user, raft_index commit, uint64_t file_bytes);
@@ -124,12 +125,13 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
                        struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
 
-/* Declares that this member is the sole voter, and that its files were copied while a member was running on them.
-   wal_recover may then truncate the WAL at a gap (see LIVE COPIES). Call it before wal_recover. */
+/* Declares that this member is the only voter, and that its files were copied from a running member. Such a copy may
+   lack some batches, so wal_recover may truncate the WAL at the first missing one (see LIVE COPIES above). Call this
+   function before wal_recover. */
 void wal_expect_gap(struct wal *wal);
 
-/* Reports that this member has finished recovering. If the WAL was marked uncertain (possibly missing entries), the
-   next append starts a segment whose header doesn't have that mark. */
+/* Tells the WAL that this member has finished recovering lost entries from its peers. If the WAL was marked uncertain
+   (possibly missing entries), the next append starts a new segment whose header doesn't have that mark. */
 void wal_clear_uncertainty(struct wal *wal);
 
 /* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An
@@ -155,11 +157,11 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
    file is deleted. Returns the first index that remains, or 0 if a reset is in progress. */
 raft_index wal_remove_before(struct wal *wal, raft_index index, uint64_t tail_bytes);
 
-/* Returns the lowest index for which wal_remove_before, with `tail_bytes` 0, would remove the oldest segment. Returns 0
-   if that segment can't be removed now, for example because it is the only one. */
+/* Returns the index that a snapshot must cover so that wal_remove_before can remove the oldest segment, assuming that
+   `tail_bytes` is 0. Returns 0 if that segment can't be removed now, for example because it is the only one. */
 raft_index wal_oldest_segment_end(const struct wal *wal);
 
-/* Deletes the files kept for recycling, to free disk space for something else. */
+/* Frees disk space by deleting the obsolete segment files that were kept for recycling. */
 void wal_release_space(struct wal *wal);
 
 /*
@@ -175,20 +177,21 @@ uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
 /* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
    removed. */
 void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why);
-/* Rewrites both slots of the metadata, the bad one first. */
+/* Repairs the WAL metadata file by rewriting both of its slots (slots.h), starting with `bad_slot`. */
 void wal_resave_metadata(struct wal *wal, unsigned bad_slot);
-/* Rewrites the metadata to refresh its copy of the member's identity. Call it when the identity has changed. */
+/* Rewrites the WAL metadata to refresh its copy of the raft state (config.identity). Call it when the member's identity
+   has changed. */
 void wal_save_identity(struct wal *wal);
 bool wal_resaving_metadata(const struct wal *wal);
 
-/* A live segment, as the scrub sees it. */
+/* Describes a WAL segment to the scrub, which rereads files in the background to detect corruption. */
 struct wal_segment_view {
     uint64_t log_id;
     struct wal_file file;
     uint64_t used_bytes; /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
     bool corrupt;        /* already known to be corrupt */
     bool headless;       /* a crash left the header unwritten or partial */
-    bool unread;         /* recovery didn't read the segment, so used_bytes is the file size */
+    bool unread; /* startup recovery skipped the segment, so its used size is unknown and used_bytes is the file size */
 };
 /* Finds the oldest live segment whose number is above `after`. Returns false if there is none. */
 bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_view *out);
@@ -219,13 +222,15 @@ uint64_t wal_bytes(const struct wal *wal); /* total file size of the live segmen
  * the earlier segments might hold entries that its writer had lost track of.
  */
 
-/* Checks the first two conditions for starting the scan at a segment (see above), and decodes the header block into
-   *out. `base` is the snapshot's last entry. */
+/* Returns true if a segment's header allows startup recovery to skip all earlier segments. These are the first two
+   conditions under "Skipping segments at startup" above. Decodes the header from `block` into *out. `base` is the
+   snapshot's last entry. */
 bool wal_header_allows_scan_start(uint64_t log_id, struct wal_file file, struct log_position base, const uint8_t *block,
                                   struct wal_segment_header *out);
 
-/* Checks that the segment's first batch is valid and matches `header`: the third condition above. `data` holds the
-   segment from offset WAL_SEGMENT_HEADER_BYTES on, and must include the whole batch. */
+/* Returns true if the segment's first batch is valid and matches `header`. This is the third condition under "Skipping
+   segments at startup" above. `data` holds the segment from offset WAL_SEGMENT_HEADER_BYTES on, and must include the
+   whole batch. */
 bool wal_first_batch_matches_header(const struct wal_segment_header *header, const uint8_t *data, size_t size);
 
 #endif

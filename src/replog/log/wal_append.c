@@ -31,8 +31,8 @@ void wal_write_free(struct wal *wal)
     mem_free(write->buffer);
 }
 
-/* Allocates the write buffer on the core thread. The writer thread avoids allocating, because malloc wouldn't reuse
-   that thread's freed memory for other threads. */
+/* Allocates the write buffer. This runs on the core thread rather than the writer thread, because malloc has per-thread
+   arenas: memory allocated by the writer thread wouldn't be reused for other threads after it is freed. */
 static void reserve_buffer(struct wal_write *write)
 {
     size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
@@ -155,7 +155,7 @@ void wal_submit_batch(struct wal *wal)
         write->waiting = true;
         bool being_filled = wal->task.active && wal->task.kind == WAL_PREALLOCATE;
         if (!wal_spare_suffices(wal) || being_filled) {
-            wal_schedule_maintenance(wal); /* calls wal_submit_batch again when its job completes */
+            wal_schedule_maintenance(wal); /* prepares a spare segment, and then calls wal_submit_batch again */
             return;
         }
         write->waiting = false;
@@ -186,7 +186,8 @@ void wal_submit_batch(struct wal *wal)
 void wal_append(struct wal *wal, struct raft_write *from)
 {
     struct wal_write *write = &wal->write;
-    if (wal->failed) return; /* durability rule 7; the caller keeps the entries */
+    /* Write nothing after a failure (durability rule 7 in raft.h); the caller keeps the entries. */
+    if (wal->failed) return;
     CHECK(!write->active && !wal->resetting);
     CHECK(from->entry_count > 0 && from->first_index <= wal->last_index + 1);
     CHECK(entry_index(from->entries[0]) == from->first_index);
@@ -216,8 +217,8 @@ void wal_clear_uncertainty(struct wal *wal)
     if (!wal->uncertain) return;
     wal->uncertain = false;
     wal->roll = true;
-    /* If a segment header is being written right now, it is still marked uncertain. Another segment must then be
-       started after that one. */
+    /* A segment header that is being written right now still has the `uncertain` flag. In that case, set roll_again, so
+       that one more segment is started afterward, without the flag. */
     enum wal_maintenance_kind kind = wal->task.kind;
     bool begins = wal->task.active && (kind == WAL_RESET || kind == WAL_SWITCH_SEGMENT);
     wal->roll_again = begins || (wal->write.submitted && wal->write.begins_segment);

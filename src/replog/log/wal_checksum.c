@@ -18,8 +18,8 @@ _Static_assert(WAL_BLOCK_CONTENT_OFFSET + WAL_BLOCK_CONTENT_BYTES == END_MARKER_
 
 /* ---- Tags and end markers ---- */
 
-/* Returns the tag with the given ordinal in [0, WAL_TAGS). No tag is a multiple of 8, because its end marker would
-   contain a zero byte. */
+/* Returns the block tag (wal_format.h) with ordinal `slot`, which is in [0, WAL_TAGS). Multiples of 8 are skipped,
+   because the end marker derived from such a tag would contain a zero byte. */
 static uint8_t tag_at(uint32_t slot)
 {
     return (uint8_t)(1 + slot + slot / 7);
@@ -30,7 +30,8 @@ static uint8_t tag_of(uint64_t segment_number)
     return tag_at((uint32_t)(segment_number % WAL_TAGS));
 }
 
-/* Returns the tag's codeword in the 16-bit first-order Reed-Muller code. */
+/* Returns the two-byte marker that ends each block with this tag. The marker is the tag's codeword in the 16-bit
+   first-order Reed-Muller code. */
 static uint16_t end_marker(uint8_t tag)
 {
     static const uint16_t rows[] = {0xaaaa, 0xcccc, 0xf0f0, 0xff00, 0xffff};
@@ -45,8 +46,8 @@ bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block)
 {
     uint8_t tag = tag_of(segment_number);
     uint16_t marker = get_u16(block + END_MARKER_OFFSET), own = end_marker(tag);
-    /* If a write stopped one byte before the end of the block, only the first byte of the end marker is new. That byte
-       comes from this segment's marker, or is zero if the block is padding. */
+    /* The end marker occupies the block's last two bytes. `half` detects a write that stopped between them. The first
+       of the two bytes is then new: it matches this segment's marker, or is zero if the block is padding. */
     bool half = (marker & 0xff) == (own & 0xff) || (block[0] == 0 && (marker & 0xff) == 0);
     if (marker == 0 || (half && marker >> 8 == 0)) return true;
     if (marker == own || (block[0] != tag && block[0] != 0)) return false;
@@ -59,7 +60,7 @@ bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block)
 
 bool wal_block_is_zero(const uint8_t *block)
 {
-    /* Fast path: every used block has a nonzero byte among its first or last 8. */
+    /* Fast path: a block that was written always has a nonzero byte among its first 8 or its last 8 bytes. */
     if (get_u64(block) != 0 || get_u64(block + WAL_BLOCK_BYTES - 8) != 0) return false;
     /* The first 8 bytes are zero, so the block is zero if each byte equals the one 8 bytes earlier. */
     return memcmp(block, block + 8, WAL_BLOCK_BYTES - 8) == 0;
@@ -250,8 +251,8 @@ static bool scrub_block_is_valid(struct wal_scrub *scrub, const uint8_t *block)
     bool begins = scrub->offset % WAL_BATCH_ALIGNMENT == 0 && scrub->offset >= WAL_SEGMENT_HEADER_BYTES;
     struct wal_block_header header;
     enum wal_block_state state = wal_block_verify(scrub->log_id, scrub->file, number, block, &header);
-    /* A crash may have interrupted the padding of a complete batch, leaving an end marker from the file's earlier
-       use. */
+    /* Tolerate a partially written padding block. A crash can interrupt a write after the batch itself is complete, so
+       that a padding block still ends with the marker from the recycled file's earlier use. */
     bool partial_padding = state == WAL_BLOCK_PARTIAL && block[WAL_BLOCK_BYTES - 1] != 0;
     if (scrub->left == 0 && !begins) return state == WAL_BLOCK_UNWRITTEN || partial_padding;
     if (state != WAL_BLOCK_GOOD) return false;

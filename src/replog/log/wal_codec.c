@@ -108,7 +108,7 @@ static const char *parse_batch_content(struct wal_batch *batch, struct bytes con
     uint32_t count = reader_u32(&reader);
     uint32_t record_bytes = reader_u32(&reader);
     if (reader.failed || record_bytes != reader_left(&reader)) return "the record size in the batch header is wrong";
-    /* Bound the allocation by the number of records that can fit. */
+    /* Reject a count that can't fit in record_bytes, so that a corrupt count can't cause a huge allocation below. */
     if (count == 0 || count > record_bytes / ENTRY_HEADER_BYTES) return "the entry count is invalid";
     if (batch->first_index == 0 || batch->first_index > UINT64_MAX - count) return "the first index is invalid";
 

@@ -131,8 +131,9 @@ struct wal_file {
     uint64_t created_as; /* the first segment that the file held; equals `number` unless it was recycled */
 };
 
-/* The number of distinct tags, which limits how often a file can be recycled. It is prime, so a file that is reused at
-   a fixed interval of segment numbers gets every tag before one repeats. */
+/* The number of distinct block tags. Each use of a segment file needs a different tag, so this limits how often a file
+   can be recycled. A segment's tag is chosen by its number modulo WAL_TAGS. WAL_TAGS is prime, so that a file that is
+   reused at a fixed interval of segment numbers gets every tag before one repeats. */
 #define WAL_TAGS 23u
 
 struct wal_segment_header {
@@ -154,7 +155,8 @@ void wal_segment_header_encode(const struct wal_segment_header *header, uint8_t 
 /* Verifies and decodes a header block. Errors: ERR_NO_FILE if the block is all zero (a spare), ERR_CORRUPT_FILE,
    ERR_BAD_VERSION. */
 enum error wal_segment_header_decode(const uint8_t *block, struct wal_segment_header *out);
-/* Returns true if the header is left over from an earlier use of the file, which means that the segment is a spare. */
+/* Returns true if the header is left over from an earlier use of a recycled file. The segment is then a spare: it is
+   preallocated, but not in use yet. */
 bool wal_segment_header_is_stale(const struct wal_segment_header *header, uint64_t log_id, struct wal_file file);
 
 /* Where a batch is stored, and its number. */
@@ -193,7 +195,7 @@ struct wal_block_header {
 /* Returns true if the block looks like the result of a write to segment `segment_number` that stopped inside it. */
 bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block);
 bool wal_block_is_zero(const uint8_t *block);
-/* Returns true if the block has a tag and the matching end marker. */
+/* Returns true if the block's first byte is a nonzero tag, and its last two bytes are the end marker for that tag. */
 bool wal_block_has_end_marker(const uint8_t *block);
 
 /* Finishes the `count` blocks of a batch by writing the tag, the end marker and the checksum into each. All other bytes
@@ -286,8 +288,10 @@ enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint
 struct wal_scrub {
     uint64_t log_id;
     struct wal_file file;
-    bool headless;   /* tolerate a header that a crash left unwritten or partial */
-    bool blockwise;  /* only check for corrupt blocks, as the used size is unknown; set after wal_scrub_begin */
+    bool headless; /* tolerate a header that a crash left unwritten or partial */
+    /* Check each block on its own, because the segment's used size is unknown; the caller sets this after
+       wal_scrub_begin. */
+    bool blockwise;
     uint64_t offset; /* file offset of the next byte to be fed */
     struct wal_block_header batch;
     uint32_t left; /* blocks of `batch` that are still expected */
@@ -304,7 +308,8 @@ enum error wal_scrub_feed(struct wal_scrub *verify, const uint8_t *data, size_t 
 bool wal_blocks_are_recyclable(uint64_t log_id, struct wal_file file, uint64_t offset, const uint8_t *data,
                                size_t size);
 
-/* Call it after all used bytes were fed. Returns ERR_CORRUPT_FILE if the last batch is incomplete. */
+/* Finishes verifying a segment, after all of its used bytes were fed. Returns ERR_CORRUPT_FILE if the last batch is
+   incomplete. */
 enum error wal_scrub_end(const struct wal_scrub *verify, uint64_t *bad_offset);
 
 #endif

@@ -17,7 +17,8 @@
 /* The smallest segment: its header and one aligned batch. */
 #define WAL_SEGMENT_BYTES_MIN (WAL_SEGMENT_HEADER_BYTES + WAL_BATCH_ALIGNMENT)
 
-/* An index entry that locates a batch in its segment. The batch number is read from the batch's first block. */
+/* Locates a batch in its segment file. These structs form the in-memory batch index. The batch number isn't stored,
+   since it can be read from the batch's first block. */
 struct wal_batch_ref {
     raft_index first_index;
     uint32_t offset_units; /* in units of WAL_BATCH_ALIGNMENT */
@@ -28,16 +29,16 @@ _Static_assert(sizeof(struct wal_batch_ref) == 16, "the index of the log is comp
 /* A live segment. The list is sorted by segment number, and appends go to the last one. */
 struct wal_segment {
     struct wal_file file;
-    /* Bit set of the block tags (wal_format.h) that the file has been written with. 0 means unknown, in which case the
-       file isn't recycled. */
+    /* A bit set of the block tags (wal_format.h) used in this file so far. A recycled file must not get the same tag
+       twice. 0 means that the tags are unknown, in which case the file isn't recycled. */
     uint32_t tags;
     uint64_t size_bytes;
     uint64_t used_bytes;
-    bool corrupt;  /* quarantined instead of deleted once a snapshot covers it */
+    bool corrupt;  /* once a snapshot covers a corrupt segment, its file is quarantined instead of deleted */
     bool headless; /* a crash left the header unwritten or partial */
-    bool unread;   /* recovery skipped it because a snapshot covers it; its content is unknown */
-    /* The segment's batches. Their first indexes increase, also from one segment to the next. An entry is stored in the
-       last batch that starts at or before its index. */
+    bool unread;   /* startup recovery skipped this segment because a snapshot covers it, so its content is unknown */
+    /* The segment's batches, sorted by first index. That order also holds across segments. A log entry is stored in the
+       last batch whose first index is at or below the entry's index. */
     struct wal_batch_ref *batches;
     uint32_t batch_count, batch_capacity;
 };
@@ -58,7 +59,7 @@ struct wal_retired {
     uint64_t size_bytes;
     uint64_t checked_bytes; /* bytes verified so far in preparation for recycling */
     bool corrupt;
-    bool kept; /* the file is kept for recycling until more segments become obsolete */
+    bool kept; /* kept for recycling; if it is still unused when more segments become obsolete, it is deleted */
 };
 
 enum wal_maintenance_kind {
@@ -91,8 +92,8 @@ struct wal_maintenance {
     bool begins; /* first preallocation step */
     bool ends;   /* last preallocation step, which also syncs the directory */
     bool syncs;  /* sync the file after this step */
-    /* If not 0, the job is growing a spare that was already usable at this size. If the disk fills up, the spare is
-       truncated back to this size. */
+    /* Nonzero if the job is enlarging a spare segment that was already usable: the spare's size before this job. If the
+       disk fills up, the file is truncated back to this size. */
     uint64_t ready_bytes;
     bool out_of_space;
     uint8_t header[WAL_BLOCK_BYTES];
@@ -105,7 +106,7 @@ struct wal_maintenance {
 
 struct wal_write {
     bool active;  /* an append is in progress */
-    bool waiting; /* blocked until a large enough spare is ready */
+    bool waiting; /* the append is blocked until a large enough spare segment is ready */
     uint64_t number;
     raft_index commit;
     struct entry **entries; /* the entries and the array are owned */
@@ -139,12 +140,13 @@ struct wal {
     bool full;  /* there is no disk space for a spare, and callbacks.full has been called */
     bool retry; /* try to preallocate even though the disk was full */
     struct slot_file metadata_file;
-    struct wal_metadata metadata; /* as last saved */
+    struct wal_metadata metadata; /* the content of the last completed save */
 
     struct wal_segment *segments;
     uint32_t segment_count, segment_capacity;
-    bool roll;             /* the next batch must start a new segment */
-    bool roll_again;       /* set `roll` again after the segment switch that is in flight */
+    bool roll; /* the next batch must start a new segment */
+    /* The segment that is being started has an outdated header, so set `roll` again once it is written. */
+    bool roll_again;
     raft_index last_index; /* the last durable entry */
     raft_term last_term;
     uint32_t last_chain;
@@ -159,7 +161,8 @@ struct wal {
     uint32_t retired_count, retired_capacity;
     struct wal_maintenance task;
     struct wal_write write;
-    void (*begin_batch)(struct wal *wal); /* wal_submit_batch; a pointer avoids a dependency cycle */
+    /* Points to wal_submit_batch, so that wal_segments.c doesn't depend on wal_append.c. */
+    void (*begin_batch)(struct wal *wal);
 
     bool resave; /* the metadata must be rewritten, for example because a slot is corrupt */
 
@@ -193,9 +196,10 @@ void wal_schedule_maintenance(struct wal *wal);
 void wal_maintenance_free(struct wal *wal);
 /* Returns the size in bytes that the next spare should have. */
 uint64_t wal_spare_size(const struct wal *wal);
-/* Returns true if the spare is ready and large enough for the waiting batch. */
+/* Returns true if the spare segment is ready and, if an append is waiting for it, large enough for that append's next
+   batch. */
 bool wal_spare_suffices(const struct wal *wal);
-/* Copies the member's current identity into `metadata`. */
+/* Copies the member's current raft state (config.identity), if there is one, into `metadata`. */
 void wal_copy_identity(const struct wal *wal, struct wal_metadata *metadata);
 /* Permanently stops all writes to the WAL. Calls callbacks.failed, unless the WAL has already failed. */
 void wal_fail(struct wal *wal, const char *text);
@@ -209,7 +213,8 @@ void wal_reads_free(struct wal *wal);
 
 /* ---- wal_append.c ---- */
 
-/* Chooses the location of the next batch and submits it. If it needs a spare that isn't ready, the batch waits. */
+/* Chooses where the next batch of the current append goes, and submits the disk write. If the batch needs a new segment
+   and no spare segment is ready, sets write.waiting instead. */
 void wal_submit_batch(struct wal *wal);
 void wal_write_free(struct wal *wal);
 

@@ -108,7 +108,8 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
     if (error == ERR_OK) {
         slot_file_warn(&wal->metadata_file, wal->config.logger, "one slot of the WAL metadata is corrupt or outdated");
     }
-    /* If the files were copied from a running member, the newest segments may be missing. Continue without them. */
+    /* If the files were copied from a running member, the metadata may list newer segments than the copy contains.
+       Lower last_segment so that those segments aren't reported as missing. */
     uint64_t last = last_file_number(recovery);
     if (wal->expects_gap && wal->metadata.last_segment > last) wal->metadata.last_segment = last;
     return error;
@@ -128,15 +129,16 @@ static void replay_batches(struct wal_recovery *recovery)
         segment->used_bytes = batch.offset + batch.file_bytes;
         recovery->last_index = batch.first_index + batch.entry_count - 1;
         for (uint32_t i = 0; i < batch.entry_count; i++) {
-            /* Repairing the log from the leader may have written committed entries a second time. The copies are
-               identical, so skip them. */
+            /* Skip entries that were already replayed as committed. The WAL can contain such an entry twice if the
+               leader resent it to repair this member's log, and both copies are identical. */
             if (entry_index(batch.entries[i]) <= recovery->committed) {
                 entry_unref(batch.entries[i]);
             } else {
                 recovery->sink->entry(recovery->sink_user, batch.entries[i]);
             }
         }
-        /* If an append was split into several batches, a batch's commit index may exceed its last index. */
+        /* Cap the commit index at the batch's last index. It can be higher if one append was split into several
+           batches. */
         raft_index commit = batch.commit < recovery->last_index ? batch.commit : recovery->last_index;
         if (commit > recovery->committed) recovery->committed = commit;
         recovery->sink->commit(recovery->sink_user, recovery->committed, batch.file_bytes);
@@ -218,8 +220,8 @@ bool wal_first_batch_matches_header(const struct wal_segment_header *header, con
     return continues;
 }
 
-/* Returns true if the scan may start at this segment. An unreadable file yields false, so that the scan reaches it and
-   reports it. */
+/* Returns true if the recovery scan may start at this segment and skip all earlier ones. Returns false if the file is
+   unreadable: the scan then starts earlier, and reports the error when it reaches this file. */
 static bool can_start_scan_at(struct wal_recovery *recovery, const struct found_file *found)
 {
     struct disk *disk = recovery->disk;
@@ -256,8 +258,9 @@ static enum error scan_files(struct wal_recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
     if (recovery->first_needed > 0) PROBE(LOG_COVERED_UNREAD);
-    /* If the files were copied from a running member, the metadata may be newer than the copied snapshot. It may then
-       no longer list segments that must be replayed after that snapshot. */
+    /* If the files were copied from a running member, the copied metadata may be newer than the copied snapshot. Its
+       first_segment may then exclude segments that must be replayed after that snapshot, so lower first_segment to
+       include them. */
     struct wal_metadata *metadata = &recovery->wal->metadata;
     if (recovery->wal->expects_gap && recovery->file_count > 0) {
         uint64_t needed = recovery->files[recovery->first_needed].file.number;
@@ -265,7 +268,8 @@ static enum error scan_files(struct wal_recovery *recovery)
     }
     for (uint32_t i = 0; i < recovery->file_count; i++) {
         struct found_file *found = &recovery->files[i];
-        if (found->file.number < metadata->first_segment) continue; /* see remove_obsolete_segments */
+        /* obsolete; remove_obsolete_segments deletes it later */
+        if (found->file.number < metadata->first_segment) continue;
         enum error error = read_segment_file(recovery, found, NULL);
         if (error != ERR_OK) return error;
         struct wal_segment *segment = wal_add_segment(recovery->wal, found->file);
@@ -325,8 +329,8 @@ static enum error mark_corrupt_segments(struct wal_recovery *recovery)
     return ERR_OK;
 }
 
-/* Syncs all scanned files. What was read may exist only in the device's write cache, or come from a process whose fsync
-   failed. */
+/* Syncs all scanned files, because what was read from them isn't necessarily durable. It may exist only in the device's
+   write cache, or the previous process's fsync may have failed. */
 static enum error sync_scanned_segments(struct wal_recovery *recovery)
 {
     struct disk *disk = recovery->disk;
@@ -375,7 +379,8 @@ static uint64_t expected_segment(const struct wal_recovery *recovery)
     if (recovery->metadata_lost) {
         return recovery->fresh || segment_file_exists(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
     }
-    /* A running member always has a segment in use, unless it hasn't started segment 1 yet. */
+    /* The files were copied from a running member, but none of them is a segment in use. A running member always has
+       one, unless it hasn't started segment 1 yet. So return the number of a missing segment. */
     if (recovery->wal->expects_gap && last == NULL && !segment_file_exists(recovery, 1)) {
         return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
     }
@@ -436,8 +441,8 @@ static enum error wal_truncate_copied_segment(struct disk *disk, const char *pat
     return error;
 }
 
-/* Returns true if the gap is so near the end of the WAL that copying the files of a running member can explain it.
-   Otherwise the WAL is corrupt. */
+/* Returns true if the gap (the first missing data) is near enough to the end of the WAL to result from copying a
+   running member's files. An earlier gap means that the WAL is corrupt. */
 static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     const struct found_file *last = &recovery->files[recovery->file_count - 1];
@@ -445,8 +450,8 @@ static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal
     return gap->segment_number >= (gap->offset == 0 ? last : before_last)->file.number;
 }
 
-/* Quarantines everything after the gap. The newest file is handled first, so that a crash in between creates no new
-   gap. */
+/* Truncates the WAL at the gap, and quarantines everything after it. Files are handled from newest to oldest, so that a
+   crash partway through creates no new gap. */
 static enum error truncate_at_gap(struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     struct wal *wal = recovery->wal;
@@ -516,8 +521,8 @@ static enum error save_wal_metadata(struct wal_recovery *recovery, const struct 
     return ERR_OK;
 }
 
-/* Takes the unused files that follow the last used segment off the segment list. One of them becomes the spare, and the
-   files after that one are deleted. */
+/* Removes the unused files at the end of the WAL from the segment list. One of them becomes the spare (the preallocated
+   next segment), and any files after the spare are deleted. */
 static enum error select_spare(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
@@ -528,7 +533,7 @@ static enum error select_spare(struct wal_recovery *recovery, const struct wal_s
         struct wal_segment *last = &wal->segments[wal->segment_count - 1];
         if (last->file.number <= result->last_segment_number) break;
         if (wal->spare.file.number != 0 && wal->spare.ready)
-            break; /* earlier files that the metadata lists remain as empty segments */
+            break; /* the spare is chosen; any unused files before it stay on the list as empty segments */
         if (wal->spare.file.number != 0) {
             char *path = wal_segment_path(wal, wal->spare.file);
             error = disk_remove(disk, path);
@@ -562,7 +567,7 @@ static enum error remove_obsolete_segments(struct wal_recovery *recovery, uint64
     return record_disk_error(recovery, error);
 }
 
-/* Starts an empty segment, whose header durably records that the WAL is uncertain. */
+/* Starts an empty segment, whose header durably records that the WAL is uncertain (possibly missing entries). */
 static enum error start_segment_with_header(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
@@ -619,8 +624,8 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     wal->roll = !continues;
     if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
 
-    /* If the WAL is uncertain because its metadata was lost, rewriting the metadata would erase the evidence. So first
-       record the uncertainty in a segment header. */
+    /* If the metadata was lost and entries may be missing, start a new segment now, so that its header records the
+       uncertainty. This must precede rewriting the metadata below, which erases the only evidence of the loss. */
     bool begin_now = recovery->metadata_lost && result->outcome == WAL_UNCERTAIN;
     if (wal->spare.filled_bytes < WAL_SEGMENT_BYTES_MIN && (begin_now || wal->segment_count == 0)) {
         error = create_first_spare(recovery);
@@ -702,8 +707,8 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
         }
     }
     if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
-    /* A sole voter has no peer from which to repair an uncertain WAL, so it is about to exit. Change no file, so that
-       an operator can repair the WAL. */
+    /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
+       Return without changing any file, so that an operator can repair the WAL. */
     const struct raft_state *identity = wal->config.identity;
     bool alone =
         wal->expects_gap || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
@@ -743,7 +748,8 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
     mem_free(recovery.slice);
     mem_free(recovery.files);
     if (error != ERR_OK) return error;
-    /* A torn write is normal after a crash. Corruption indicates a failing disk, even if no entry was lost. */
+    /* Choose the log level. A torn write is normal after a crash, so it is only informational. A corrupt block
+       indicates a failing disk, so it deserves a warning even if no entry was lost. */
     enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
     if (result->outcome == WAL_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
     logger_line(wal->config.logger, level, "WAL recovery finished",

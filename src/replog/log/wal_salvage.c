@@ -71,8 +71,8 @@ static void clear_salvaged(struct wal_salvaged *item)
 /* The maximum number of entries in the table. It bounds the allocation that a corrupt entry index can cause. */
 #define INDEXES_MAX ((raft_index)1 << 28)
 
-/* Extends or truncates the table for a batch with the entries `first` to `last`. Returns false if the snapshot covers
-   all of them, or if the indexes are implausible. */
+/* Extends or truncates the table of salvaged entries so that it ends with a batch of the entries `first` to `last`.
+   Returns false if the snapshot covers all of them, or if the indexes are implausible. */
 static bool reserve_batch_range(struct wal_salvage *salvage, raft_index first, raft_index last, raft_term last_term)
 {
     if (first <= salvage->base_index) first = salvage->base_index + 1;
@@ -88,7 +88,8 @@ static bool reserve_batch_range(struct wal_salvage *salvage, raft_index first, r
     }
     for (raft_index index = first; index <= salvage->last_index; index++) {
         struct wal_salvaged *item = salvaged_at(salvage, index);
-        /* Index and term identify an entry. Keep an intact older copy in case the new one is unreadable. */
+        /* The new batch replaces this entry. But if the old entry is intact and has the batch's last term, both are the
+           same entry. Keep the old copy then, in case the new one is unreadable. */
         bool same = index <= last && item->whole && entry_term(item->entry) == last_term;
         if (!same) clear_salvaged(item);
     }
@@ -138,8 +139,9 @@ static struct entry *copy_record(const struct salvage_content *content, size_t a
     return entry;
 }
 
-/* Returns true if intact blocks confirm that entry `index` starts at `at`: either the next record continues its chain,
-   or it ends exactly at the end of the batch. */
+/* Returns true if intact blocks confirm that the record of entry `index` starts at offset `at`. The batch's last
+   record must end exactly at the end of the batch. Any other record must be followed by a record whose chain
+   checksum matches. */
 static bool record_is_verified(const struct salvage_content *content, size_t at, raft_index index)
 {
     size_t size = record_at(content, at, index), next = at + size;
@@ -190,8 +192,8 @@ static void salvage_records(struct wal_salvage *salvage, const struct salvage_co
     }
 }
 
-/* Returns the first index from the batch header. Returns 0 if the header's block is corrupt and the first record
-   doesn't confirm the index. */
+/* Returns the index of the batch's first entry, as given in the batch header. Returns 0 if that index can't be trusted:
+   it is out of range, or the header's block is corrupt and the first record doesn't confirm it. */
 static raft_index first_index_of(const struct salvage_content *content)
 {
     if (content->bytes.size < WAL_BATCH_HEADER_BYTES) return 0;
@@ -247,7 +249,8 @@ static bool guess_header(const struct wal_salvage *salvage, const struct salvage
 {
     const uint8_t *block = segment->file.data + (size_t)start * WAL_BLOCK_BYTES;
     wal_block_header_decode(block, out);
-    /* The header is unverified, so it may only add entries after the known ones. */
+    /* The header's checksum is unverified, so don't let it replace known entries: its last index must be above all of
+       them. */
     return out->number == 0 && out->count >= 1 && start + out->count <= limit &&
            out->last_index > salvage->last_index &&
            out->last_index - salvage->last_index <= WAL_BATCH_RECORD_BYTES_MAX / ENTRY_HEADER_BYTES;
@@ -265,7 +268,8 @@ static uint32_t salvage_batch_at(struct wal_salvage *salvage, const struct salva
         header = segment->blocks[next_good].header;
         limit = next_good - header.number;
         guessed = limit != start;
-        if (limit < start) return start + ALIGNMENT_BLOCKS; /* the remainder of a batch whose start was unusable */
+        /* `start` is in the middle of an earlier batch, so skip ahead */
+        if (limit < start) return start + ALIGNMENT_BLOCKS;
     }
     if (guessed) {
         if (segment->blocks[start].state == WAL_BLOCK_UNWRITTEN) return start + ALIGNMENT_BLOCKS;

@@ -15,7 +15,8 @@
 
 #define HEADER_BLOCKS (WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES)
 #define ALIGNMENT_BLOCKS (WAL_BATCH_ALIGNMENT / WAL_BLOCK_BYTES)
-/* An upper bound on the batch numbers that a missing segment could have used. */
+/* An upper bound on the number of batches in a segment. If a segment is missing, this many batch numbers are skipped,
+   so that none is reused. */
 #define MISSING_SEGMENT_BATCHES ((uint64_t)1 << 20)
 
 /*
@@ -40,7 +41,8 @@ struct wal_chain_link {
     uint32_t chain;
 };
 
-/* The branch on which the most recent batch or header ended. */
+/* Where the most recently scanned batch or segment header ended: on the verified log, or on one of two kinds of side
+   branch (see "The verified log" above). */
 enum wal_chain_branch { BRANCH_VERIFIED, BRANCH_BELOW_ANCHOR, BRANCH_SUPERSEDED };
 
 struct wal_chain {
@@ -56,13 +58,15 @@ struct wal_chain {
 };
 
 enum wal_chain_verdict {
-    CHAIN_APPENDS,     /* follows the last verified entry */
-    CHAIN_TRUNCATES,   /* follows an earlier verified entry, and replaces the later ones */
-    CHAIN_SIDE_BRANCH, /* precedes the anchor, or a snapshot superseded it; neither verified nor a sign of loss */
+    CHAIN_APPENDS,   /* follows the last verified entry */
+    CHAIN_TRUNCATES, /* follows an earlier verified entry, and replaces the later ones */
+    /* Precedes the anchor, or a snapshot superseded it; it is ignored, and doesn't indicate lost entries. */
+    CHAIN_SIDE_BRANCH,
     CHAIN_REJECTED,
 };
 
-/* Returns the position of `index`, which must be in [anchor, last]. */
+/* Returns the term and chain value of entry `index` in the verified log. `index` must be between anchor.index and
+   last.index, inclusive. */
 static struct log_position chain_position_at(const struct wal_chain *log_chain, raft_index index)
 {
     CHECK(index >= log_chain->anchor.index && index <= log_chain->last.index);
@@ -192,7 +196,8 @@ static enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain,
     if (entry_term(ours) == anchor->term && entry_chain(ours) == anchor->chain) {
         bool truncates = anchor->index < log_chain->last.index;
         if (truncates && batch->last_index == anchor->index) {
-            /* The batch ends at the anchor, so it doesn't replace the verified entries after it. */
+            /* The batch ends exactly at the anchor (the last committed entry), so it doesn't replace the verified
+               entries after the anchor. */
             advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
             return CHAIN_SIDE_BRANCH;
         }
@@ -222,7 +227,8 @@ struct extent {
 /* Whether acknowledged entries may be missing beyond the verified log. */
 struct uncertainty {
     bool any;
-    bool stated;         /* a segment header recorded the uncertainty, which ends once the log reaches `known_last` */
+    /* The uncertainty comes from a segment header, and is resolved once the verified log reaches `known_last`. */
+    bool stated;
     bool extent_unknown; /* the missing entries may extend beyond `known_last` */
     struct extent known_last;
 };
@@ -230,7 +236,8 @@ struct uncertainty {
 /* The blocks after the last accepted batch. */
 struct block_group {
     uint32_t location; /* the block at which the next batch is expected */
-    /* The group has a good block. `batch` is that block's header, and `start` is the first block of its batch. */
+    /* True once the group contains a good block. `batch` is then that block's header, and `start` is the number of the
+       first block of its batch. */
     bool good;
     bool number_fits;
     bool complete; /* all blocks of `batch` were good, but the batch was rejected */
@@ -251,7 +258,7 @@ struct wal_scan {
 
     struct uncertainty uncertainty;
     struct extent claim; /* the highest (term, index) named by any block or header since the last verified batch */
-    bool open_ended;     /* a bad block follows the last good one, so it is unknown how far the log reached */
+    bool open_ended; /* a bad block follows the last good block, so the index of the log's true last entry is unknown */
     bool torn;
 
     bool number_known;
@@ -259,7 +266,7 @@ struct wal_scan {
     uint64_t number_slack; /* how many batch numbers, starting at next_number, unreadable blocks may have used */
 
     uint64_t corrupt_blocks;
-    bool corruption_harmless; /* later blocks showed that no entry was lost to the problem described in `corruption` */
+    bool corruption_harmless; /* the problem described in `corruption` turned out to lose no entry */
     char corruption[256];
     struct buffer text;
     bool other_version;
@@ -276,7 +283,8 @@ struct wal_scan {
     bool touched;                           /* the header or a later block has been written */
     uint32_t accepted_batches;              /* in this segment */
     uint32_t padding_end;                   /* blocks before this one are padding of the previous batch */
-    /* The block where the next batch would start is left over from an earlier use of the file; see scan_block. */
+    /* True if the block where the next batch would start still holds intact data from an earlier use of the recycled
+       file. No later block of this segment can then hold acknowledged entries; see scan_block. */
     bool location_unwritten;
     struct block_group group;
     uint32_t end_block; /* one past the last written block */
@@ -344,7 +352,9 @@ void wal_scan_expect_gap(struct wal_scan *scan)
 
 /* ---- Diagnostics ---- */
 
-/* Starts a diagnostic and returns its buffer. Returns NULL if an earlier diagnostic takes precedence. */
+/* Starts a message that describes a problem at `offset` in `file`, and returns the buffer in which to complete it.
+   Returns NULL if an earlier problem has been recorded and wasn't harmless, since only the first such problem is
+   reported. */
 static struct buffer *begin_diagnostic(struct wal_scan *scan, struct wal_file file, uint64_t offset)
 {
     if (scan->corruption[0] != '\0' && !scan->corruption_harmless) return NULL;
@@ -379,15 +389,15 @@ static void make_uncertain(struct wal_scan *scan)
     scan->uncertainty.stated = false;
 }
 
-/* Marks the WAL uncertain, and records that it is unknown how far the log reached. */
+/* Records that acknowledged entries may be missing, and that the index of the last missing entry is unknown. */
 static void lose_extent(struct wal_scan *scan)
 {
     make_uncertain(scan);
     scan->uncertainty.extent_unknown = true;
 }
 
-/* Returns true if entries may be missing. The result isn't cached: the log may reach `known_last`, and a later batch
-   may then truncate it below `known_last` again. */
+/* Returns true if acknowledged entries may be missing. The result is recomputed on each call, because it can change
+   back: after the log has reached `known_last`, a later batch may truncate the log below that entry again. */
 static bool is_uncertain(const struct wal_scan *scan)
 {
     const struct uncertainty *uncertainty = &scan->uncertainty;
@@ -396,8 +406,9 @@ static bool is_uncertain(const struct wal_scan *scan)
     return uncertainty->any && !repaired;
 }
 
-/* Handles a missing batch in files that were copied from a running member, by ending the WAL before that batch. Returns
-   false if no gap is expected or the WAL is already uncertain. The caller then marks the WAL uncertain. */
+/* Handles a missing batch. If the files were copied from a running member, a gap is expected: ends the WAL before the
+   missing batch, and returns true. Returns false if no gap is expected or the WAL is already uncertain. After false,
+   the caller must mark the WAL uncertain. */
 static bool end_at_gap(struct wal_scan *scan)
 {
     if (!scan->expects_gap || is_uncertain(scan)) return false;
@@ -408,8 +419,8 @@ static bool end_at_gap(struct wal_scan *scan)
     return true;
 }
 
-/* Replaces the uncertainty derived from older segments with the uncertainty recorded in this segment's header. The
-   process that wrote the header had already taken the older segments into account. */
+/* Discards what older segments indicated about missing entries, and adopts what this segment's header records instead.
+   That is safe because the process that wrote the header had already taken the older segments into account. */
 static void adopt_header_uncertainty(struct wal_scan *scan)
 {
     scan->uncertainty = scan->segment_uncertainty;
@@ -466,8 +477,8 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     if (scan->header_state != HEADER_GOOD) {
         scan->corrupt_blocks++;
         scan->number_slack++;
-        /* A corrupt header may have recorded that entries are missing. A partial header was never synced, and is
-           ignored. */
+        /* If the header is corrupt, assume the worst: it may have recorded that any number of entries are missing. A
+           partially written header was never synced, so nothing depends on its content. */
         if (scan->header_state == HEADER_BAD) lose_extent(scan);
         return;
     }
@@ -488,8 +499,9 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         DIAGNOSE(scan, 0,
                  "the segment starts at entry %" PRIu64 ", and the log before it ends at entry %" PRIu64 ": %s",
                  header->first_index, scan->log_chain.last.index, reason);
-        /* Files copied from a running member may lack the tail of the previous segment, which is tolerated. But if that
-           whole file is missing, acknowledged entries are lost. */
+        /* Entries are missing before this segment. In files copied from a running member, tolerate that if the
+           previous segment's file exists and only lacks its tail. If that whole file is missing, acknowledged
+           entries are lost. */
         bool misses = header->first_index > scan->log_chain.last.index + 1;
         if (misses && was_fed(scan, scan->file.number - 1) && end_at_gap(scan)) return;
         make_uncertain(scan);
@@ -500,10 +512,14 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         return;
     }
     scan->good_file = scan->file;
-    /* A header can clear uncertainty only once the segment's first batch is accepted, because the header's fsync may
-       never have completed. There are two exceptions. After a snapshot is installed, wal_reset writes a header without
-       a batch. And a header that starts at or below the anchor (the last committed entry) can't be part of the last
-       write before a crash. */
+    /*
+     * Normally, a header that says that no entries are missing is trusted only once the segment's first batch is
+     * accepted, because the header's fsync may never have completed. Two kinds of header are trusted at once:
+     *
+     * - is_reset: wal_reset wrote the header without a batch, after a snapshot was installed.
+     * - old: the segment starts at or below the last committed entry, so its header can't be part of the last write
+     *   before a crash.
+     */
     bool is_reset = scan->header_verdict == CHAIN_APPENDS && header->first_index == scan->log_chain.base.index + 1;
     bool old = scan->header_verdict == CHAIN_SIDE_BRANCH && scan->log_chain.branch == BRANCH_BELOW_ANCHOR;
     if (is_reset || old) {
@@ -536,8 +552,8 @@ static void close_segment(struct wal_scan *scan)
 
     struct block_group *group = &scan->group;
     if (scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) scan->torn = true;
-    /* If corrupt blocks precede a torn batch, that batch doesn't prove that their entries were replaced. It remains
-       unknown how far the log reached. */
+    /* If corrupt blocks precede a torn batch, the torn batch doesn't prove that the entries in those blocks were
+       replaced. So the index of the log's true last entry remains unknown. */
     if (group->good && !group->complete && !group->corrupt && group->open_ended_before) scan->open_ended = true;
     if (group->good || group->partial) {
         scan->torn = true;
@@ -649,7 +665,8 @@ static bool complete_batch(struct wal_scan *scan)
     return true;
 }
 
-/* Returns the first block after the group's batch and its padding, which is part of the same write. */
+/* Returns the number of the first block after the group's batch, including the batch's padding. The padding counts
+   because it is written together with the batch. */
 static uint32_t group_end_block(const struct block_group *group)
 {
     return (group->start + group->batch.count + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * ALIGNMENT_BLOCKS;
@@ -663,15 +680,16 @@ static bool in_group(const struct block_group *group, uint32_t block, const stru
            batch->last_term == header->last_term;
 }
 
-/* Updates the group, the batch numbering and the log's extent from a good block. */
+/* Processes a block with a valid checksum. Updates the current block group, the next expected batch number, and the
+   highest entry known to have existed. */
 static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct wal_block_header *header)
 {
     struct block_group *group = &scan->group;
     uint32_t start = block - header->number;
     raise_extent(&scan->claim, (struct extent){header->last_term, header->last_index});
     if (!group->good) group->open_ended_before = scan->open_ended;
-    /* A good block shows how far the log reached only if the segment header is good, too. A lost header may have
-       recorded that an unknown number of entries were already missing before this segment was started. */
+    /* A good block reveals the log's last entry only if the segment header is good, too. If the header is lost, it may
+       have recorded that an unknown number of entries were already missing when this segment was started. */
     if (scan->header_state == HEADER_GOOD) scan->open_ended = false;
 
     if (in_group(group, block, header)) return;
@@ -748,8 +766,9 @@ static void scan_bad_block(struct wal_scan *scan, uint32_t block, enum wal_block
     }
 }
 
-/* Checks whether a seemingly unwritten block comes from a later use of the file rather than an earlier one. That
-   happens if the file was recycled before a slow live copy read it, and means that part of the log was overwritten. */
+/* Examines a block that is intact but belongs to another use of this recycled file. Normally that use is an earlier
+   one. If it is a later one, the file was recycled while the data directory was being copied, and part of the log was
+   overwritten. The WAL is then marked uncertain. */
 static void detect_recycling_during_copy(struct wal_scan *scan, uint32_t block, const uint8_t *data)
 {
     if (wal_block_is_zero(data)) return;
@@ -774,15 +793,17 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     enum wal_block_state state = wal_block_verify(scan->log_id, scan->file, block, data, &header);
     if (state != WAL_BLOCK_GOOD || !in_group(&scan->group, block, &header)) scan->collecting = false;
     if (state == WAL_BLOCK_UNWRITTEN) {
-        /* Corruption can produce zeros, but not an intact block from an earlier use of the file. Such a block proves
-           that no write to this location ever completed, so nothing later in the segment was acknowledged. */
+        /* Check whether the block where the next batch should start holds intact data from an earlier use of the file.
+           If so, no write to this block ever completed, so nothing later in the segment was acknowledged. An all-zero
+           block doesn't prove that, because corruption can produce zeros. */
         if (block == scan->group.location && !wal_block_is_zero(data)) scan->location_unwritten = true;
         if (scan->expects_gap) detect_recycling_during_copy(scan, block, data);
         return false;
     }
     scan->segment_unwritten = false;
     if (state != WAL_BLOCK_GOOD && (block < scan->padding_end || scan->location_unwritten)) {
-        /* This block holds no acknowledged data, and the batch before it is complete. */
+        /* This bad block is padding or unused space, so it holds no acknowledged data. The batch before it is
+           complete. */
         scan->corrupt_blocks++;
         DIAGNOSE(scan, block, "an unused block is corrupt");
         if (!is_uncertain(scan) && !scan->torn) scan->corruption_harmless = true;
@@ -793,8 +814,8 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     }
     if ((scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) &&
         scan->accepted_batches > 0) {
-        /* A second batch is written only after the first one was synced, together with the header. So the header once
-           existed. */
+        /* The segment has a second batch but no header. The header is synced together with the first batch, before the
+           second batch is written. So the header was lost after its sync, not torn by a crash. */
         DIAGNOSE(scan, 0, "the segment header is missing");
         if (end_at_gap(scan)) return false;
         scan->header_state = HEADER_BAD;
@@ -812,7 +833,7 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     return complete_batch(scan);
 }
 
-/* Moves the batch's entries to `out`, dropping those at or below the base. Returns false if none remain. */
+/* Moves the batch's entries to `out`, dropping those that the snapshot covers. Returns false if none remain. */
 static bool emit_batch(struct wal_scan *scan, struct wal_scan_batch *out)
 {
     struct wal_batch *batch = &scan->batch;

@@ -91,21 +91,21 @@ struct wal_gap {
 
 struct wal_scan_result {
     enum wal_outcome outcome;
-    /* The last verified entry. If the WAL is uncertain, entries may be missing from last_index + 1 on. If a lost batch
-       had replaced conflicting entries, the replaced entries reappear, so the result may be an older version of the
-       member's log. As always, only entries up to a batch's commit index are known to be committed. */
+    /* The last entry that the scan verified. If the outcome is WAL_UNCERTAIN, entries may be missing from last_index +
+       1 on. The verified log may then also be outdated: if a lost batch had replaced conflicting entries, those old
+       entries reappear. Only entries up to a batch's commit index are known to be committed. */
     raft_index last_index;
     raft_term last_term;
     uint32_t last_chain;
-    /* If the WAL is uncertain, the last entry that the member is known to have had. Otherwise the last verified
-       entry. */
+    /* If the outcome is WAL_UNCERTAIN, the last entry that the member is known to have had before the corruption.
+       Otherwise equal to last_index and last_term. */
     raft_index known_last_index;
     raft_term known_last_term;
     bool extent_known;  /* false if entries after known_last_index may have been acknowledged */
     bool other_version; /* a segment has another format version; fail with ERR_BAD_VERSION and change no file */
     uint64_t next_batch_number;
     uint64_t last_segment_number; /* the last segment in use; 0 if there is none */
-    uint64_t next_segment_number; /* greater than that of every segment fed, including spares */
+    uint64_t next_segment_number; /* higher than the number of every scanned segment, including spares */
     /* The aligned offset after the last written block of the last segment. If the WAL is clean, the next batch may go
        there. */
     uint64_t end_offset;
@@ -137,8 +137,8 @@ void wal_scan_segment(struct wal_scan *scan, struct wal_file file, uint64_t size
    bytes are borrowed until wal_scan_next_batch returns false, which must happen before the next feed. */
 void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size);
 
-/* Returns true if every block fed from the current segment was unwritten. After the whole file, this identifies a
-   spare. */
+/* Returns true if every block fed so far from the current segment was unwritten. Once the whole file has been fed, true
+   means that the segment is a spare: preallocated, but never used. */
 bool wal_scan_segment_unwritten(const struct wal_scan *scan);
 
 /* Returns true if the current segment's header is unwritten or partial, as after a crash during its first write. */
@@ -162,8 +162,8 @@ struct wal_scan_batch {
    in which case only their location in the WAL is new. */
 bool wal_scan_next_batch(struct wal_scan *scan, struct wal_scan_batch *out);
 
-/* Finishes the scan after all segments were fed. `expected_last_segment` is the last segment according to the metadata,
-   or 0. If its file is missing, the WAL is uncertain. */
+/* Finishes the scan after all segments were fed. `expected_last_segment` is the number of the last segment that the WAL
+   metadata lists, or 0. If that segment's file is missing, the outcome is WAL_UNCERTAIN. */
 void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, struct wal_scan_result *out);
 
 /* Fills in the header of the segment that should follow the scanned WAL. The caller sets log_id and size_bytes. */

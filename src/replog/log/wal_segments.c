@@ -162,7 +162,7 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
     struct disk_file *file;
     error = disk_open(disk, task->path, DISK_WRITE | DISK_UNCACHED | (task->begins ? DISK_CREATE : 0), &file);
     if (error != ERR_OK) return error;
-    /* An earlier process may have left a file of this name, with arbitrary content. */
+    /* Empty the file first: an earlier process may have left a file of this name, with arbitrary content. */
     if (task->begins) error = disk_truncate(disk, file, 0);
     if (error == ERR_OK) error = disk_write(disk, file, task->offset, task->data, task->bytes);
     if (error == ERR_OK && task->syncs) error = disk_sync(disk, file);
@@ -170,8 +170,9 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
     return error;
 }
 
-/* Frees the disk space of an incomplete spare. Errors are harmless: either the metadata doesn't list the file, or the
-   file stays larger than necessary. */
+/* Frees the disk space of a spare segment whose preallocation failed. Errors are ignored, because they only waste
+   space: a file that can't be deleted isn't listed in the metadata, and a file that can't be truncated is still
+   usable. */
 static void undo_preallocation(struct wal_maintenance *task, struct disk *disk)
 {
     if (task->ready_bytes == 0) {
@@ -265,7 +266,8 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
     disk_outcome_set(&task->outcome, error, disk);
 }
 
-/* Releases all files that were kept for recycling, so that they are deleted. Returns true if there were any. */
+/* Stops keeping obsolete segment files for recycling, so that a later maintenance job deletes them. Returns true if any
+   file was being kept. */
 static bool drop_kept_files(struct wal *wal)
 {
     bool any = false;
@@ -284,7 +286,8 @@ static void retire_segments(struct wal *wal, uint32_t count, bool keep)
     drop_kept_files(wal);
     for (uint32_t i = 0; i < count; i++) {
         const struct wal_segment *segment = &wal->segments[i];
-        /* The files kept for recycling must be consecutive segments; see submit_spare. */
+        /* The files kept for recycling must have consecutive segment numbers (see submit_spare). A corrupt segment is
+           never kept and would leave a hole, so stop keeping the files before it. */
         if (segment->corrupt) drop_kept_files(wal);
         MEM_GROW(wal->retired, wal->retired_count, wal->retired_capacity);
         wal->retired[wal->retired_count++] = (struct wal_retired){
@@ -384,8 +387,9 @@ static void maintenance_done(struct disk_job *job)
     }
     free_maintenance_buffers(task);
     if (task->saves && (task->out_of_space || task->gone)) {
-        /* The metadata's generation was incremented, but the file wasn't written. Save it again, or the scrub would
-           report a lost write. */
+        /* The job stopped before it wrote the metadata, but the metadata's generation number was already incremented in
+           memory. Schedule another save. Otherwise the scrub would find an older generation on disk, and report a lost
+           write. */
         wal->resave = true;
     } else if (task->saves) {
         slot_file_saved(&wal->metadata_file);
@@ -410,7 +414,8 @@ static void maintenance_done(struct disk_job *job)
         segment_switch_done(wal);
         break;
     }
-    /* The callbacks above may have started an append, or failed the WAL. */
+    /* Resume an append that is waiting for a segment. Check `failed` again, because the callbacks above may have
+       started an append or failed the WAL. */
     if (!wal->failed && wal->write.waiting) wal->begin_batch(wal);
     wal_schedule_maintenance(wal);
 }
@@ -478,8 +483,9 @@ static void submit_clean_up(struct wal *wal, bool outdated)
     submit_maintenance(wal, WAL_CLEAN_UP);
 }
 
-/* Returns the bytes to preallocate or verify per step while an append is waiting. A small segment size, such as a
-   witness's, suggests a host with little memory, so the steps are smaller there. */
+/* Returns the number of bytes to preallocate or verify per step while an append is waiting. Each step needs a buffer of
+   that size. A small configured segment size, as on a witness, suggests a host with little memory, so a smaller step is
+   used in that case. */
 static size_t urgent_step_bytes(const struct wal *wal)
 {
     return wal->config.segment_bytes > URGENT_STEP_BYTES ? URGENT_STEP_BYTES : VERIFY_STEP_BYTES;
@@ -547,7 +553,8 @@ static void submit_preallocate(struct wal *wal)
     task->begins = task->offset == 0;
     task->ends = task->bytes == left;
     uint64_t end = task->offset + task->bytes;
-    /* A ready spare that is being extended for a large batch may be put to use after any step, so sync every step. */
+    /* Sync after the last step, and after every DISK_UNSYNCED_BYTES_MAX. If the spare is already usable and is only
+       being enlarged, sync after every step, because an append may start using it after any of them. */
     task->syncs = task->ends || spare->ready || task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
     task->space_needed = check_space ? left : 0;
     task->ready_bytes = spare->ready ? spare->filled_bytes : 0;
@@ -560,9 +567,9 @@ static void submit_preallocate(struct wal *wal)
     submit_maintenance(wal, WAL_PREALLOCATE);
 }
 
-/* Prepares the next spare segment, if possible by recycling the oldest file that was kept for that purpose. If that
-   file is unsuitable, it is deleted first to free its space. Using the oldest file ensures that the remaining files and
-   the WAL's segments have consecutive numbers. */
+/* Prepares the next spare segment, if possible by recycling an obsolete file. Only the oldest kept file is considered,
+   so that the remaining files and the WAL's segments keep consecutive numbers. If that file is unsuitable, it is
+   deleted first to free its space. */
 static void submit_spare(struct wal *wal)
 {
     struct wal_retired *oldest = wal->retired_count > 0 && wal->retired[0].kept ? &wal->retired[0] : NULL;
@@ -673,8 +680,8 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
     wal_schedule_maintenance(wal);
 }
 
-/* Returns true if recovery found that entries may be missing, and no new segment header records that yet. Until one
-   does, the old segments are the only evidence, and must not be removed. */
+/* Returns true if recovery found that entries may be missing, and no new segment header records that yet. Until a
+   header does, the old segments are the only evidence of the loss, and must not be removed. */
 static bool uncertainty_is_unrecorded(const struct wal *wal)
 {
     return wal->uncertain && wal->roll;

@@ -46,9 +46,9 @@ struct corruption_counts {
  */
 
 #define SCRUB_READ_BYTES (256u * 1024)
-/* The delay before the first scrub pass is the scrub interval divided by this number, but at most
-   SCRUB_FIRST_PASS_DELAY_MAX. The delay is short because the time of the last pass isn't persisted: a node that
-   restarts often would otherwise never scrub. */
+/* The delay from startup to the first scrub pass is the scrub interval divided by this number, but at most
+   SCRUB_FIRST_PASS_DELAY_MAX. The time of the last pass isn't persisted. If the first pass waited for a full interval,
+   a node that restarts often would never scrub. */
 #define SCRUB_FIRST_PASS_DIVISOR 24
 #define SCRUB_FIRST_PASS_DELAY_MAX (120 * TIME_NS_PER_S)
 /* The minimum time between two on-demand scrubs of the snapshot. */
@@ -87,8 +87,8 @@ void scrub_free(struct scrub *scrub);
 void scrub_start(struct scrub *scrub, time_ns now);
 /* Stops the scrub. No further job is submitted. */
 void scrub_stop(struct scrub *scrub);
-/* Scrubs the current snapshot immediately and without a rate limit, interrupting a periodic pass if necessary. The
-   request is ignored within SCRUB_ON_DEMAND_INTERVAL of the last accepted one. */
+/* Requests an immediate scrub of the current snapshot, without a rate limit. A periodic pass is interrupted if
+   necessary. The request is ignored if the last accepted request was less than SCRUB_ON_DEMAND_INTERVAL ago. */
 void scrub_suspect_snapshot(struct scrub *scrub, time_ns now);
 
 void scrub_tick(struct scrub *scrub, time_ns now);
@@ -127,9 +127,10 @@ struct repair {
     struct state_file *state_file;
     struct corruption_counts *counts;
 
-    uint32_t segments; /* corrupt segments at the last check */
-    uint32_t renewals; /* problems found in the snapshot or its metadata, which the next snapshot will repair */
-    bool resaving;     /* the WAL metadata is being rewritten */
+    uint32_t segments; /* the number of corrupt WAL segments when repair_next last ran */
+    /* The number of problems found in the snapshot or its metadata; the next snapshot repairs them all. */
+    uint32_t renewals;
+    bool resaving; /* the WAL metadata is being rewritten */
     time_ns retry_at, retry_wait;
 };
 
@@ -138,8 +139,14 @@ void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_
                      const char *text);
 void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t epoch, const char *text);
 
-/* The member calls these four functions when, respectively, a WAL segment was marked corrupt, the raft state was
-   rewritten, creating a snapshot failed, and the member has finished recovering. */
+/*
+ * The member reports events through these functions:
+ *
+ * - repair_segment_corrupt: a WAL segment was marked corrupt.
+ * - repair_state_saved: the raft state was rewritten to repair a slot.
+ * - repair_snapshot_failed: creating a snapshot failed.
+ * - repair_member_recovered: the member has finished recovering.
+ */
 void repair_segment_corrupt(struct repair *repair);
 void repair_state_saved(struct repair *repair);
 void repair_snapshot_failed(struct repair *repair, time_ns now);

@@ -51,7 +51,7 @@ struct scrub {
     enum corrupt_file file; /* the file that the pass is checking */
     uint64_t segment;       /* the current segment number; 0 before the first */
     struct wal_segment_view view;
-    uint64_t epoch; /* the snapshot being read; 0 if none */
+    uint64_t epoch; /* the epoch (file number) of the snapshot being read; 0 if none */
     uint64_t offset;
 
     bool suspected; /* an on-demand snapshot scrub was requested */
@@ -204,8 +204,9 @@ static const struct slot_file *slots_of(const struct scrub *scrub, enum corrupt_
     }
 }
 
-/* Submits a job that verifies a two-slot file. Every save of that file that has already started completes before the
-   job reads it, because the job has low priority and jobs run in order. */
+/* Submits a job that verifies a two-slot file (slots.h). The job expects to find at least the generation of the last
+   save that was started. That save completes before the job reads the file, because the job has low priority and jobs
+   run in order. */
 static void submit_slots_scrub(struct scrub *scrub, const struct slot_file *slots)
 {
     struct scrub_job *job = &scrub->job;

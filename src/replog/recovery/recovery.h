@@ -60,7 +60,8 @@
 #include "replog/snapshot/snapshot_store.h"
 
 struct startup {
-    /* startup_recover_state clears force_start and force_new_cluster here if they were already used */
+    /* The member's settings. startup_recover_state clears force_start and force_new_cluster in them if those one-time
+       settings were already used. */
     struct member_config *config;
     const struct configuration *members; /* the configuration at the start of the log, if there is no snapshot */
     const struct member_ports *ports;
@@ -116,20 +117,21 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
  * Remaining risk: if the disk has lost the record and no informed peer is reachable, the setting takes effect again.
  */
 
-/* How long a member started with force_new_cluster first runs with its old configuration, in multiples of rpc_timeout.
-   Every running peer reconnects within this time. */
+/* With force_new_cluster, a member first runs with its old membership to check whether its cluster is still alive. This
+   is the duration of that check, in multiples of rpc_timeout. Every running peer reconnects within this time. */
 #define FORCED_START_PROBE_TIMEOUTS 5
 
-/* Enforces that force_start and force_new_cluster take effect only once. A setting that `state` records as spent is
-   disabled in `config`. If `config` no longer has a setting, its spent flag in `state` is cleared. Call this function
-   after loading the raft state, and save the state afterward. Returns true if `config` had either setting. */
+/* Enforces that force_start and force_new_cluster take effect only once. A setting that `state` records as already used
+   (spent) is disabled in `config`. If the operator has removed a setting from `config`, its spent flag in `state` is
+   cleared. Call this function after loading the raft state, and save the state afterward. Returns true if `config` had
+   either setting. */
 bool forced_start_review(struct member_config *config, struct raft_state *state, struct logger *logger);
 
 /* Returns which of force_start and force_new_cluster are enabled in `config`, as SPENT_… bits. */
 unsigned forced_start_settings(const struct member_config *config);
-/* Disables one-time settings without applying them. `settings` selects them with SPENT_… bits. Each selected setting
-   that is enabled in `config` is disabled there and marked as spent in `state`, and `reason` is logged. The caller
-   saves the raft state. */
+/* Disables force_start, force_new_cluster or both, without applying them. `settings` selects them with SPENT_… bits. If
+   a selected setting is enabled, it is turned off in `config` and recorded as used in `state`, and `reason` is logged.
+   The caller must save the raft state. */
 void forced_start_ignore(struct member_config *config, struct raft_state *state, struct logger *logger,
                          unsigned settings, const char *reason);
 

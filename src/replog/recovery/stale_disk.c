@@ -2,7 +2,8 @@
 
 #include <string.h>
 
-/* Records a past incarnation. If the list is full, the oldest one is dropped and marked as handled. */
+/* Adds an incarnation to this member's list of past incarnations. If the list is full, the oldest one is dropped. It is
+   marked as handled, so that a peer that still reports it isn't taken as evidence of a stale disk. */
 static void push_past_incarnation(struct raft_state *state, uint64_t incarnation)
 {
     if (state->past_incarnation_count == RAFT_STATE_INCARNATIONS_MAX) {
@@ -46,7 +47,8 @@ const char *stale_disk_detect(const struct raft_state *state, const struct incar
                               const struct incarnation_record *known)
 {
     if (!stale_disk_knows_incarnation(state, known->incarnation)) return "a previous start of this member";
-    if (known->incarnation >= files->incarnation) return NULL; /* an incarnation of the running process */
+    /* The peer's record describes the running process, so it says nothing about the disk. */
+    if (known->incarnation >= files->incarnation) return NULL;
     if (known->term > files->term) return "a term in which it may have voted";
     if (known->term == files->term &&
         incarnation_log_is_newer(known->last_term, known->last_index, files->last_term, files->last_index)) {

@@ -28,13 +28,18 @@ void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnatio
    entered recovery. If a peer later reports a handled incarnation, that no longer counts as evidence of a stale
    disk. */
 void stale_disk_mark_handled(struct raft_state *state, uint64_t incarnation);
-/* Returns true if the incarnation is the current one, a recorded past one, or already handled. */
+/* Returns true if this member's raft state accounts for `incarnation`: it is the current incarnation, is in the list of
+   past ones, or was covered by stale_disk_mark_handled. */
 bool stale_disk_knows_incarnation(const struct raft_state *state, uint64_t incarnation);
 
-/* Compares this member's files with `known`, a peer's record of this member. Returns a static description of what the
-   files lack, or NULL if they aren't stale. `files` holds this process's first incarnation, with the term and last
-   entry that were on disk at startup. If the files have a higher term than `known`, the last entries aren't compared,
-   because a later leader may have replaced the entry that the peer recorded. */
+/*
+ * Checks whether this member's disk was rolled back. `known` is a peer's record of this member. `files` describes the
+ * disk at startup: this process's first incarnation, and the term and last log entry that it loaded. Returns a static
+ * description of what the disk lacks, or NULL if the disk isn't stale.
+ *
+ * If `files` has a higher term than `known`, the last entries aren't compared, because a later leader may have replaced
+ * the entry that the peer recorded.
+ */
 const char *stale_disk_detect(const struct raft_state *state, const struct incarnation_record *files,
                               const struct incarnation_record *known);
 

@@ -89,11 +89,12 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
 static void state_from_identity(const struct startup *startup, struct raft_state *state)
 {
     state->vote = 0;
-    /* The copy's records of the peers' incarnations are out of date, too, so drop them. A peer that has entered
-       recovery since then wouldn't recognize the recorded incarnation. */
+    /* Drop the recorded incarnations of the peers, because the copy's records are out of date. A peer that has entered
+       recovery since the copy was saved wouldn't recognize the incarnation recorded for it. */
     state->other_count = 0;
-    if (state->term == 0) state->term = 1;     /* a WAL exists, so this isn't the first start */
-    if (is_sole_voter(startup, state)) return; /* a sole voter never voted for another member */
+    if (state->term == 0) state->term = 1; /* a WAL exists, so this isn't the first start */
+    /* A sole voter never voted for another member, so losing its vote is harmless. */
+    if (is_sole_voter(startup, state)) return;
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
@@ -187,9 +188,9 @@ static enum error quarantine_raft_state(const struct startup *startup, char text
     return error;
 }
 
-/* Detects a live copy: files that were copied while the member ran, and may lack its later votes and acknowledgments. A
-   copy made after a clean shutdown is complete, and the peers notice if the original ran again afterward
-   (stale_disk.h). */
+/* Detects whether the data directory was copied while the member was running. Such a copy may lack the member's later
+   votes and acknowledged entries. A copy made after a clean shutdown is complete and needs no handling here. If the
+   original ran again after that shutdown, the peers detect it (stale_disk.h). */
 static void detect_live_copy(const struct startup *startup, struct raft_state *state)
 {
     const struct member_config *config = startup->config;
@@ -220,14 +221,15 @@ static bool is_renamed(const struct startup *startup, const struct raft_state *s
     const struct configured_member *namesake = configuration_find_name(&state->members, config->node_id);
     if (state->cluster_id == 0 || (namesake != NULL && namesake->id != state->member)) return false;
     if (configuration_find_name(&config->members, state->node_id) != NULL) return false;
-    /* The data directory of a single-member cluster may have been copied to a node that is meant to join that
-       cluster. */
+    /* Don't assume a rename if a node that is configured to join a cluster has the data of a sole voter. The directory
+       may have been copied from the single-member cluster that this node is meant to join. */
     return !(config->members.joins && is_sole_voter(startup, state));
 }
 
 /*
- * A corrupt raft state file is copied to quarantine rather than moved, and stays until the new state overwrites it.
- * After a crash in between, the next start therefore can't be mistaken for a first start.
+ * If the raft state file is corrupt, this function copies it to quarantine rather than moving it. The corrupt file
+ * stays in place until the new state overwrites it. If the file were moved and the node crashed before the save, the
+ * next start could be mistaken for a first start.
  */
 enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
                                  char text[static ERROR_TEXT_BYTES])
@@ -280,8 +282,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             "prints. If the data was restored or imported, repeat that with this configuration",
             config->raft_state_file, config->members.count);
     }
-    /* Check compatibility before writing anything. The error message recommends another release, which must still be
-       able to use the files. */
+    /* Check that this release is compatible with the cluster before writing any file. If it isn't, the error message
+       tells the operator to run another release, and that release must find the files unchanged. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
     if (loaded == ERR_CORRUPT_FILE) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
@@ -289,7 +291,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         count_startup_corruption(startup, CORRUPT_RAFT_STATE);
     } else if (loaded == ERR_OK && state_file_slots(startup->state_file)->slot_corrupt) {
         startup->corruption->found[CORRUPT_RAFT_STATE]++;
-        startup->corruption->repaired++; /* the save below repairs it */
+        startup->corruption->repaired++; /* state_file_save_now below rewrites the corrupt slot */
     }
     if (state->cluster_id != 0 && state->recovering && (config->force_start || config->force_new_cluster)) {
         logger_warn(startup->ports->logger,
@@ -297,8 +299,9 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         state->recovering = false;
         state->no_vote_before_term = 0;
     }
-    /* Clear no_vote_before_term once that term is reached. Otherwise, if the WAL turned out to be corrupt, the leftover
-       value would wrongly indicate that this member's votes are lost, too. */
+    /* no_vote_before_term forbids voting in earlier terms after this member lost its record of votes. Clear it once
+       that term is reached. If it stayed set and the WAL later turned out to be corrupt, recovery would wrongly
+       conclude that the votes are lost, too. */
     if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
     struct private_key none = {{0}};
     if (memcmp(&state->key, &none, sizeof none) == 0) {
@@ -410,8 +413,8 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
         wal_clear_uncertainty(startup->wal);
         return ERR_OK;
     }
-    /* If this member was already recovering before the restart, it is no longer known how far its original log
-       reached. */
+    /* Record the last entry that this member had before the loss. If the member was already recovering before this
+       restart, treat that entry as unknown. */
     struct raft_uncertainty uncertainty = {.extent_known = scan->extent_known && !state->recovering,
                                            .known_last_index = scan->known_last_index,
                                            .known_last_term = scan->known_last_term};

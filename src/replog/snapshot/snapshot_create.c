@@ -83,8 +83,9 @@ static void create_task_done(struct snapshot_store *store)
     enum error error = task->outcome.error;
     enum snapshot_create_state state = create->state;
 
-    /* Running out of disk space isn't fatal while a file is being created. The metadata file is created by its first
-       save only; later saves overwrite it in place. */
+    /* Running out of disk space while creating a file only aborts the snapshot, and isn't fatal. That applies to the
+       snapshot file, and to the first save of the metadata file. Later saves overwrite the metadata in place and need
+       no new space. */
     bool may_run_out_of_space =
         state == CREATE_WRITING || state == CREATE_SEALING || (state == CREATE_SAVING && task->save.create);
     if (error == ERR_NO_SPACE && may_run_out_of_space) {
@@ -150,8 +151,8 @@ static void create_task_done(struct snapshot_store *store)
 void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
 {
     struct snapshot_create *create = &store->create;
-    /* A local snapshot may be created while a snapshot from the leader is still arriving, because the leader may never
-       finish sending it. */
+    /* Don't create a local snapshot while a snapshot from the leader is being installed. A snapshot that is still being
+       received is no obstacle, because the leader may never finish sending it. */
     bool installing = store->receive.state != RECEIVE_IDLE && store->receive.state != RECEIVE_RECEIVING;
     if (store->failed || create->state != CREATE_IDLE || installing) return;
 
@@ -186,7 +187,7 @@ bool snapshot_store_is_creating(const struct snapshot_store *store)
 
 void snapshot_create_free(struct snapshot_store *store)
 {
-    /* Don't call replog_snapshot_end, because the replog may already have been freed. */
+    /* Clear `pinned` so that finish_create doesn't call replog_snapshot_end: the replog may already have been freed. */
     store->create.pinned = false;
     finish_create(store);
 }

@@ -59,7 +59,8 @@
 #define SNAPSHOT_MAGIC 0x504e5343u /* "CSNP" */
 #define SNAPSHOT_VERSION 5u
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16u
-/* The target payload size. A single large value may make a chunk larger, up to the maximum below. */
+/* The usual maximum size of a chunk's payload. A single large value may make a chunk larger, up to
+   SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX. */
 #define SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET (256u * 1024)
 #define SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX (ENTRY_PAYLOAD_BYTES_MAX + 1024u * 1024)
 
@@ -77,7 +78,7 @@ struct snapshot_header {
     raft_term term;
     uint32_t chain;
     int64_t position; /* the state machine's own version counter; for kv, the revision */
-    int64_t floor;    /* the oldest position that is still readable */
+    int64_t floor;    /* the oldest position that is still readable; for kv, the compacted revision */
     uint64_t apply_hash;
     struct configuration members;
 };
@@ -93,8 +94,8 @@ void snapshot_write_header(struct snapshot_writer *writer, const struct snapshot
 void snapshot_write_chunk(struct snapshot_writer *writer, uint8_t type, struct bytes payload, struct buffer *out);
 void snapshot_write_end(struct snapshot_writer *writer, struct buffer *out);
 struct snapshot_chunk;
-/* Appends a chunk from snapshot_reader_next verbatim. The chunk must have the writer's snapshot ID and its next chunk
-   number. */
+/* Appends, unchanged, a chunk that snapshot_reader_next returned. The chunk must come from a snapshot with the same ID
+   as writer->snapshot_id, and its number must equal writer->chunk_count. */
 void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_chunk *chunk, struct buffer *out);
 
 /* A streaming decoder that verifies each chunk. The bytes passed to snapshot_reader_feed are borrowed until
@@ -137,7 +138,7 @@ bool snapshot_find_chunk(struct bytes bytes, uint64_t snapshot_id, uint32_t numb
 /* Decodes the payload of a header chunk. Returns false if it is malformed. */
 bool snapshot_header_decode(struct bytes payload, struct snapshot_header *out);
 
-/* A backup's size, excluding its SHA-256, is a multiple of this. */
+/* A backup is padded with zeros to a multiple of this many bytes, before its SHA-256 checksum is appended. */
 #define SNAPSHOT_COPY_ALIGNMENT 512u
 
 /* The size of a file name, "snapshot-%016x.snap", with its terminating NUL. */

@@ -17,8 +17,9 @@ static bool name_has_suffix(const char *name, const char *end)
 }
 
 struct snapshot_listing {
-    uint64_t last_current_epoch; /* no snapshot with a higher epoch was ever current; UINT64_MAX if unknown */
-    uint64_t *epochs;            /* ascending, as the directory lists them */
+    /* The highest epoch (file number) of any snapshot that was ever current; UINT64_MAX if unknown. */
+    uint64_t last_current_epoch;
+    uint64_t *epochs; /* ascending, as the directory lists them */
     uint32_t epoch_count, epoch_capacity;
     char **temporaries;
     uint32_t temporary_count, temporary_capacity;
@@ -129,8 +130,8 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
     return error;
 }
 
-/* Syncs the snapshot file and its directory. If `saved` is true, the metadata file is already up to date and is only
-   synced. Otherwise it is rewritten. */
+/* Makes the snapshot that was loaded at startup durable: syncs its file and its directory. If `saved` is true, the
+   metadata file already describes this snapshot and is only synced. Otherwise the metadata file is rewritten. */
 static enum error sync_recovered_snapshot(struct snapshot_store *store, const struct snapshot_metadata *snapshot,
                                           bool saved, char text[static ERROR_TEXT_BYTES])
 {
@@ -190,14 +191,15 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
     for (uint32_t i = 0; i < found->temporary_count && error == ERR_OK; i++) {
         char *path = path_join(store->config.directory, found->temporaries[i]);
         error = disk_remove(disk, path);
-        if (error == ERR_NO_FILE) error = ERR_OK; /* saving the metadata has just renamed this temporary file */
+        /* It was the metadata's temporary file, which a save has renamed since the listing. */
+        if (error == ERR_NO_FILE) error = ERR_OK;
         mem_free(path);
         changed = true;
     }
     for (uint32_t i = 0; i < found->epoch_count && error == ERR_OK; i++) {
         if (found->epochs[i] == store->current.epoch) continue;
-        /* No snapshot was loaded, and the metadata doesn't name this file. Keep the file, in case an operator deleted
-           the metadata. If the file is merely an unfinished snapshot, the next snapshot overwrites it. */
+        /* If no snapshot was loaded, keep files that are newer than what the metadata names. Such a file may be a real
+           snapshot whose metadata an operator deleted. If it is merely unfinished, the next snapshot overwrites it. */
         if (store->current.epoch == 0 && found->epochs[i] > found->last_current_epoch) continue;
         changed = true;
         if (corrupt[i]) {
@@ -225,7 +227,7 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
             const struct snapshot_metadata *expected = others == 1 ? NULL : named;
             enum error error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
             if (error == ERR_CORRUPT_FILE && found->epochs[i] > found->last_current_epoch)
-                continue; /* this snapshot was never finished, so it isn't corrupt */
+                continue; /* newer than the last current snapshot, so it is unfinished rather than corrupt */
             /* Retry once, in case the read error was transient. */
             if (error == ERR_CORRUPT_FILE) {
                 logger_warn(store->config.logger, "snapshot appears to be corrupt; reading it again", "cause=\"%s\"",
@@ -298,8 +300,8 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     record_lost_snapshot(store, &found, corrupt, metadata_error, &named);
     store->next_epoch = (store->current.epoch > named.epoch ? store->current.epoch : named.epoch) + 1;
     if (error == ERR_OK && store->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
-        /* No valid snapshot is left, although one was current once. The WAL may no longer have the entries that it
-           covered. The caller decides how to proceed. */
+        /* This member once had a snapshot, but no valid one is left. The WAL may no longer have the entries that the
+           lost snapshot covered. Return ERR_CORRUPT_FILE, and let the caller decide whether that is fatal. */
         if (corruption[0] == 0) {
             disk_text_format(corruption, "%s: refers to snapshot %016" PRIx64 ", which is missing",
                              store->metadata_file.path, named.epoch);

@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
-/* A large snapshot file is deleted by truncating it in steps of this many bytes. A file system takes about half a
-   second to free a gigabyte, and WAL appends would have to wait that long. */
+/* A large snapshot file is deleted by truncating it in steps of this many bytes. Deleting it at once would block WAL
+   appends, because a file system takes about half a second to free a gigabyte. */
 #define REMOVE_BYTES (64ull * 1024 * 1024)
 
 char *snapshot_path(const struct snapshot_store *store, uint64_t epoch)
@@ -167,8 +167,8 @@ void snapshot_set_current(struct snapshot_store *store, const struct snapshot_me
     store->corrupt = false;
     logger_info(store->config.logger, "snapshot saved", "epoch=%" PRIu64 " index=%" PRIu64 " bytes=%" PRIu64,
                 metadata->epoch, metadata->index, metadata->size_bytes);
-    /* A snapshot received from the leader isn't fully installed until the WAL has been reset. Keep the older snapshot
-       until then. */
+    /* Delete the superseded snapshot now, unless the new one came from the leader. In that case,
+       snapshot_store_installed deletes it later, once the WAL has been reset. */
     if (store->receive.state != RECEIVE_RECEIVED) snapshot_remove_old(store);
 }
 

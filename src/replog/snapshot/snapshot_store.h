@@ -57,13 +57,15 @@ struct snapshot_store_callbacks {
     /* The peer has installed the snapshot or, if `rejected` is true, the transfer was aborted. The callback must pass
        RAFT_SNAPSHOT_SENT to the replog. */
     void (*sent)(void *user, member_id peer, raft_index index, bool rejected);
-    /* The leader's snapshot is durable and current, and its data is loaded alongside the state that is still serving.
-       To complete the installation, call wal_reset, then replog_install_finish, then snapshot_store_installed. */
+    /* A snapshot from the leader is now durable and current. Its data has been loaded into a second state, while the
+       old state is still serving requests. To complete the installation, call wal_reset, then replog_install_finish,
+       then snapshot_store_installed. */
     void (*received)(void *user, raft_index index, raft_term term, uint32_t chain);
-    /* A write or fsync failed, which is fatal (durability rule 7). */
+    /* A write or fsync failed, which is fatal (durability rule 7 in raft.h). */
     void (*failed)(void *user, const char *text);
     uint64_t (*entropy)(void *user);
-    /* The current snapshot should be scrubbed: reading it for a peer failed, or a peer reported the data as corrupt. */
+    /* The current snapshot may be corrupt, and should be verified by the scrub: reading it for a peer failed, or a peer
+       reported the data as corrupt. */
     void (*suspect)(void *user);
 };
 
@@ -83,13 +85,14 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
                                   char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Describes the most recent current snapshot if snapshot_store_recover couldn't load it, even if an older snapshot was
- * loaded instead. The entries that it covered are lost unless the WAL reaches its index. A snapshot from the leader can
- * be ahead of the WAL, because it becomes current before the WAL is reset.
+ * Reports that snapshot_store_recover couldn't load the snapshot that was current before the restart. `any` is set in
+ * that case, even if an older snapshot was loaded instead. The entries that the lost snapshot covered are lost too,
+ * unless the WAL reaches its index. The WAL may not reach it, because a snapshot from the leader becomes current before
+ * the WAL is reset.
  */
 struct snapshot_lost {
     bool any;
-    bool extent_known; /* false if the metadata, which has the index and term, is corrupt as well */
+    bool extent_known; /* false if `index` and `term` are unknown because the snapshot metadata is corrupt as well */
     raft_index index;
     raft_term term;
 };
@@ -103,10 +106,14 @@ void snapshot_store_create(struct snapshot_store *store, struct replog *replog);
 /* Aborts the snapshot that is being created. A disk job in flight still completes. */
 void snapshot_store_abort_create(struct snapshot_store *store);
 
-/* Sends the current snapshot to a peer. Call it on every heartbeat for which Raft reports that the peer needs a
-   snapshot. If a transfer is already in progress and the peer hasn't responded for SNAPSHOT_SEND_RETRY_HEARTBEATS
-   heartbeats, the unacknowledged chunks are presumed lost, and the first one is retransmitted. A peer that is busy
-   loading or installing the snapshot doesn't respond either, and ignores the retransmitted chunk. */
+/*
+ * Sends the current snapshot to a peer. Call it on every heartbeat for which Raft reports that the peer needs a
+ * snapshot.
+ *
+ * If a transfer is in progress and the peer hasn't responded for SNAPSHOT_SEND_RETRY_HEARTBEATS heartbeats, the first
+ * unacknowledged chunk is retransmitted. That is harmless if the peer is merely busy loading or installing the
+ * snapshot, since it then ignores the chunk.
+ */
 #define SNAPSHOT_SEND_RETRY_HEARTBEATS 20u
 void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term term);
 /* Stops the transfer to a peer whose connection has closed. The next snapshot_store_send resumes it. */
@@ -124,12 +131,12 @@ void snapshot_store_receive(struct snapshot_store *store, struct replog *replog,
 void snapshot_store_installed(struct snapshot_store *store, raft_term term);
 
 /*
- * Marks the current snapshot as needing replacement. If `corrupt` is true, the snapshot file is bad; otherwise only its
- * metadata is. Does nothing if `epoch` isn't the current snapshot's.
+ * Marks the current snapshot as needing replacement. If `corrupt` is true, the snapshot file is bad; otherwise only the
+ * metadata file is. Does nothing if `epoch` isn't the current snapshot's.
  *
  * A corrupt snapshot is no longer sent to peers. The caller should create a replacement at once, at the same index if
- * necessary (replog_snapshot_lost). The corrupt file is quarantined after that; doing so earlier gains nothing, since
- * recovery treats corrupt and missing snapshots alike.
+ * necessary (replog_snapshot_lost). The corrupt file is quarantined only once the replacement exists. Quarantining it
+ * earlier would gain nothing, since recovery treats corrupt and missing snapshots alike.
  */
 void snapshot_store_mark_bad(struct snapshot_store *store, uint64_t epoch, bool corrupt);
 /* Returns true if snapshot_store_mark_bad has marked the current snapshot, and no new snapshot has replaced it yet. */
@@ -146,7 +153,8 @@ struct snapshot_pin {
 };
 enum error snapshot_store_pin(struct snapshot_store *store, struct snapshot_pin *pin);
 void snapshot_store_unpin(struct snapshot_store *store, struct snapshot_pin *pin);
-/* Reports that reading the snapshot `epoch` failed. If it is still current, it will be scrubbed soon. */
+/* Reports that reading the snapshot with this epoch (file number) failed. If that snapshot is still current, the scrub
+   will soon reread it to check for corruption. */
 void snapshot_store_request_scrub(struct snapshot_store *store, uint64_t epoch);
 
 /* Returns the metadata of the current snapshot, which is all zero if there is none. */

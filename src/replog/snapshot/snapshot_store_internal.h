@@ -60,7 +60,7 @@ enum snapshot_create_state {
 struct snapshot_create {
     enum snapshot_create_state state;
     struct replog *replog;
-    bool pinned;   /* the replog holds the state at the snapshot's index */
+    bool pinned;   /* the replog retains its state as of the snapshot's index, until replog_snapshot_end */
     bool produced; /* all chunks have been serialized */
     bool aborted;
     struct snapshot_header header;
@@ -94,14 +94,14 @@ struct snapshot_receive {
     raft_term log_term;
     uint64_t total;
     uint64_t accepted; /* bytes verified so far, whether buffered or written */
-    uint64_t written;  /* bytes passed to the file, which are acknowledged to the leader */
+    uint64_t written;  /* bytes written to the file so far; this is the offset acknowledged to the leader */
     struct buffer incoming;
     struct snapshot_reader *reader;
     struct snapshot_metadata metadata;
     uint32_t chain;
     struct snapshot_task task;
-    /* The latest message of another snapshot transfer that arrived during this one, without its data. It gets a reply
-       when this transfer ends. `from` is 0 if there is no such message. */
+    /* If a message of a different snapshot transfer arrived during this transfer, the latest such message, without its
+       data. It gets a reply when this transfer ends. waiting.from is 0 if there is no such message. */
     struct peer_message waiting;
 };
 
@@ -110,14 +110,16 @@ struct snapshot_sender {
     struct snapshot_store *store;
     member_id peer;
     bool active;
-    bool probing;               /* send only one chunk until the peer reports its offset */
+    bool probing;               /* the peer's offset is unknown, so only one chunk is sent until the peer reports it */
     uint32_t silent_heartbeats; /* calls of snapshot_store_send since the peer last responded */
-    bool rejected;              /* the peer's disk is full, its version is too old, or it reported corruption twice */
-    uint64_t corrupt_epoch;     /* the snapshot that the peer last reported as corrupt; 0 if none */
+    /* The peer rejected the snapshot: its disk is full, its release is too old, or it reported corruption twice. */
+    bool rejected;
+    uint64_t corrupt_epoch; /* the snapshot that the peer last reported as corrupt; 0 if none */
     raft_term term;
     struct snapshot_metadata snapshot;
     uint64_t acked, next;
-    uint64_t serial; /* incremented to invalidate a read in flight */
+    /* Incremented when a transfer stops or its send offset changes, so that a disk read in flight is ignored. */
+    uint64_t serial;
     bool reading;
     uint64_t read_serial;
     /* Used by the writer thread while the job runs: */
@@ -159,7 +161,7 @@ struct snapshot_store {
     bool corrupt;              /* the current snapshot is corrupt */
     uint64_t next_epoch;
     struct snapshot_create create;
-    /* snapshot_receive_proceed; a pointer avoids a dependency cycle */
+    /* Points to snapshot_receive_proceed, so that snapshot_create.c doesn't depend on snapshot_transfer.c. */
     void (*create_finished)(struct snapshot_store *store);
     struct snapshot_receive receive;
     struct snapshot_sender senders[MEMBERS_MAX];
@@ -189,8 +191,9 @@ void snapshot_task_end(struct snapshot_task *task);
 void snapshot_create_free(struct snapshot_store *store);
 
 void snapshot_receive_free(struct snapshot_store *store);
-/* Call it when the creation of a local snapshot has finished or was aborted. Starts loading a received snapshot that
-   was waiting for that, or aborts an incoming transfer that the local snapshot has made redundant. */
+/* Lets an incoming snapshot transfer proceed after the creation of a local snapshot has finished or was aborted. If the
+   local snapshot makes the incoming one redundant, aborts the transfer. Otherwise, if the incoming snapshot is complete
+   and waiting, starts loading it. */
 void snapshot_receive_proceed(struct snapshot_store *store);
 
 /* Aborts all outgoing transfers. Raft will request them again. */

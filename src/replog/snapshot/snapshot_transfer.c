@@ -37,8 +37,8 @@ static void reply_to_leader(struct snapshot_store *store, uint64_t offset, bool 
     send_snapshot_reply(store, &to, offset, rejected, reason);
 }
 
-/* Returns true if the current snapshot makes one at `index` redundant. A bad snapshot may be replaced at the same
-   index. */
+/* Returns true if a snapshot at `index` would be redundant, because the current snapshot already covers that index. A
+   snapshot at the same index isn't redundant if the current one needs replacement. */
 static bool has_snapshot_at(const struct snapshot_store *store, raft_index index)
 {
     return index < store->current.index || (index == store->current.index && !store->needs_replacement);
@@ -52,8 +52,8 @@ static void free_receive_state(struct snapshot_receive *receive)
     snapshot_task_end(&receive->task);
 }
 
-/* Cleans up after an incoming transfer. If a message of another transfer arrived in the meantime, replies to it with
-   the offset from which its sender should continue. */
+/* Cleans up after an incoming transfer. If a message of a different transfer arrived in the meantime, sends the
+   deferred reply, which tells the sender at which offset to continue. */
 static void finish_receive(struct snapshot_store *store)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -68,8 +68,8 @@ static void finish_receive(struct snapshot_store *store)
     }
 }
 
-/* Aborts the incoming transfer and reports `reason` to the leader. If `reason` is ERR_OK, another transfer or a local
-   snapshot has superseded this one, and no reply is sent. */
+/* Aborts the incoming transfer and reports `reason` to the leader. Pass ERR_OK if another transfer or a local snapshot
+   has superseded this transfer; no reply is sent in that case. */
 static void abort_receive(struct snapshot_store *store, enum error reason)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -77,7 +77,7 @@ static void abort_receive(struct snapshot_store *store, enum error reason)
     receive->aborted = true;
     if (receive->loading) replog_load_abort(receive->replog);
     receive->loading = false;
-    if (receive->task.active) return; /* receive_task_done calls this function again */
+    if (receive->task.active) return; /* wait for the disk job; receive_task_done then calls this function again */
     receive->state = RECEIVE_DISCARDING;
     snapshot_task_submit(&receive->task, SNAPSHOT_DISCARD);
 }
@@ -237,7 +237,8 @@ static void receive_task_done(struct snapshot_store *store)
             reply_to_leader(store, receive->written, false, ERR_OK);
             break;
         }
-        /* The last bytes are acknowledged only after the snapshot is installed. */
+        /* All bytes are written. Don't acknowledge the last ones yet: the leader treats that acknowledgment as meaning
+           that the snapshot is installed. */
         receive->state = RECEIVE_SEALING;
         snapshot_task_submit(task, SNAPSHOT_SEAL);
         break;
@@ -328,7 +329,8 @@ void snapshot_store_receive(struct snapshot_store *store, struct replog *replog,
     receive->replog = replog;
     receive->leader = message->from;
     receive->leader_term = message->term;
-    /* Once all bytes have arrived, don't reply until the snapshot is installed. */
+    /* Ignore the message if all bytes have already arrived. The leader gets its next reply when the snapshot is
+       installed. */
     if (receive->state == RECEIVE_RECEIVING && receive->accepted < receive->total)
         accept_snapshot_bytes(store, message);
 }
@@ -474,8 +476,8 @@ static void sender_pump(struct snapshot_sender *sender)
     disk_submit(store->config.queue, &sender->job);
 }
 
-/* Presumes that the unacknowledged chunks or their replies were lost, and resends one chunk to learn the peer's
-   offset. */
+/* Presumes that the unacknowledged chunks or their replies were lost. Resends one chunk, so that the peer's reply
+   reveals how many bytes it has. */
 static void retransmit_snapshot(struct snapshot_sender *sender)
 {
     sender->silent_heartbeats = 0;
@@ -497,8 +499,8 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
     /* Don't send a corrupt snapshot. A replacement is being created, and Raft will request a transfer again. */
     if (store->corrupt) return;
     struct snapshot_sender *sender = find_sender(store, peer);
-    /* A transfer from an earlier term must be restarted: the receiver ignored its chunks after this member stepped
-       down. */
+    /* A transfer is already in progress in this term, so at most retransmit. A transfer from an earlier term is
+       restarted below instead, because the peer ignored its chunks after this member stepped down. */
     if (sender != NULL && sender->active && sender->term == term) {
         if (++sender->silent_heartbeats >= SNAPSHOT_SEND_RETRY_HEARTBEATS) retransmit_snapshot(sender);
         return;

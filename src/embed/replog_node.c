@@ -1,5 +1,6 @@
 /*
- * replog_node.c - libreplog: implements include/replog.h with a member (replog/running_member.h) on the real ports.
+ * replog_node.c - libreplog: implements include/replog.h by running one cluster member (replog/running_member.h) on the
+ * operating system's disk, network and event loop.
  *
  * Only the functions in include/replog.h are exported. All other names that begin with replog_ are internal
  * (replog/replog.h).
@@ -29,10 +30,10 @@ _Static_assert(REPLOG_TEXT_BYTES >= ERROR_TEXT_BYTES, "an error text must fit in
 _Static_assert(REPLOG_COMMAND_BYTES_MAX + ENTRY_IDENTITY_BYTES <= ENTRY_PAYLOAD_BYTES_MAX,
                "the largest command must fit in an entry");
 
-/* The maximum number of flushes in one loop iteration. Otherwise an application that submits a new request from every
-   callback would starve the network and the timers. */
+/* The maximum number of member_flush calls in one loop iteration. Without this limit, an application that submits a new
+   request from every callback would starve the network and the timers. */
 #define FLUSH_ROUNDS_MAX 64u
-/* How long a stopping member waits for leadership to move. */
+/* How long a stopping member waits for another member to become the leader. */
 #define STOP_TRANSFER_TIMEOUT (5 * TIME_NS_PER_S)
 /* The only chunk type in this state machine's snapshots, and the payload size of a full chunk. */
 #define CHUNK_TYPE 3u
@@ -53,7 +54,7 @@ enum node_phase { NODE_RUNNING, NODE_STOPPING, NODE_CLOSING, NODE_STOPPED };
 
 struct replog_snapshot {
     struct buffer state;
-    size_t written; /* bytes of `state` that are in chunks already */
+    size_t written; /* bytes of `state` that were already written as snapshot chunks */
 };
 
 struct replog_node {
@@ -75,9 +76,9 @@ struct replog_node {
     struct member *member;
     enum node_phase phase;
     time_ns stop_deadline;
-    struct embed_calls queued;    /* not passed to the log yet */
-    struct embed_calls submitted; /* passed to the log */
-    struct embed_calls completed; /* `done` not called yet */
+    struct embed_calls queued;    /* not yet passed to the replicated log */
+    struct embed_calls submitted; /* passed to the replicated log; no result yet */
+    struct embed_calls completed; /* finished, but their `done` callbacks haven't run yet */
 
     struct replog_snapshot saving;
     struct buffer loading;
@@ -170,8 +171,8 @@ static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
 static void replog_node_on_response(void *machine, const struct replog_response *from)
 {
     struct replog_node *node = machine;
-    /* ERR_DIVERGED may come from a diverged leader while this member's own state is correct. The outcome is then
-       reported as unknown. */
+    /* ERR_DIVERGED may mean that the leader's state has diverged, while this member's own state is correct. In that
+       case, report the request's outcome as unknown. */
     bool is_others = from->error == ERR_DIVERGED && !replog_current(member_replog(node->member))->diverged;
     embed_complete_call(node, &node->submitted, (struct embed_call *)(uintptr_t)from->request,
                         is_others ? REPLOG_UNKNOWN : embed_result_of(from->error));
@@ -294,8 +295,8 @@ void replog_read(struct replog_node *node, void (*done)(void *request, enum repl
     embed_queue_call(node, NULL, done, request);
 }
 
-/* Submits the queued requests to the log. If the member hasn't joined its cluster yet, a request stays queued until its
-   deadline. */
+/* Submits the queued requests to the replicated log. While this member hasn't joined its cluster yet, a request stays
+   queued, and fails if its deadline passes. */
 static void embed_submit_queued(struct replog_node *node)
 {
     time_ns now = loop_now(embed_loop(node));
@@ -455,7 +456,8 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
-    /* The version must be a single word (see peer_hello), and must not parse as a Coracle release. */
+    /* This version string is sent to peers (struct peer_hello). It must be a single word, and must not look like the
+       version of a Coracle release. */
     config->version = "replog-" REPLOG_VERSION;
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
         snprintf(text, REPLOG_TEXT_BYTES, "a cluster must have 1 to %d members, not %zu", VOTERS_MAX,

@@ -35,7 +35,8 @@ struct alarms {
 bool alarms_has(const struct alarms *alarms, struct alarm alarm);
 /* Returns true if any member has an alarm of this type. */
 bool alarms_any(const struct alarms *alarms, enum alarm_type type);
-/* Raises or disarms an alarm. Returns false if it already had that state, or if the list is full. */
+/* Raises or disarms an alarm. Returns false if nothing changed: the alarm was already raised or disarmed, or the list
+   is full. */
 bool alarms_set(struct alarms *alarms, struct alarm alarm, bool raised);
 
 void alarms_encode(const struct alarms *alarms, struct buffer *out);

@@ -1,12 +1,13 @@
-/* apply_command.c - applies committed commands to the state, deterministically. Also admits commands before they are
-   proposed (kv_admit), which runs the same permission checks in advance. */
+/* apply_command.c - applies committed commands to the key-value state, deterministically. It also has kv_admit, which
+   runs the same permission checks before a command is proposed. */
 #include <inttypes.h>
 #include <sys/param.h>
 
 #include "kv/kv_internal.h"
 #include "kv/quota.h"
 
-/* Folds an entry and its result into the apply hash. */
+/* Mixes a log entry's checksum (`chain`) and its result into the apply hash, which members compare to detect
+   divergence. */
 static uint64_t apply_hash_fold(uint64_t hash, uint32_t chain, const struct kv_result *result)
 {
     hash = random_mix(hash ^ ((uint64_t)chain << 32) ^ (uint64_t)result->revision ^ (result->count << 63));
@@ -31,8 +32,8 @@ static struct response_sink response_sink(bool wanted)
     return (struct response_sink){.outcome = outcome, .arena = &outcome->arena, .response = &outcome->response};
 }
 
-/* Moves the response into the result, or frees it on error. Takes references to its records, because the store may drop
-   them before the response is sent. */
+/* Moves the response into the result, or frees the response if the command failed. Takes references to the store
+   records in the response, because the store may drop those records before the response is sent. */
 static void response_sink_finish(struct response_sink *sink, struct kv_result *result)
 {
     if (sink->outcome == NULL) return;
@@ -58,8 +59,8 @@ static void apply_put(struct store *store, const struct put_request *put, bool a
     uint64_t keys_before = store_key_count(store);
     struct response_sink sink = response_sink(awaited && put->want_previous);
     result->error = txn_apply_put(store, put, sink.arena, sink.response);
-    /* The count is part of the apply hash, so all members must compute it alike. Derive it from the store, because only
-       the client's member builds a response. */
+    /* result->count goes into the apply hash, so every member must compute the same value. Derive it from the store's
+       key count and not from the response, which exists only on the member that the client is connected to. */
     result->count = result->error == ERR_OK && store_key_count(store) == keys_before;
     response_sink_finish(&sink, result);
 }
@@ -209,8 +210,8 @@ void apply_prefetch(const void *machine, const struct entry *const *entries, uns
     if (key_count > 1) store_prefetch(kv->store, keys, key_count);
 }
 
-/* One revoke command deletes a limited number of the lease's keys (store/store_leases.h). If keys remain, the leader
-   proposes another revoke. */
+/* One revoke command deletes only a limited number of the lease's keys (store/store_leases.h). While keys remain, this
+   function returns false, and the leader proposes another revoke. */
 bool apply_revoke_is_complete(const void *machine, uint64_t lease_id)
 {
     const struct kv *kv = machine;
@@ -218,7 +219,8 @@ bool apply_revoke_is_complete(const void *machine, uint64_t lease_id)
     return lease == NULL || !lease->is_revoking;
 }
 
-/* Captures the state before the entry is applied. Returns false if the entry isn't reported to the observer. */
+/* Fills *out with what the observer (kv_observe) needs to know from before the entry is applied. Returns false if the
+   entry isn't reported to the observer. */
 static bool apply_begin_observation(const struct kv *kv, const struct replog_entry *entry, struct kv_applied *out)
 {
     if (kv->observer.applied == NULL || entry->identity.origin != kv->replog_config->raft.self) return false;

@@ -22,7 +22,7 @@ static void backup_text_copy(char out[static BACKUP_TEXT_BYTES], struct bytes te
 
 /* ---- events ---- */
 
-/* Returns registry->count if the target is unknown. */
+/* Returns the index of the record for the archive named `target`, or registry->count if there is none. */
 static uint32_t backup_target_position(const struct backup_registry *registry, struct bytes target)
 {
     uint32_t at = 0;

@@ -26,14 +26,15 @@
 /* The first release (base/release.h) that supports COMMAND_BACKUP_EVENT and KV_CHUNK_BACKUPS. */
 #define BACKUP_REGISTRY_RELEASE 5u
 #define BACKUP_REGISTRY_TARGETS_MAX 16u
-/* Names and problems are printable ASCII. The size includes the terminating zero. */
+/* The buffer size for an archive's name or a problem description, including the terminating zero. Both are printable
+   ASCII. */
 #define BACKUP_TEXT_BYTES 256u
-/* The target name recorded for archivers of release 0.4, which send no name. This record is dropped when a named
-   archiver starts, because that is probably the same archiver after an upgrade. If the 0.4 archiver is in fact still
-   running, its next report recreates the record. */
+/* The archive name that is recorded for archivers of release 0.4, which send no name. The record with this name is
+   dropped when an archiver that does send a name starts, because that is probably the same archiver after an upgrade.
+   If the 0.4 archiver is in fact still running, its next report recreates the record. */
 #define BACKUP_UNNAMED_TARGET "unnamed"
-/* A problem reported by a standby archiver (one that isn't writing to the archive) is cleared by a SAFE event, once the
-   problem hasn't been reported for this many seconds. */
+/* How long the problem of a standby archiver (one that isn't writing to the archive) is kept after it was last
+   reported, in seconds. After this time, the next BACKUP_EVENT_SAFE clears the problem. */
 #define BACKUP_STANDBY_PROBLEM_S 20u
 
 /* These values are part of the log format. */
@@ -49,11 +50,11 @@ enum backup_event_kind {
     BACKUP_EVENT_FORGET_BACKUP,
 };
 
-/* All timestamps are seconds since 1970. The views are borrowed. */
+/* All timestamps are seconds since 1970. `target` (the archive's name) and `problem` point to borrowed memory. */
 struct backup_event {
     enum backup_event_kind kind;
     struct bytes target, problem;
-    uint64_t time_s;   /* above 0 */
+    uint64_t time_s;   /* when the event happened; above 0 */
     uint64_t safe_s;   /* SAFE: the newest point in time that can be restored */
     uint64_t revision; /* set only for SAFE and DRILL_PASSED */
     uint64_t interval_s, size_bytes, error_count;
@@ -70,14 +71,15 @@ enum archive_record_state {
 struct archive_record {
     enum archive_record_state state;
     bool drill_failed;
-    /* Sequence number of the writing archiver's last event, unique across all archives; 0 if there is none. */
+    /* Sequence number of the last event from the archiver that writes to this archive; 0 if there is none. The numbers
+       are unique across all archives. */
     uint32_t version;
     uint64_t first_s;    /* when an archiver first reported */
-    uint64_t reported_s; /* when the writing archiver last reported; first_s if it never has */
-    uint64_t safe_s;     /* valid only in ARCHIVE_SAFE, like safe_revision */
+    uint64_t reported_s; /* when the writing archiver last reported; equals first_s until then */
+    uint64_t safe_s;     /* newest restorable time; like safe_revision, valid only in ARCHIVE_SAFE */
     uint64_t safe_revision, interval_s, size_bytes, error_count;
     uint64_t standby_s; /* when standby_problem was last reported */
-    uint64_t drill_s;   /* 0 if no drill has run */
+    uint64_t drill_s;   /* when the last restore drill was reported; 0 if none was */
     char target[BACKUP_TEXT_BYTES];
     char problem[BACKUP_TEXT_BYTES], standby_problem[BACKUP_TEXT_BYTES], drill_problem[BACKUP_TEXT_BYTES];
 };
@@ -92,20 +94,21 @@ struct backup_registry {
     struct archive_record records[BACKUP_REGISTRY_TARGETS_MAX]; /* the oldest first */
 };
 
-/* Returns NULL if the target is unknown. */
+/* Returns the record of the archive named `target`, or NULL if there is none. */
 const struct archive_record *backup_registry_find(const struct backup_registry *registry, struct bytes target);
-/* Applies an event that backup_event_decode accepts. Errors: ERR_NOT_FOUND if there is nothing to forget, ERR_QUOTA if
-   the target is new and the registry is full. */
+/* Applies an event, which must be one that backup_event_decode would accept. Errors: ERR_NOT_FOUND if a FORGET event
+   finds nothing to remove; ERR_QUOTA if the event names a new archive and the registry is full. */
 enum error backup_registry_apply(struct backup_registry *registry, const struct backup_event *event);
 
 void backup_registry_encode(const struct backup_registry *registry, struct buffer *out);
 /* Replaces the registry. Returns ERR_CORRUPT_FILE if the payload is malformed. */
 enum error backup_registry_decode(struct backup_registry *registry, struct bytes payload);
 
-/* Appends the event without its kind and target. The enclosing log command stores those in its argument and key
-   fields. */
+/* Appends the encoded event to `out`, except for event->kind and event->target. The enclosing log command stores those
+   two in its argument and key fields (command.h). */
 void backup_event_encode(const struct backup_event *event, struct buffer *out);
-/* The event's views point into `target` and `value`. Returns ERR_CORRUPT_FILE if the event is malformed. */
+/* Decodes an event from the fields of a log command. The strings in *out point into `target` and `value`. Returns
+   ERR_CORRUPT_FILE if the event is malformed. */
 enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes value, struct backup_event *out);
 
 static inline bool backup_event_forgets(const struct backup_event *event)

@@ -216,8 +216,9 @@ static bool txn_decoder_failed(const struct txn_decoder *decoder)
     return decoder->invalid || decoder->reader.failed;
 }
 
-/* Allocates an array whose elements each occupy at least `bytes_each` bytes of input. Fails if the input is too short
-   for all arrays so far, including nested ones, so a corrupt count can't cause a huge allocation. */
+/* Allocates an array of `count` elements, each of which occupies at least `bytes_each` bytes of the input. Fails if the
+   input is too short to hold this array and all those allocated before it. This keeps a corrupt count from causing a
+   huge allocation. */
 static void *txn_alloc_array(struct txn_decoder *decoder, uint32_t count, size_t bytes_each, size_t element_bytes)
 {
     if (count == 0) return NULL;
@@ -330,7 +331,8 @@ enum error txn_format_decode(struct bytes bytes, struct arena *arena, struct txn
     return txn_decoder_failed(&decoder) || reader_left(&decoder.reader) > 0 ? ERR_CORRUPT_FILE : ERR_OK;
 }
 
-/* Returns the key of the first compare without decoding the rest. It is empty if missing or truncated. */
+/* Returns the key of an encoded transaction's first compare, without decoding the rest. Returns an empty key if there
+   is no compare, or if the input is truncated. */
 static struct bytes txn_format_first_key(struct bytes bytes)
 {
     struct bytes none = {0};
@@ -386,8 +388,8 @@ static struct entry *command_entry_new(enum command_kind kind, uint64_t user, co
     return entry;
 }
 
-/* Returns the generic fields of a command. `numbers` is scratch space that the value may point into. Transactions,
-   backup events and user changes have their own encoders, so their value is left empty. */
+/* Returns the generic fields of a command. `numbers` is scratch space that the returned `value` may point into. For
+   transactions, backup events and user changes, `value` is left empty, because they have their own encoders. */
 static struct command_parts command_parts_of(const struct command *command, uint8_t numbers[static ALARM_BYTES])
 {
     const struct put_request *put = &command->put;
@@ -484,7 +486,8 @@ static bool command_parts_match(const struct command_parts *parts, unsigned has,
            (parts->value.size == 0 || (has & HAS_VALUE)) && (parts->argument == 0 || (has & HAS_ARGUMENT));
 }
 
-/* Returns true if each item has an id above 0, and no remaining time is negative. */
+/* Validates the items of a COMMAND_LEASE_CHECKPOINT: each must have a lease ID above 0, and a remaining TTL that isn't
+   negative. */
 static bool checkpoints_are_valid(struct bytes items)
 {
     if (items.size % COMMAND_CHECKPOINT_ITEM_BYTES != 0) return false;
@@ -596,7 +599,7 @@ enum error command_decode(const struct entry *entry, struct arena *arena, struct
     const uint8_t *at = payload.data;
     command->kind = (enum command_kind)at[KIND_OFFSET];
     if (command->kind == 0) return ERR_CORRUPT_FILE;
-    /* An unknown kind may have a different layout. */
+    /* Stop before checking the other fields: a command of an unknown kind may have a different layout. */
     if (command_kind_name(command->kind) == NULL) return ERR_BAD_VERSION;
     uint32_t key_bytes = get_u32(at + KEY_BYTES_OFFSET);
     size_t rest = payload.size - COMMAND_HEADER_BYTES;

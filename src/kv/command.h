@@ -65,11 +65,11 @@ enum command_kind {
 
 #define COMMAND_CHECKPOINT_ITEM_BYTES 16u
 
-/* All views are borrowed. */
+/* A decoded command. It doesn't own the keys, values and arrays that it points to. */
 struct command {
     enum command_kind kind;
-    /* The ID of the user whose permissions are checked when the command is applied. While authentication is disabled it
-       is 0, except in a lease grant, where it identifies the client's host (caller_owner). */
+    /* The ID of the user whose permissions are checked when the command is applied. While authentication is disabled,
+       this field is 0, with one exception: in a lease grant, it identifies the client's host (caller_owner). */
     uint64_t user;
     union {
         struct put_request put;
@@ -105,21 +105,24 @@ size_t command_bytes(const struct command *command);
 /* Returns a new log entry, which the caller owns, with copies of the keys and values. The replicated log fills in the
    entry's identity field later. */
 struct entry *command_encode(const struct command *command);
-/* Allocates the entry for a put without flags, which the caller owns. The caller copies the key to *key, and the value
-   to *value. */
+/* Returns a new log entry for a put without flags. The caller owns the entry, and must copy the key to *key and the
+   value to *value. */
 struct entry *command_new_put(size_t key_bytes, size_t value_bytes, uint8_t **key, uint8_t **value);
 
 /*
- * Decodes and fully validates an entry's command. The leader proposes only commands that pass, and every member skips
- * committed entries that don't. Applying a command must rely on nothing that isn't validated here.
+ * Decodes and fully validates an entry's command. The leader proposes only commands that pass this validation, and
+ * every member skips committed entries that fail it. The code that applies a command may assume only what this function
+ * has checked.
  *
- * The command's views point into the entry. A transaction's arrays are allocated in the arena, which is reset first.
+ * The command's keys and values point into the entry. A transaction's arrays are allocated in the arena, which is reset
+ * first.
  *
- * Errors: ERR_CORRUPT_FILE if the command is malformed, in which case command->kind is the kind in the entry's header,
- * or 0; ERR_BAD_VERSION for an unknown entry type or command kind.
+ * Errors: ERR_BAD_VERSION for an unknown entry type or command kind; ERR_CORRUPT_FILE if the command is malformed.
+ * After ERR_CORRUPT_FILE, command->kind is the kind in the entry's header, or 0.
  */
 enum error command_decode(const struct entry *entry, struct arena *arena, struct command *command);
-/* Returns the kind in the entry's header, or 0, without validating the entry. */
+/* Returns the command kind in the entry's header, without validating the entry. Returns 0 if the entry has no command
+   header. */
 enum command_kind command_kind_of(const struct entry *entry);
 /* Returns the first key that the command will look up, for prefetching. Returns an empty key if finding it would need a
    full decode. The entry needn't be valid. */

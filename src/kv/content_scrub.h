@@ -38,7 +38,7 @@ struct content_scrub_limits {
 
 struct content_scrub {
     struct content_scrub_limits limits;
-    struct buffer next_key; /* the cursor; empty means the first key */
+    struct buffer next_key; /* the store key at which the next step starts; empty for the first key */
 };
 
 void content_scrub_init(struct content_scrub *scrub, const struct content_scrub_limits *limits);
@@ -49,12 +49,14 @@ static inline bool content_scrub_is_due(const struct content_scrub *scrub, raft_
 {
     return scrub->limits.interval > 0 && applied % scrub->limits.interval == 0;
 }
-/* Runs one scrub step, and advances the cursor. Returns a digest of the next few keys, the store's totals, and
-   `window_digest`, which is the digest of the client sessions. */
+/* Runs one scrub step, and advances scrub->next_key. Returns a digest that covers the next few store keys, the store's
+   totals, and `window_digest`. The latter is the digest of the state that detects duplicate commands
+   (replog/command_sessions.h). */
 uint64_t content_scrub_step(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
 
 void content_scrub_encode(const struct content_scrub *scrub, struct buffer *out);
-/* Replaces the limits and the cursor. Errors, which change nothing: ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
+/* Replaces the limits and next_key with those in a snapshot chunk. Errors, which leave the scrub unchanged:
+   ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
 enum error content_scrub_decode(struct content_scrub *scrub, struct bytes payload);
 
 #endif

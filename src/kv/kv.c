@@ -103,7 +103,8 @@ bool kv_is_compacting(const struct kv *kv)
 
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count)
 {
-    /* Don't derive the ID from the secret seed: clients see the ID, and could recover the seed from it. */
+    /* Don't use raft.seed as an input. That seed must stay secret, and clients could recover it from the lease IDs that
+       they see. */
     uint64_t incarnation_hash = random_mix(kv->replog_config->raft.self ^ random_mix(kv->replog_config->incarnation));
     return (random_mix(incarnation_hash + count) & INT64_MAX) | KV_NEW_LEASE_ID_MIN;
 }

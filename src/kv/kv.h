@@ -2,9 +2,9 @@
  * kv.h - the key-value store as a replicated state machine (replog/replog.h), with leases, users, alarms and history
  * retention.
  *
- * Each member has one struct kv, which the replicated log calls through kv_machine. Responses for local clients are
- * queued as results (kv_drain_results). A linearizable read is a REPLOG_READ event; when its result arrives, the host
- * reads kv_store() immediately.
+ * Each member has one struct kv, which the replicated log calls through kv_machine. The *host* is the code that runs
+ * the state machine and serves clients. Responses for its clients are queued as results (kv_drain_results). For a
+ * linearizable read, the host submits a REPLOG_READ event, and reads kv_store() as soon as the result arrives.
  */
 #ifndef CORACLE_KV_KV_H
 #define CORACLE_KV_KV_H
@@ -22,13 +22,14 @@
    (retention.h). */
 #define KV_HISTORY_BYTES_BUDGET (32ull * 1024 * 1024)
 
-/* The default limit on the cost of the entries applied between two ticks, in key visits. About 10 ms. */
+/* The default limit on the work of applying entries between two timer ticks, measured in store keys visited. That much
+   work takes about 10 ms. */
 #define KV_APPLY_VISITS_MAX TXN_VISITS_MAX
 
 struct kv_config {
     uint64_t snapshot_step_bytes;     /* approximate bytes written per snapshot step; 0 for the default */
     uint64_t quota_bytes;             /* see quota.h; 0 for no limit */
-    time_ns history_age;              /* the leader compacts older history (retention.h); 0 if unset */
+    time_ns history_age;              /* the leader compacts history older than this (retention.h); 0 if unset */
     store_revision history_revisions; /* the leader keeps only this many revisions; 0 if unset */
     /* The limits of the content scrub. They must be the same on all members. Loading a snapshot replaces them with the
        limits stored in that snapshot. */
@@ -42,8 +43,8 @@ struct kv;
 struct kv *kv_new(const struct kv_config *config, struct logger *logger);
 void kv_free(struct kv *kv);
 
-/* Reports that the wall clock read `wall_clock` at the monotonic time `now`. The host calls it about once a second,
-   because the wall clock can be stepped. Without it, revisions get no timestamps. */
+/* Reports that the wall clock read `wall_clock` at the monotonic time `now`. Call this about once a second, because the
+   wall clock can jump. If it is never called, revisions get no timestamps. */
 void kv_set_clock(struct kv *kv, time_ns wall_clock, time_ns now);
 
 /* The callbacks for replog_new. Their `machine` argument is a struct kv. */
@@ -62,7 +63,8 @@ struct kv_lease_request {
     bool renew;
 };
 
-/* The part of a command's response that doesn't fit into struct kv_result. It holds references to its records. */
+/* The part of a command's response that doesn't fit into struct kv_result. It holds references to the store records in
+   `response`. */
 struct kv_outcome {
     struct arena arena;
     struct txn_response response;
@@ -72,7 +74,7 @@ void kv_outcome_free(struct kv_outcome *outcome); /* may be NULL */
 
 struct kv_result {
     uint64_t request;
-    enum error error;        /* ERR_OK with count 0 for a delete that found nothing */
+    enum error error;        /* a delete that found no key yields ERR_OK, with count 0 */
     store_revision revision; /* the store's revision after the command, or at the read */
     uint64_t count;          /* delete, revoke: keys deleted; put: 1 if the key existed before */
     raft_index index; /* for a snapshot request: the snapshot's log index; `revision` is then the snapshot's revision */
@@ -92,7 +94,7 @@ struct kv_results {
 void kv_drain_results(struct kv *kv, struct kv_results *results);
 void kv_results_free(struct kv_results *results);
 
-/* ---- observing what this member has proposed ---- */
+/* ---- observing the commands that this member has proposed ---- */
 
 struct kv_applied {
     const struct replog_entry *entry;
@@ -104,7 +106,7 @@ struct kv_applied {
     bool lease_was_revoking;
 };
 
-/* Both callbacks run within a step of the replicated log, and must not modify the log's state. */
+/* Both callbacks are called from inside replog_step, so they must not modify the replicated log. */
 struct kv_observer {
     /* An entry that this member proposed was applied, whether or not a client is still waiting for it. */
     void (*applied)(void *user, const struct kv_applied *applied);
@@ -118,51 +120,56 @@ void kv_observe(struct kv *kv, const struct kv_observer *observer);
 /* ---- reading the state ---- */
 
 const struct store *kv_store(const struct kv *kv);
-/* Returns the watch registry. The host calls watch_next at the end of each loop iteration, and removes all watchers
-   before kv_free. */
+/* Returns the watch registry. The caller must call watch_next at the end of each loop iteration, and must remove all
+   watchers before kv_free. */
 struct watch_registry *kv_watch_registry(const struct kv *kv);
 /* Returns the seed for hash tables whose keys clients choose. The seed differs between members. */
 uint64_t kv_hash_seed(const struct kv *kv);
 
 /*
- * A view pins one revision, for responses that are produced over several steps. A view is invalidated when it retains
- * more than KV_VIEW_BYTES_MAX of compacted history, or when a snapshot from the leader replaces the store.
+ * A view keeps one revision readable, for a response that is produced in several steps. A view becomes invalid in two
+ * cases: it keeps more than KV_VIEW_BYTES_MAX of compacted history from being freed, or a snapshot from the leader
+ * replaces the store.
  */
 #define KV_VIEW_BYTES_MAX (64ull * 1024 * 1024)
 
 struct kv_view {
     store_revision revision;
     uint32_t pin, store_number;
-    /* Once store_compacted_bytes exceeds this value, the excess counts as retained by the view. */
+    /* A baseline for store_compacted_bytes. Compacted bytes above this value count against KV_VIEW_BYTES_MAX. */
     uint64_t compacted_bytes;
 };
 /* Opens a view. The revision must be readable. */
 void kv_view_open(struct kv *kv, store_revision revision, struct kv_view *out);
-/* Returns the store, in which the view's revision is readable during this step, or NULL if the view is invalid. */
+/* Returns the store, or NULL if the view has become invalid. The view's revision is readable in that store until the
+   next replog_step. */
 const struct store *kv_view_store(const struct kv *kv, const struct kv_view *view);
 /* Closes a view. Must also be called for an invalid one. */
 void kv_view_close(struct kv *kv, const struct kv_view *view);
 
-/* Builds the mapping between times and revisions, with this member's `wall_clock` as the reference. The result is valid
-   until the next step of the replicated log. */
+/* Builds the mapping between wall-clock times and revisions (revision_times.h). Recorded timestamps are checked against
+   `wall_clock`, this member's current time. *out is valid until the next replog_step. */
 void kv_timeline(const struct kv *kv, time_ns wall_clock, struct timeline *out);
 const struct alarms *kv_alarms(const struct kv *kv);
 const struct backup_registry *kv_backups(const struct kv *kv);
-/* Returns the users, borrowed until the next step of the replicated log. They aren't const only because permission
-   checks cache ranges and record denials. */
+/* Returns the users and roles. The pointer is valid until the next replog_step. It isn't const, because permission
+   checks update a cache and record denials. */
 struct users *kv_users(const struct kv *kv);
-/* Checks whether the caller may propose the entry, and stamps the caller's user ID into it, which may replace *entry.
-   Sets *work to its estimated cost in key visits. Errors: those of users_check and quota_admit, and ERR_TOO_LARGE. */
+/* Checks whether the caller may propose the entry, and stores the caller's user ID in the entry. To do so, it may
+   replace *entry with a new one. Sets *work to the estimated cost of applying the entry, in store keys visited. Errors:
+   those of users_check and quota_admit, and ERR_TOO_LARGE. */
 enum error kv_admit(const struct kv *kv, const struct caller *caller, struct entry **entry, uint64_t *work);
-/* Returns the requester for an event (replog/replog.h): the caller's user ID, or REPLOG_ANONYMOUS if it is
-   anonymous. */
+/* Returns the value for the `requester` field of a request to the replicated log (replog/replog.h): the caller's user
+   ID, or REPLOG_ANONYMOUS if the caller has no user. */
 uint64_t kv_requester(const struct caller *caller);
 /* The inverse of kv_requester. If the returned caller is denied a permission, the denial isn't logged. */
 struct caller kv_caller_of(uint64_t requester);
-/* Returns true while compacted versions are still being freed, one step per loop iteration. */
+/* Returns true while the memory of compacted key versions is still being freed. Each loop iteration frees some of
+   it. */
 bool kv_is_compacting(const struct kv *kv);
-/* Returns an ID for a new lease. It is positive, and practically unique per member, incarnation and `count`. Every ID
-   has 16 hexadecimal or 19 decimal digits, so that the two notations can be told apart. */
+/* Returns an ID for a new lease. The ID is positive, and practically unique for each combination of member, process
+   start and `count`. Every ID has 16 digits in hexadecimal and 19 in decimal, so its length shows which notation was
+   used. */
 #define KV_NEW_LEASE_ID_MIN (1ull << 62)
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count);
 

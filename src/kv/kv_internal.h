@@ -25,11 +25,11 @@
 
 enum lease_request_state {
     LEASE_DONE,          /* a free slot */
-    LEASE_CONFIRMING,    /* waits for the read barrier that confirms this member's leadership */
+    LEASE_CONFIRMING,    /* waits for a quorum to confirm that this member is still the leader */
     LEASE_UNSENT,        /* no leader is known, or the recipient wasn't the leader; retried soon */
     LEASE_FORWARDED,     /* sent to the leader */
     LEASE_UNTIL_APPLIED, /* the leader has replied; waits until this member reaches the leader's applied index */
-    LEASE_UNTIL_RESET,   /* on the leader: waits until the lease's checkpoint is reset */
+    LEASE_UNTIL_RESET,   /* on the leader: waits for the log entry that restores the full TTL */
     LEASE_UNTIL_REVOKED, /* on the leader: the lease has expired; waits until it is revoked */
 };
 
@@ -37,10 +37,10 @@ enum lease_request_state {
 struct lease_request {
     enum lease_request_state state;
     bool renew;       /* false for a time-to-live request */
-    uint64_t request; /* the host's request ID, if the client is local */
-    uint64_t owner;   /* the user or host that the request is charged to (replog_request); 0 for a forwarded request */
-    /* `from` is 0 for a local client. Otherwise it is the member that forwarded the request, and the reply echoes
-       `context` and `incarnation`. */
+    uint64_t request; /* for a local client: the request ID to report in struct kv_result */
+    uint64_t owner;   /* the user or client host whose request limit is charged; 0 for a forwarded request */
+    /* `from` is the member that forwarded the request, or 0 if the client is local. The reply to a forwarding member
+       echoes `context` and `incarnation`. */
     member_id from;
     uint64_t context;
     uint64_t incarnation;
@@ -48,8 +48,8 @@ struct lease_request {
     /* The requesting user (kv_requester); 0 if the forwarding member has already authorized the request. */
     uint64_t requester;
     time_ns deadline;
-    /* The log index that must be applied in LEASE_UNTIL_APPLIED or LEASE_UNTIL_RESET; 0 if the reset isn't proposed
-       yet. */
+    /* In LEASE_UNTIL_APPLIED and LEASE_UNTIL_RESET: the request waits until this log index is applied. In
+       LEASE_UNTIL_RESET, it is 0 until the entry that restores the lease's full TTL has been proposed. */
     raft_index index;
     enum error error; /* in LEASE_UNTIL_APPLIED: the result that the leader sent */
     int64_t ttl_s, granted_ttl_s;
@@ -83,16 +83,16 @@ struct lessor {
     struct proposed_revoke revokes[LESSOR_REVOKES_IN_FLIGHT_MAX]; /* a ring buffer */
     uint32_t revokes_first, revoke_count;
     struct buffer resets;   /* checkpoints that restore a lease's full TTL; proposed at the end of the loop iteration */
-    raft_index batch_index; /* log index of the last batch of checkpoints; 0 if none */
-    raft_index reset_index; /* log index of the last batch of resets; 0 if none */
-    raft_index checkpoint_applied; /* log index of the last checkpoint or reset that took effect */
+    raft_index batch_index; /* log index of the last proposed lease checkpoints; 0 if none */
+    raft_index reset_index; /* log index at which `resets` was last proposed; 0 if never */
+    raft_index checkpoint_applied; /* log index of the last lease checkpoint command that took effect */
     bool blocked;                  /* too many proposals are in flight; wait until more entries are applied */
     time_ns retry_at;              /* when to retry after a rejected proposal */
     uint64_t expired, renewed;     /* for metrics */
 };
 
-/* The number of (time, revision) samples used to measure the age of history. Because of the sampling, history may
-   exceed its configured age by up to 1/(RETENTION_SAMPLES - 2) of that age. */
+/* The number of (time, revision) samples used to measure the age of history. Ages are only as precise as the samples,
+   so history may be kept longer than configured, by up to 1/(RETENTION_SAMPLES - 2) of the configured age. */
 #define RETENTION_SAMPLES 64u
 
 /* `revision` was the current revision at the monotonic time `at`. */
@@ -102,14 +102,15 @@ struct retention_sample {
 };
 
 struct kv_retention {
-    /* A ring buffer. Only the first sample may be older than the retention age. */
+    /* A ring buffer, oldest sample first. Only the first sample may be older than the time for which history is
+       retained. */
     struct retention_sample samples[RETENTION_SAMPLES];
     uint32_t first, count;
     time_ns revisions_due;       /* when history_revisions is next enforced */
     raft_index compaction_index; /* log index of the last compaction that this member proposed */
     raft_index budget_index;     /* log index of the last history budget that this member proposed */
     uint64_t early_count;        /* compactions that the history budget forced before the retention period was over */
-    time_ns quiet_until;         /* suppresses the warning about early compactions until then */
+    time_ns quiet_until;         /* early compactions aren't logged again before this time */
 };
 
 /* The state of log_clock.c. A zeroed struct is the initial state. */
@@ -117,17 +118,19 @@ struct log_clock {
     time_ns own_offset; /* this member's wall clock minus its monotonic clock; 0 if unknown */
 
     bool has_log_offset;
-    time_ns log_offset; /* the wall clock of the last applied COMMAND_CLOCK, minus this member's monotonic clock */
+    time_ns log_offset; /* the leader's wall clock, as recorded in the log, minus this member's monotonic clock */
 
     /* The last COMMAND_CLOCK that this member proposed */
     raft_term proposed_term;
     int64_t proposed_second;
     time_ns proposed_offset;
 
-    /* These fields distinguish newly proposed entries from a backlog of older ones. */
+    /* The fields below tell whether a COMMAND_CLOCK was proposed just now, or is an old entry that this member receives
+       while it catches up. Only a fresh entry shows the leader's current time. */
     member_id leader;
-    time_ns last_contact; /* when this member was last active while following `leader` */
-    /* When the last COMMAND_CLOCK was applied, or a time shortly after contact with the leader began. */
+    time_ns last_contact; /* when this member's event loop last ran while it followed `leader` */
+    /* When the last COMMAND_CLOCK was applied. After contact with a leader begins or resumes, it is instead set to a
+       time slightly in the future (BACKLOG_DELAY). */
     time_ns quiet_since;
 };
 
@@ -160,16 +163,16 @@ struct kv {
     struct shares lease_shares; /* lease counts by hashed owner; leases from a snapshot have owner 0 */
     struct lessor lessor;
     struct lease_requests lease_requests;
-    raft_index leases_applied_index; /* the applied index when leases were last processed */
+    raft_index leases_applied_index; /* the applied index when the lease code last checked for newly applied entries */
 
     /* Compaction */
     struct kv_retention retention;
     uint64_t changes_seen;   /* the store's change count at the last loop iteration */
     bool compaction_pending; /* compacted versions remain to be freed */
-    bool compaction_held;    /* the watch registry pins compacted data */
+    bool compaction_held;    /* watchers still need compacted versions, which can't be freed yet */
 
-    /* The snapshot that is being written. Each buffer holds the encoded state as of the snapshot's index, and shrinks
-       as its chunks are written. */
+    /* The snapshot that is being written. Each buffer holds one part of the state, encoded as of the snapshot's log
+       index. A buffer shrinks as its contents are written to the snapshot. */
     struct store_snapshot_writer snapshot_writer;
     struct buffer snapshot_leases;
     struct buffer snapshot_scrub;
@@ -193,14 +196,14 @@ struct kv {
     struct users *load_users;
 };
 
-/* Queues a result for the host. Takes ownership of its outcome. */
+/* Queues a result until kv_drain_results collects it. Takes ownership of result->outcome. */
 void kv_add_result(struct kv *kv, const struct kv_result *result);
-/* Leader only. Proposes an internal command, as root if authentication is enabled. On success, its log index is in
-   effects->raft.proposed_index. */
+/* Leader only. Proposes a command on the cluster's own behalf. While authentication is enabled, the command runs as the
+   root user. On success, its log index is in effects->raft.proposed_index. */
 enum error kv_propose(struct kv *kv, const struct command *command, struct replog_effects *effects);
 
 /* ---- apply_command.c ---- */
-/* Callbacks; see struct replog_machine. The cost is in key visits. */
+/* Callbacks; see struct replog_machine. A command's cost is the number of store keys that it visits. */
 uint64_t apply_command_cost(const void *machine, const void *decoded);
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count);
 uint64_t apply_entry(void *machine, struct replog_entry *entry);
@@ -208,21 +211,21 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry);
 bool apply_revoke_is_complete(const void *machine, uint64_t lease);
 
 /* ---- retention.c ---- */
-/* Called at the end of each loop iteration. Frees one step of compacted versions. The leader also proposes compactions,
-   the history budget and the NO_SPACE alarm. */
+/* Called at the end of each loop iteration. Frees a limited number of compacted key versions. On the leader, it also
+   proposes compactions, the history budget and the NO_SPACE alarm when they are due. */
 void retention_flush(struct kv *kv, struct replog_effects *effects);
 
 /* ---- log_clock.c ---- */
 /* Leader only. Called before proposing a command that may change keys. Proposes a COMMAND_CLOCK if a new second has
-   begun, or if the wall clock was stepped or restarted. */
+   begun, if the wall clock has jumped, or if the time since the last COMMAND_CLOCK is unknown (CLOCK_RESTARTED). */
 void log_clock_precede_change(struct kv *kv, struct replog_effects *effects);
 /* Called at the end of each loop iteration. If the leader's wall clock has been stepped, proposes a COMMAND_CLOCK
    immediately, so that the step is recorded even if no write follows. */
 void log_clock_flush(struct kv *kv, struct replog_effects *effects);
 /* Applies COMMAND_CLOCK. */
 void log_clock_apply(struct kv *kv, struct clock_reading reading);
-/* Discards the estimate of the leader's wall clock. Called after loading a snapshot, because the skipped entries may
-   have recorded a clock step. */
+/* Discards this member's estimate of the leader's wall clock. Called after loading a snapshot, because the log entries
+   that the snapshot replaces may have recorded a jump of that clock. */
 void log_clock_reset(struct kv *kv);
 
 /* ---- lessor.c ---- */
@@ -232,7 +235,8 @@ bool lessor_is_deposed(const struct kv *kv, const struct raft_status *status);
 void lessor_try_start(struct kv *kv, const struct raft_status *status);
 /* Drops the deadlines of all leases. If this member is still the leader, lessor_try_start assigns new deadlines. */
 void lessor_stop(struct kv *kv);
-/* Proposes the queued checkpoint resets, and sets *error to the result. Returns false if there are none. */
+/* Proposes the queued resets, which are checkpoints that restore a lease's full TTL, and sets *error to the result.
+   Returns false if no reset is queued. */
 bool lessor_propose_resets(struct kv *kv, enum error *error, struct replog_effects *effects);
 /* Proposes a bounded number of the lease revokes and checkpoints that are due. Called at the end of each loop
    iteration. */
@@ -249,9 +253,9 @@ void lessor_checkpointed(struct kv *kv, uint64_t id);
 bool lessor_has_expired(const struct kv *kv, const struct lease *lease);
 /* Extends the lease's deadline to its full TTL from now. The lease must not have expired. */
 void lessor_extend(struct kv *kv, struct lease *lease);
-/* Returns true if the lease's checkpointed TTL must be reset before a renewal may be acknowledged, and queues the reset
-   if needed. The renewal must then wait until the entry at *index is applied. *index is 0 if the reset hasn't been
-   proposed yet; that happens at the end of this loop iteration. */
+/* Returns true if a renewal must wait for a reset: a log entry that replaces the lease's checkpointed TTL with its full
+   TTL. Queues that reset if needed. The renewal may be acknowledged once the entry at *index is applied. *index is 0 if
+   the reset is still queued; it is then proposed at the end of this loop iteration. */
 bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index);
 int64_t lessor_left_s(const struct kv *kv, const struct lease *lease);
 time_ns lessor_deadline(const struct kv *kv);
@@ -261,10 +265,12 @@ void lessor_free(struct kv *kv);
 void lease_requests_add(void *machine, const struct replog_request *submitted, struct replog_effects *effects);
 void lease_requests_on_message(struct kv *kv, const struct peer_message *message, struct replog_effects *effects);
 void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, struct replog_effects *effects);
-/* Receives the result of a read barrier. If `leads` is true, this member was the leader after the request arrived, and
-   has applied everything that was committed by then. Otherwise the barrier failed, and the request is retried. */
+/* Receives the result of replog_check_leadership for the lease request with this sequence number. If `leads` is true,
+   this member was still the leader after the request arrived, and has applied everything that was committed by then.
+   Otherwise the request is retried. */
 void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool leads, struct replog_effects *effects);
-/* Proposes the checkpoint resets that lease renewals are waiting for. Called at the end of each loop iteration. */
+/* Proposes the log entry that restores the full TTL of renewed leases (a reset, see lessor.h). Called at the end of
+   each loop iteration. */
 void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */
 void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects);
@@ -272,7 +278,7 @@ void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects);
 void lease_requests_resend(void *machine, struct replog_effects *effects);
 /* Starts or stops the lessor to match the Raft status. Must be called before anything that depends on lessor.leads. */
 void lease_requests_track_leadership(struct kv *kv, const struct raft_status *status, struct replog_effects *effects);
-/* Stops the lessor, and redispatches the requests that were waiting for it. */
+/* Stops the lessor. Lease requests that were waiting for the lessor are dispatched again, to the current leader. */
 void lease_requests_deposed(void *machine, struct replog_effects *effects);
 void lease_requests_expire(void *machine, struct replog_effects *effects);
 void lease_requests_reject_all(void *machine, enum error error, struct replog_effects *effects);

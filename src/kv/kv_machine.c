@@ -116,7 +116,7 @@ static void kv_after_step(void *machine, struct replog_effects *effects)
     lease_requests_after_apply(kv, effects);
 }
 
-/* The number of compacted history slots to free after each batch of entries that recovery replays. */
+/* While the log is replayed at startup, this many slots of compacted history are freed after each batch of entries. */
 #define RECOVERY_COMPACT_SLOTS 4096u
 
 static void kv_after_replay(void *machine)
@@ -128,7 +128,8 @@ static void kv_after_replay(void *machine)
 static time_ns kv_deadline(const void *machine)
 {
     const struct kv *kv = machine;
-    /* No event triggers the remaining compaction steps, so request an immediate wakeup. */
+    /* Request an immediate wakeup while compacted history remains to be freed, because no other event would trigger
+       that work. */
     if (kv->compaction_pending) return kv->time->now;
     time_ns lessor = lessor_deadline(kv), requests = lease_requests_deadline(kv);
     return MIN(lessor, requests);

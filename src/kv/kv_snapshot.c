@@ -43,7 +43,7 @@ _Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARKER_BYTES
 _Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
                "the backup registry must fit into one chunk");
 
-/* Writes one chunk from the front of `left`, and removes those bytes from it. Returns false if it is empty. */
+/* Moves bytes from the front of `left` into one snapshot chunk. Returns false if `left` is empty. */
 static bool kv_snapshot_write_part(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left,
                                    struct buffer *out)
 {
@@ -174,7 +174,7 @@ void kv_load_abort(void *machine)
 void kv_load_commit(void *machine)
 {
     struct kv *kv = machine;
-    CHECK(!kv->lessor.leads); /* the lessor has pointers to leases of the old store */
+    CHECK(!kv->lessor.leads); /* a running lessor would still point to the old store's leases */
     store_free(kv->store);
     content_scrub_free(&kv->scrub);
     kv->store = kv->load_store;

@@ -21,8 +21,8 @@ enum kv_chunk {
 };
 
 /* Appends a snapshot's chunk, as returned by snapshot_reader_next, to a backup that is sent to a client. The secret
-   that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user. Unless `has_users` is true,
-   the chunks with users, roles and password hashes are emptied. `writer` must be zeroed before the first chunk. */
+   that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user. If `has_users` is false, the
+   chunks with users, roles and password hashes are written empty. `writer` must be zeroed before the first chunk. */
 void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
                                     const struct snapshot_chunk *chunk, bool has_users, struct buffer *out);
 

@@ -21,8 +21,8 @@ struct lease_queue {
 /* Removes all leases and frees the memory. Leaves lease->heap_slot unchanged. */
 void lease_queue_free(struct lease_queue *queue);
 
-/* Build a heap in O(n): reserve capacity in an empty queue, add all leases, and call lease_queue_order once. No other
-   function may be called in between. */
+/* These three functions build a heap in O(n): reserve capacity in an empty queue, add all leases, and call
+   lease_queue_order once. No other function may be called in between. */
 void lease_queue_reserve(struct lease_queue *queue, uint32_t count);
 void lease_queue_add_unordered(struct lease_queue *queue, struct lease *lease, time_ns due);
 void lease_queue_order(struct lease_queue *queue);

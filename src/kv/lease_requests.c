@@ -2,10 +2,10 @@
  * lease_requests.c - tracks lease renewals and time-to-live requests while they are in flight. lessor.h has the
  * overview.
  *
- * A member forwards its own clients' requests to the leader. The leader serves a request after a read barrier that
- * began after the request arrived, which confirms its leadership. Both kinds of request are idempotent, so one that may
- * have been lost is resent until a reply arrives or its deadline passes. Without a leader, requests wait for the next
- * one.
+ * A member forwards its own clients' requests to the leader. After a request arrives, the leader confirms with a quorum
+ * that it is still the leader (a *read barrier*), and only then serves the request. Both kinds of request are
+ * idempotent, so one that may have been lost is resent until a reply arrives or its deadline passes. While there is no
+ * leader, requests wait for one to be elected.
  */
 #include <sys/param.h>
 
@@ -182,8 +182,8 @@ static void lease_request_serve(struct kv *kv, struct lease_request *request, st
     lease_request_respond(kv, request, ERR_OK, effects);
 }
 
-/* Extends the lease before the read barrier completes. The renewal arrived in time, so the lease must not expire while
-   it waits for the barrier. */
+/* Extends the lease as soon as a renewal arrives, before this member's leadership is confirmed. The renewal arrived in
+   time, so the lease must not expire during the wait for that confirmation. */
 static void lease_request_extend_early(struct kv *kv, const struct lease_request *request)
 {
     if (!request->renew || !kv->lessor.leads) return;
@@ -284,7 +284,8 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
     if (request->state != LEASE_FORWARDED && request->state != LEASE_UNSENT) return;
     enum error reason = message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
     if (message->rejected) {
-        /* The recipient isn't the leader. Retry once a leader is known. */
+        /* ERR_NO_LEADER means that the member that received the request isn't the leader. Retry once a leader is
+           known. */
         if (reason == ERR_NO_LEADER) {
             lease_request_await_leader(kv, request);
         } else {
@@ -373,7 +374,8 @@ static void lease_request_after_reset(struct kv *kv, struct lease_request *reque
 {
     struct lease *lease = store_lease_find(kv->store, request->lease);
     if (lease != NULL && kv->lessor.checkpoint_applied < request->index) {
-        /* The checkpoint reset was committed but discarded as a duplicate command, so retry the renewal. */
+        /* The log entry that should have restored the lease's full TTL was committed, but was discarded as a duplicate.
+           Retry the renewal, so that the entry is proposed again. */
         lease->checkpointed = true;
         lease_request_dispatch(kv, request, effects);
         return;
@@ -385,7 +387,8 @@ static void lease_request_after_reset(struct kv *kv, struct lease_request *reque
 static void lease_request_after_revoke(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
 {
     const struct lease *lease = store_lease_find(kv->store, request->lease);
-    /* Another lease with the same id may have been granted meanwhile. */
+    /* Serve the request once the expired lease is gone. A lease that exists and hasn't expired is a new one that was
+       granted with the same ID. */
     if (lease == NULL || !lessor_has_expired(kv, lease)) lease_request_serve(kv, request, effects);
 }
 

@@ -5,8 +5,9 @@
 #include "base/probe.h"
 #include "kv/kv_internal.h"
 
-/* The checkpoint interval is 1/CHECKPOINT_PARTS of the TTL, or 1/CHECKPOINT_PARTS_RENEWED once the lease has been
-   renewed. It is never less than 1/CHECKPOINT_PARTS_MAX of the TTL. */
+/* A lease's remaining TTL is written to the log (checkpointed) at an interval of TTL / CHECKPOINT_PARTS. Once the
+   lease has been renewed, the interval is TTL / CHECKPOINT_PARTS_RENEWED. It is never less than TTL /
+   CHECKPOINT_PARTS_MAX. */
 #define CHECKPOINT_PARTS 8
 #define CHECKPOINT_PARTS_RENEWED 2
 #define CHECKPOINT_PARTS_MAX 1024
@@ -43,7 +44,8 @@ static time_ns round_up_to_second(time_ns time)
     return time > TIME_NS_NEVER - TIME_NS_PER_S ? time : (time + TIME_NS_PER_S - 1) / TIME_NS_PER_S * TIME_NS_PER_S;
 }
 
-/* Returns the replicated remaining TTL: the last checkpoint, or the full TTL if there is none. */
+/* Returns the lease's remaining TTL as recorded in the log: the value of its last checkpoint, or the full TTL if it has
+   none. */
 static int64_t lease_recorded_s(const struct lease *lease)
 {
     return lease->remaining_s > 0 && lease->remaining_s < lease->ttl_s ? lease->remaining_s : lease->ttl_s;
@@ -58,8 +60,9 @@ static int64_t steady_interval_s(const struct lease *lease)
     return MAX(interval, lease->ttl_s / CHECKPOINT_PARTS_MAX);
 }
 
-/* Returns the lease's checkpoint interval. The interval is shorter for leases inherited from an earlier leader, because
-   a new leader may soon be replaced. */
+/* Returns the lease's checkpoint interval. For a lease inherited from an earlier leader, the interval starts short and
+   grows with this leader's time in office. Otherwise, if leaders changed often, none would last long enough to write a
+   checkpoint. */
 static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *lease)
 {
     int64_t steady = steady_interval_s(lease);
@@ -100,8 +103,8 @@ int64_t lessor_left_s(const struct kv *kv, const struct lease *lease)
 
 /* ---- leadership ---- */
 
-/* Assigns deadlines to all leases. `is_restart` is true if the lessor has already run in this term. Checkpoints
-   proposed during that earlier run may still be in flight. */
+/* Assigns deadlines to all leases. `is_restart` is true if the lessor has already run in this term, in which case
+   checkpoints that it proposed then may still be in flight. */
 static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
 {
     struct lessor *lessor = &kv->lessor;
@@ -150,7 +153,8 @@ bool lessor_is_deposed(const struct kv *kv, const struct raft_status *status)
 void lessor_try_start(struct kv *kv, const struct raft_status *status)
 {
     struct lessor *lessor = &kv->lessor;
-    /* Once an entry of this term is applied, so is every entry of an earlier leader that will ever be committed. */
+    /* Wait until an entry of the current term is applied. By then, every entry of an earlier leader that will ever be
+       committed is applied too, so the leases in the store are up to date. */
     if (lessor_may_lead(kv, status) && !lessor->leads && kv->time->applied_term == status->term) {
         lessor_start(kv, status->term, lessor->term == status->term);
     }
@@ -174,8 +178,8 @@ void lessor_revoking(struct kv *kv, uint64_t id)
     if (lease != NULL && lease_queue_has(lease)) lease_queue_remove(&kv->lessor.queue, lease);
 }
 
-/* One revoke may not delete all keys of a large lease (store/store_leases.h). The lease is then queued for another
-   revoke immediately. */
+/* A large lease may still exist after a revoke, because one revoke deletes only a limited number of keys
+   (store/store_leases.h). Such a lease is queued for another revoke immediately. */
 void lessor_revoked(struct kv *kv, uint64_t id)
 {
     struct lease *lease = store_lease_find(kv->store, id);
@@ -198,8 +202,8 @@ void lessor_checkpointed(struct kv *kv, uint64_t id)
 
 /* ---- renewals ---- */
 
-/* The heap isn't updated, which makes a renewal O(1). lessor_process_first requeues the lease when its old due time
-   arrives. */
+/* The lease's position in lessor.queue isn't updated, which makes a renewal O(1). lessor_process_first corrects the
+   position when the lease's old due time arrives. */
 void lessor_extend(struct kv *kv, struct lease *lease)
 {
     CHECK(kv->lessor.leads && !lessor_has_expired(kv, lease));
@@ -210,8 +214,8 @@ void lessor_extend(struct kv *kv, struct lease *lease)
 }
 
 /*
- * The caller has already extended the deadline, so any checkpoint that follows the reset in the log reflects the
- * renewal.
+ * The caller must have extended the lease's deadline already. Any checkpoint that is proposed after the reset (the
+ * entry that restores the full TTL) is then computed from the new deadline.
  */
 bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
 {
@@ -225,7 +229,8 @@ bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
         return true;
     }
     if (lease->remaining_s == 0) return false;
-    /* Another renewal's reset is already queued or in flight. */
+    /* An earlier renewal has already requested that the full TTL be restored. Wait for that log entry, which is queued
+       or in flight. */
     if (lessor->resets.size == 0) *index = lessor->reset_index;
     return true;
 }
@@ -319,7 +324,7 @@ static void lessor_propose_due(struct kv *kv, struct replog_effects *effects)
     struct buffer batch = {0};
     uint32_t revokes = 0, visits = 0;
     while (visits++ < LESSOR_ITERATION_VISITS_MAX && lessor_process_first(kv, &revokes, &batch, effects)) continue;
-    /* If the proposal is rejected, these leases are checkpointed again only after their next interval. */
+    /* A rejected proposal isn't retried. Each lease in it is checkpointed again after its next checkpoint interval. */
     if (batch.size > 0 && lessor_propose_checkpoint(kv, &batch, effects) == ERR_OK) {
         lessor->batch_index = effects->raft.proposed_index;
     }

@@ -87,7 +87,8 @@
 #define LESSOR_CHECKPOINT_INTERVAL_MAX_S 60
 #define LESSOR_CHECKPOINT_TTL_MIN_S 10
 
-/* The bounds on a granted TTL. The minimum, 1.5 election timeouts, allows for a leader change between two renewals. */
+/* The maximum and minimum TTL that a lease is granted. The minimum is 1.5 election timeouts, which leaves time for a
+   leader change between two renewals. */
 #define LESSOR_TTL_MAX_S ((int64_t)9000000000)
 int64_t lessor_ttl_min_s(time_ns election_timeout);
 

@@ -1,22 +1,25 @@
 /*
- * log_clock.c - records the leader's wall clock in the log, and detects when it is stepped (revision_times.h).
+ * log_clock.c - records the leader's wall clock in the log, and detects when that clock is stepped, that is, jumps
+ * (revision_times.h).
  *
  * A wall clock is represented by its offset from the local monotonic clock, so a step is a change of that offset. A
- * follower estimates the offset of the leader's wall clock from entries that arrive without delay. If it becomes the
- * leader, it can thus report how far its own clock differs from its predecessor's. None of this state is replicated.
+ * follower estimates the offset of the leader's wall clock from entries that arrive without delay. If the follower
+ * later becomes the leader, it uses this estimate to record how far its own clock differs from the old leader's. None
+ * of this state is replicated.
  */
 #include "base/calendar.h"
 #include "kv/kv_internal.h"
 
 /* The first release (base/release.h) that can decode CLOCK_STEPPED and CLOCK_RESTARTED. */
 #define CLOCK_CHANGES_RELEASE 5u
-/* If this member was inactive for longer than this, its process may have been paused. Log entries waiting in its socket
-   buffers may then be stale. */
+/* If this member's event loop didn't run for longer than this, the process may have been paused. The log entries that
+   it receives next may then be old ones that waited in its socket buffers. */
 #define CONTACT_GAP_MAX (2 * TIME_NS_PER_S)
-/* A backlog of old entries is applied in a burst. An entry that arrives after a pause of this length is therefore
-   considered newly proposed. */
+/* A COMMAND_CLOCK counts as newly proposed if it is applied at least this long after the previous one. Old entries
+   don't qualify, because a member that catches up applies them in a burst. */
 #define QUIET_MIN (300 * TIME_NS_PER_MS)
-/* A backlog of old entries may start to arrive up to this long after the first contact with a leader. */
+/* After first contact with a leader, this much time may pass before the old entries that this member is missing start
+   to arrive. */
 #define BACKLOG_DELAY (700 * TIME_NS_PER_MS)
 /* The monotonic clocks of two hosts are assumed to drift apart by less than 1/DRIFT_DIVISOR. */
 #define DRIFT_DIVISOR 1000
@@ -52,7 +55,8 @@ static struct clock_reading log_clock_next_reading(const struct kv *kv)
         reading = log_clock_read(kv, clock->own_offset, true, clock->proposed_offset);
     } else {
         reading = log_clock_read(kv, clock->own_offset, clock->has_log_offset, clock->log_offset);
-        /* Release 0.4 may have recorded a timestamp that is still in the future. */
+        /* A leader of release 0.4 may have recorded a timestamp that is still in the future. Report such a clock as
+           restarted, or the new reading would be ignored. */
         bool is_behind = reading.second + TIMELINE_TOLERANCE_S <= revision_times_last_second(&kv->times);
         if (reading.change == CLOCK_CONTINUES && is_behind) reading.change = CLOCK_RESTARTED;
     }
@@ -63,7 +67,7 @@ static struct clock_reading log_clock_next_reading(const struct kv *kv)
 
 static void log_clock_propose(struct kv *kv, struct clock_reading reading, struct replog_effects *effects)
 {
-    /* Members would reject an out-of-range second as malformed. */
+    /* Don't propose a time that is out of range: every member would skip the command as malformed. */
     if (reading.second <= 0 || reading.second > CALENDAR_SECONDS_MAX) return;
     if (kv_propose(kv, &(struct command){COMMAND_CLOCK, .clock = reading}, effects) != ERR_OK) return;
     kv->clock.proposed_term = replog_consensus(kv->replog).term;
@@ -125,7 +129,7 @@ static void log_clock_estimate_offset(struct kv *kv, struct clock_reading readin
         clock->log_offset = clock->has_log_offset && aged > sample ? aged : sample;
         clock->has_log_offset = true;
     } else if (clock->has_log_offset && sample - clock->log_offset > TIME_NS_PER_S) {
-        clock->has_log_offset = false; /* the estimate came from the stale first entry of a backlog */
+        clock->has_log_offset = false; /* the estimate came from a delayed entry, so it is too low */
     }
 }
 
@@ -146,7 +150,7 @@ void log_clock_reset(struct kv *kv)
     kv->clock.leader = 0;
 }
 
-/* ---- the host ---- */
+/* ---- public functions (kv.h) ---- */
 
 void kv_set_clock(struct kv *kv, time_ns wall_clock, time_ns now)
 {

@@ -25,7 +25,8 @@ static int compare_bounds(const struct permissions_bound *a, const struct permis
     if (a->infinite || b->infinite) return (int)a->infinite - (int)b->infinite;
     size_t common = MIN(a->key.size, b->key.size);
     int order = common > 0 ? memcmp(a->key.data, b->key.data, common) : 0;
-    /* A bound is its key plus at most one zero byte (`after`), so this loop ends quickly. */
+    /* One key is a prefix of the other, unless `order` is set. The shorter bound has at most one more byte (the zero
+       byte of `after`), so this loop ends quickly. */
     for (size_t at = common; order == 0; at++) {
         if (at >= bound_size(a) || at >= bound_size(b)) return (int)(at < bound_size(a)) - (int)(at < bound_size(b));
         order = (int)bound_byte_at(a, at) - (int)bound_byte_at(b, at);
@@ -43,7 +44,8 @@ static struct permissions_range permissions_range_of(struct bytes key, struct by
 
 /* ---- a user's effective permissions ---- */
 
-/* Merges the role's ranges into the sorted list. permissions_coalesce later joins those that touch or overlap. */
+/* Adds the role's ranges that grant the `needed` permission to the sorted list. permissions_coalesce later joins ranges
+   that touch or overlap. */
 static void permissions_add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
 {
     struct permissions_range *merged = mem_alloc((permissions->count + (size_t)role->count + 1) * sizeof merged[0]);
@@ -181,7 +183,7 @@ static enum error permissions_of(struct users *users, const struct caller *calle
     if (users_has_stale_token(users, caller)) return ERR_STALE_AUTH_TOKEN;
     enum error error = caller_find_user(users, caller, &found);
     if (error != ERR_OK || found == NULL || user_is_admin(found)) return error;
-    struct user *user = (struct user *)found; /* only the cache is modified */
+    struct user *user = (struct user *)found; /* casting away const is safe: only the cache changes */
     if (user->permissions_revision != users->revision) {
         permissions_build(users, user, PERMISSION_READ, &user->reads);
         permissions_build(users, user, PERMISSION_WRITE, &user->writes);
@@ -247,9 +249,9 @@ static void record_denied_lease(struct users *users, const struct caller *caller
     mem_free(keys);
 }
 
-/* Checks the permission for all keys of the lease. The permitted ranges are disjoint, so they cover the lease if their
-   key counts add up to its total. This is faster than checking each key: leases can be huge, but users rarely have many
-   ranges. */
+/* Checks that the caller has the `needed` permission for every key of the lease. It counts the lease's keys in each
+   permitted range. The ranges are disjoint, so all keys are permitted if the counts add up to lease->key_count. This is
+   faster than checking each key: leases can be huge, but users rarely have many ranges. */
 static enum error authorize_lease(struct users *users, const struct caller *caller, const struct lease *lease,
                                   enum permission_type needed)
 {

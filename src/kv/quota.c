@@ -12,7 +12,8 @@ static uint64_t quota_history_share(const struct kv *kv)
     return kv->config.quota_bytes / QUOTA_SHARE_OF_HISTORY;
 }
 
-/* Returns the bytes that count against the quota: the live data, and history up to its reserved share. */
+/* Returns the bytes that count against the storage quota: all live data, plus history up to the share of the quota that
+   is reserved for history. */
 static uint64_t quota_used_bytes(const struct kv *kv)
 {
     uint64_t history_bytes = store_history_bytes(kv->store), share = quota_history_share(kv);
@@ -30,8 +31,8 @@ uint64_t quota_history_limit(const struct kv *kv)
     return MIN(limit, budget);
 }
 
-/* Returns the 32-bit hash under which a user or client host is counted in kv->lease_shares. The full 64-bit ID wouldn't
-   fit into struct lease. */
+/* Hashes the 64-bit ID of a user or client host to 32 bits, because struct lease has no space for the full ID.
+   kv->lease_shares counts leases by this hash. */
 static uint32_t quota_lease_owner(uint64_t owner)
 {
     return owner != 0 ? (uint32_t)random_mix(owner) | 1 : 0;

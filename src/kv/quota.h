@@ -20,8 +20,8 @@
 
 #include "kv/kv.h"
 
-/* Each share is 1/N of the quota. Without a share reserved for history, a full store would have to compact after every
-   change. */
+/* Each constant N reserves 1/N of the storage quota for one purpose. History needs its own share, because a full store
+   would otherwise have to compact after every change. */
 #define QUOTA_SHARE_OF_HISTORY 16u
 #define QUOTA_SHARE_OF_LEASES 8u
 #define QUOTA_SHARE_OF_ROOT 16u
@@ -31,14 +31,14 @@
 /* Returns the maximum size of the history in bytes. This is the history budget, reduced if live data leaves too little
    of the storage quota free. */
 uint64_t quota_history_limit(const struct kv *kv);
-/* Charges a newly granted lease to the share of `owner` (caller_owner). */
+/* Counts a newly granted lease against the lease limit of `owner`, which is a user or a client host (caller_owner). */
 void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner);
 
 /* Checks, before a command is proposed, that the caller stays within its share of the leases and of the storage quota.
    Errors: ERR_TOO_MANY_LEASES, ERR_QUOTA. */
 enum error quota_admit(const struct kv *kv, const struct caller *caller, const struct command *command);
-/* Leader only. Proposes ALARM_NO_SPACE if the store exceeds the quota, unless some member has that alarm already or the
-   alarm list is full. */
+/* Leader only. Proposes ALARM_NO_SPACE if the store exceeds the quota. Does nothing if that alarm is already raised for
+   any member, or if the alarm list is full. */
 void quota_propose_alarm(struct kv *kv, struct replog_effects *effects);
 /* Checks whether the active alarms allow a command. Errors: ERR_QUOTA (NO_SPACE), ERR_DIVERGED (CORRUPT). */
 enum error alarms_check(const struct alarms *alarms, const struct command *command);

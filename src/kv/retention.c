@@ -9,11 +9,11 @@
 
 /* The minimum interval between two warnings about early compactions. */
 #define EARLY_LOG_INTERVAL (60 * TIME_NS_PER_S)
-/* When history exceeds its size limit, compaction frees an extra 1/BUDGET_SHARE_FREED of that limit. This hysteresis
-   keeps such compactions rare. */
+/* When history exceeds its size limit, it is compacted to 1/BUDGET_SHARE_FREED below that limit. The margin keeps such
+   compactions rare. */
 #define BUDGET_SHARE_FREED 8u
-/* The number of compacted history slots to free per loop iteration. One extra slot is freed for each key changed since
-   the last iteration, up to COMPACT_FOR_CHANGES_MAX, so that compaction keeps up with a busy cluster. */
+/* Each loop iteration frees COMPACT_STEP_SLOTS slots of compacted history. To keep up with a busy cluster, it also
+   frees one slot for each key changed since the last iteration, but at most COMPACT_FOR_CHANGES_MAX more. */
 #define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 
@@ -38,7 +38,8 @@ static void retention_take_sample(struct kv *kv)
         retention->first = (retention->first + 1) % RETENTION_SAMPLES;
         retention->count--;
     }
-    /* With this spacing, the oldest sample of a full ring is always dropped before the next one is added. */
+    /* Samples are at least `step` apart. By the time the ring is full, the loop above therefore drops the oldest sample
+       before another is due. */
     time_ns step = age / (RETENTION_SAMPLES - 2) + 1;
     if (retention->count > 0 && now < retention_sample_at(retention, retention->count - 1)->at + step) return;
     CHECK(retention->count < RETENTION_SAMPLES);
@@ -86,7 +87,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
     time_ns next_due = kv->time->now + RETENTION_REVISIONS_INTERVAL;
     if (retention->revisions_due == 0) retention->revisions_due = next_due;
     if (retention->compaction_index > kv->time->applied) return;
-    if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the command would be rejected */
+    if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the alarm would reject the compaction */
     store_revision kept = compactable_revision(kv);
     bool due = retention_is_due(kv);
     store_revision revision = due ? kept : 0;

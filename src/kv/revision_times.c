@@ -4,7 +4,7 @@
 
 #include "base/calendar.h"
 
-/* The byte offsets of a marker's fields. */
+/* The byte offsets of the two fields of a marker, which is a (second, revision) pair. */
 enum marker_field { MARKER_SECOND = 0, MARKER_REVISION = 8 };
 
 /* ---- reading ---- */
@@ -50,7 +50,7 @@ static size_t revision_times_segment_end(const struct revision_times *times, uin
     return segment + 1 < times->segment_count ? times->segments[segment + 1].first_marker : revision_times_count(times);
 }
 
-/* Returns the number of markers with a lower revision. O(log n). */
+/* Returns the number of (second, revision) markers whose revision is below `revision`. O(log n). */
 static size_t revision_times_count_below(const struct revision_times *times, store_revision revision)
 {
     return marker_lower_bound(times, 0, revision_times_count(times), MARKER_REVISION, revision);
@@ -114,8 +114,8 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
         times_begin_segment(times, reading.change, reading.change == CLOCK_STEPPED ? reading.step_s : distance_s);
     }
 
-    /* If the revision hasn't changed since the last marker, replace that marker, unless it is the first of its
-       segment. */
+    /* If the revision hasn't changed since the last marker, that marker dates no revision, so replace it with the new
+       one. The first marker of a segment is always kept. */
     size_t count = revision_times_count(times);
     if (count > times->segments[times->segment_count - 1].first_marker + 1 &&
         marker_get(times, count - 1, MARKER_REVISION) == current) {
@@ -129,7 +129,8 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
 void revision_times_compact(struct revision_times *times, store_revision compacted)
 {
     size_t below = revision_times_count_below(times, compacted);
-    /* Keep the newest marker below `compacted`, because it holds the timestamp of the compacted revision itself. */
+    /* A marker holds the timestamp of the revisions after its own. Keep the newest marker below `compacted`, because it
+       dates the revision `compacted`, which is still readable. */
     if (below > 1) times_drop_oldest(times, below - 1);
 }
 
@@ -196,7 +197,8 @@ enum error revision_times_decode(struct revision_times *times, struct bytes payl
 
 /* ---- the timeline: estimating clock errors ---- */
 
-/* How far a segment's clock was behind the reference clock; negative if it was ahead. */
+/* How far the leader's clock was behind the reference clock (this member's current wall clock) during one segment of
+   the timestamps. Negative if it was ahead. */
 struct clock_error {
     int64_t likely_s;
     int64_t low_s, high_s; /* bounds on the error; across a cluster restart, only one bound is known */
@@ -207,8 +209,8 @@ static bool clock_is_within(int64_t difference_s, int64_t limit_s)
     return difference_s > -limit_s && difference_s < limit_s;
 }
 
-/* Computes each segment's deficit: how far the clock had been stepped back, net of forward steps, when the segment
-   began. */
+/* Computes, for each segment of timestamps, how far the leader's clock had been set back in total when the segment
+   began. Forward steps are subtracted from that total. */
 static void timeline_find_deficits(const struct revision_times *times,
                                    int64_t deficits_s[static REVISION_TIMES_SEGMENTS_MAX])
 {
@@ -258,8 +260,8 @@ static void timeline_add_spans(struct timeline *timeline, uint32_t segment, stru
     if (first_untrusted < end) {
         /* Clock steps are rounded to whole seconds, so widen each bound by one second. */
         struct timeline_span span = {first_untrusted, end, MIN(error.low_s - 1, 0), MAX(error.high_s + 1, 0), 0};
-        /* A clock that was stepped back and later forward again was behind in between. The true times of these markers
-           must therefore be later than the recorded ones. */
+        /* If the clock was set back and later forward again, it was slow in between. The revisions of this span were
+           therefore created later than their timestamps say, which gives a lower bound. */
         if (error.low_s > 0 && times->segments[segment].step_s < 0) {
             span.not_before = revision_times_second(times, first_untrusted) + error.low_s - 1;
         }
@@ -296,7 +298,8 @@ static bool span_is_trusted(const struct timeline_span *span)
     return span->low_s == 0 && span->high_s == 0;
 }
 
-/* Returns the newest revision before the marker. The index after the last marker yields the current revision. */
+/* Returns the revision that was current when the timestamp at index `marker` was recorded. If the index is past the
+   last marker, returns the current revision. */
 static store_revision timeline_revision_before(const struct timeline *timeline, size_t marker)
 {
     const struct revision_times *times = timeline->times;
@@ -347,11 +350,12 @@ struct revision_range timeline_revisions_at(const struct timeline *timeline, int
             second <= span->not_before ? first : revision_times_find_second(times, first, end, second - span->low_s);
         if (later < end) possible = MIN(possible, timeline_revision_before(timeline, later));
 
-        /* A clock that was stepped back showed this second twice. The step itself may have been the mistake, so also
-           include the revision from the first occurrence. */
+        /* If the clock was set back, it showed `second` twice, and either occurrence may have been the correct one.
+           Include the revision of the first occurrence in the result, too. */
         size_t shown = revision_times_find_second(times, first, end, second);
         if (span->low_s < 0 && shown > first && shown < end) first_shown = timeline_revision_before(timeline, shown);
     }
-    /* If markers contradict each other, every revision between them is possible. */
+    /* If the recorded timestamps contradict each other, `certain` may be above `possible`. Every revision between the
+       two is then a candidate. */
     return (struct revision_range){MIN(MIN(certain, possible), first_shown), MAX(certain, possible)};
 }

@@ -28,9 +28,11 @@
 #include "base/types.h"
 
 #define REVISION_TIMES_MARKER_BYTES 16u
-/* Enough for six days with a write in every second. Beyond that, the oldest eighth of the markers is dropped. */
+/* The maximum number of (second, revision) markers: enough for six days with a write in every second. When it is
+   exceeded, the oldest eighth of the markers is dropped. */
 #define REVISION_TIMES_MARKERS_MAX (512u * 1024)
-/* Beyond this many segments, the oldest one is dropped with its markers. */
+/* The maximum number of segments (runs of markers from one continuous clock). When it is exceeded, the oldest segment
+   is dropped with its markers. */
 #define REVISION_TIMES_SEGMENTS_MAX 128u
 /* Tolerated clock skew, such as how far a requested time may be in the future. */
 #define REVISION_TIMES_SLACK_S 60
@@ -52,20 +54,21 @@ struct clock_reading {
 struct time_segment {
     size_t first_marker;
     enum clock_change change; /* CLOCK_CONTINUES only in the first segment */
-    /* The size of the step. For CLOCK_RESTARTED, the difference from the previous marker, which includes the
-       downtime. */
+    /* How far the clock jumped at the start of this segment, in seconds. For CLOCK_RESTARTED, this is the difference
+       from the previous timestamp, which includes the downtime. */
     int64_t step_s;
 };
 
-/* A zeroed struct has no markers. Each segment has at least one. */
+/* The recorded timestamps, as (second, revision) markers. A zeroed struct has none. Each segment has at least one
+   marker. */
 struct revision_times {
     struct buffer markers; /* encoded as in the snapshot chunk */
     struct time_segment segments[REVISION_TIMES_SEGMENTS_MAX];
     uint32_t segment_count;
 };
 
-/* Returns true if a CLOCK_CONTINUES reading of this second would add a marker. Here and below, `compacted` and
-   `current` are the store's revisions. */
+/* Returns true if revision_times_record would store a CLOCK_CONTINUES reading of this second. In all functions of this
+   file, `compacted` and `current` are the store's compacted revision and current revision. */
 bool revision_times_accept(const struct revision_times *times, int64_t second, store_revision compacted);
 /* Records the reading as the timestamp of the revisions after `current`. A CLOCK_CONTINUES reading is ignored unless
    revision_times_accept returns true for it. */
@@ -73,8 +76,8 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
                            store_revision current);
 /* Drops the markers that only describe revisions below `compacted`. */
 void revision_times_compact(struct revision_times *times, store_revision compacted);
-/* Drops the markers of revisions above `current`. Such markers occur only in a snapshot that has lost keys. Also drops
-   a trailing segment without markers. */
+/* Drops the markers (timestamps) of revisions above `current`, and any segment at the end that has no markers. Markers
+   above `current` occur only in a snapshot that has lost keys. */
 void revision_times_truncate(struct revision_times *times, store_revision current);
 
 /* Appends the 16-byte records of KV_CHUNK_TIMES. The output may be split into chunks at any record boundary. */
@@ -101,11 +104,11 @@ int64_t revision_times_last_second(const struct revision_times *times);
 
 /* Clocks that differ by less than this are treated as equal. */
 #define TIMELINE_TOLERANCE_S 4
-/* A clock step of up to REVISION_TIMES_SLACK_S usually corrects drift or a VM pause. After such a step, only the
-   timestamps from this many seconds before it are untrusted. */
+/* A small clock step (up to REVISION_TIMES_SLACK_S) usually corrects drift or a VM pause. For a small step, only the
+   timestamps in this many seconds before the step are distrusted. */
 #define TIMELINE_SMALL_STEP_WINDOW_S 600
 
-/* A run of markers with the same clock error. */
+/* Consecutive timestamps (markers) that were recorded with the same clock error. */
 struct timeline_span {
     size_t first_marker, end_marker;
     /* Bounds on the correction to add to the markers' timestamps; both 0 if the timestamps are trusted. */
@@ -119,7 +122,7 @@ struct timeline {
     store_revision compacted, current;
     struct timeline_span spans[2 * REVISION_TIMES_SEGMENTS_MAX]; /* newest first */
     uint32_t span_count;
-    bool went_back; /* some span's clock was ahead of the reference clock */
+    bool went_back; /* some timestamps came from a clock that was ahead of this member's */
 };
 
 /* The range of revisions that a point in time may correspond to. `first` equals `last` if the time is unambiguous. */
@@ -127,12 +130,13 @@ struct revision_range {
     store_revision first, last;
 };
 
-/* Builds a timeline. `now` is a reading of the reference clock, relative to the clock of the newest marker. O(segments
-   · log markers). */
+/* Builds a timeline, the mapping between times and revisions. `now` is a reading of this member's wall clock;
+   now.change says how that clock relates to the one that recorded the newest timestamp. O(segments · log markers). */
 void timeline_init(struct timeline *timeline, const struct revision_times *times, struct clock_reading now,
                    store_revision compacted, store_revision current);
 
-/* Returns the second in which the revision was created, or REVISION_TIMES_UNKNOWN if it has no trusted marker. */
+/* Returns the second in which the revision was created, or REVISION_TIMES_UNKNOWN if the revision has no trusted
+   timestamp. */
 int64_t timeline_second_of(const struct timeline *timeline, store_revision revision);
 /* Returns the oldest second at which the store can be read. Returns 0 if timestamps go back to the empty store, and
    REVISION_TIMES_UNKNOWN if no second is readable yet. */

@@ -236,11 +236,12 @@ static bool name_is_root(struct bytes name)
     return bytes_equal(name, bytes_of_string(USERS_ROOT));
 }
 
-/* The accounted overhead of each user, role, permission and role grant. It is a constant, because members of all
-   releases must compute the same total. */
+/* The size that each user, role, permission and role grant adds toward USERS_BYTES_MAX, on top of its strings. This is
+   a constant and not a sizeof, because members of all releases must compute the same total. */
 #define ITEM_BYTES 128u
 
-/* Recomputes the total from scratch, which is affordable because changes are rare. */
+/* Returns the total size of users and roles. It is recomputed on each call, which is affordable because they rarely
+   change. */
 static size_t users_accounted_bytes(const struct users *users)
 {
     size_t bytes = 0;
@@ -314,7 +315,8 @@ static enum error users_change_password(struct users *users, struct user *user, 
     return ERR_OK;
 }
 
-/* The root role can be granted without being created first. *changed is false if the user already has the role. */
+/* Grants a role to the user. The role must exist, except for the root role. *changed is false if the user already has
+   the role. */
 static enum error users_grant_role(const struct users *users, struct user *user, struct bytes role, bool *changed)
 {
     if (!name_is_root(role) && users_find_role(users, role) == NULL) return ERR_ROLE_NOT_FOUND;

@@ -25,8 +25,8 @@ struct lease;
 /* Limit on the total size of users and roles. Once it is reached, additions fail with ERR_QUOTA. */
 #define USERS_BYTES_MAX (16u * 1024 * 1024)
 
-/* The size of the random secret that signs auth tokens. Enabling authentication or restoring a backup clears the
-   secret, and the next login proposes a new one. */
+/* The size of the random secret that signs auth tokens. Turning authentication on, or restoring a backup, clears the
+   secret. The next login then proposes a new one. */
 #define USERS_SECRET_BYTES 32u
 
 /* The values are those of etcd's Permission.Type. */
@@ -54,19 +54,20 @@ enum users_change_kind {
     USERS_SECRET = 12, /* sets the secret that signs auth tokens; ignored if one is already set */
 };
 
-/* All views are borrowed. */
+/* A change to users or roles. It doesn't own the bytes that it points to. */
 struct users_change {
     enum users_change_kind kind;
     bool no_password;             /* USER_ADD: the user has no password, and can't log in with one */
     struct bytes name;            /* the user's name; for ROLE_… the role's name */
-    struct bytes role;            /* USER_GRANT, USER_REVOKE */
+    struct bytes role;            /* USER_GRANT, USER_REVOKE: the role's name */
     struct bytes secret;          /* USER_ADD, USER_PASSWORD: the password hash; USERS_SECRET: the signing secret */
     struct permission permission; /* ROLE_GRANT, ROLE_REVOKE; a revoke ignores the type */
 };
 
 /* ---- the state; only the functions below change it ---- */
 
-/* Sorted by name. In struct users, each item is the `name` of a struct user or struct role. */
+/* A sorted list of names. In the two lists of struct users, each item points to the `name` field of a struct user or
+   struct role. */
 struct users_names {
     struct buffer **items;
     uint32_t count, capacity;
@@ -81,7 +82,7 @@ struct permissions_bound {
 struct permissions_range {
     struct permissions_bound begin, end;
 };
-/* Sorted. The ranges neither touch nor overlap. */
+/* A sorted list of key ranges that neither touch nor overlap. */
 struct permissions {
     struct permissions_range *items;
     uint32_t count;
@@ -104,7 +105,7 @@ struct role {
     uint32_t count, capacity;
 };
 
-/* The most recent denial, kept for logging. */
+/* The most recent request that was denied for lack of permission, kept for logging. */
 struct denial {
     uint64_t count; /* denials since the last log message */
     uint64_t user;
@@ -151,7 +152,8 @@ uint64_t users_root(const struct users *users);
 
 /* ---- permissions ---- */
 
-/* Set in the ID of every client host, and in no user ID. */
+/* This bit is set in the ID of every client host (caller.origin) and in no user ID, so one field can hold either kind
+   of ID. */
 #define CALLER_ORIGIN_BIT (1ull << 63)
 
 /* The identity behind a request. Without credentials, all fields but `origin` are zero. */
@@ -164,15 +166,15 @@ struct caller {
     uint64_t token_revision;
     bool quiet; /* don't record this caller's denials for logging */
     /* The request's credentials weren't verified, because authentication was disabled on this member when the request
-       arrived. If authentication turns out to be enabled, the request fails with ERR_NOT_READY, so that the client
-       retries. */
+       arrived. If authentication is enabled by the time that permissions are checked, the request fails with
+       ERR_NOT_READY, so that the client retries. */
     bool unchecked;
     /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */
     struct audit_call *audit;
 };
 
-/* Returns the owner that the caller's resource use is charged to (base/shares.h): the user, or else the client's
-   host. */
+/* Returns the ID to which the caller's resource use is charged (base/shares.h): the user's ID, or that of the client's
+   host if there is no user. */
 static inline uint64_t caller_owner(const struct caller *caller)
 {
     return caller->user != 0 ? caller->user : caller->origin;
@@ -190,7 +192,8 @@ enum error users_identify(const struct users *users, const struct caller *caller
 enum error users_error_for(const struct caller *caller, enum error error);
 enum error users_check_admin(struct users *users, const struct caller *caller);
 enum error users_check_read(struct users *users, const struct caller *caller, struct bytes key, struct bytes range_end);
-/* Checks read permission for the entire key space, as backups and store hashes need. Accepts a stale JSON Web Token. */
+/* Checks read permission for the entire key space, which backups and store hashes require. Unlike users_check_read, it
+   accepts a JSON Web Token that was issued before users or roles last changed. */
 enum error users_check_read_all(struct users *users, const struct caller *caller);
 enum error users_check_write(struct users *users, const struct caller *caller, struct bytes key,
                              struct bytes range_end);

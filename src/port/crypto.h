@@ -60,9 +60,9 @@ struct passwords {
     const struct passwords_operations *operations;
 };
 
-/* Called once per request, on the core thread. `hash` is the new hash, or the one that was submitted. Errors:
-   ERR_BAD_PASSWORD if the password doesn't match; ERR_INTERNAL if the hash format is unknown; ERR_OVERLOADED if too
-   many other requests were ahead of this one. */
+/* Called once per request, on the core thread (the one that runs the event loop). `hash` is the newly computed hash or,
+   for a verification, the hash that was submitted. Errors: ERR_BAD_PASSWORD if the password doesn't match; ERR_INTERNAL
+   if the hash format is unknown; ERR_OVERLOADED if too many other requests were ahead of this one. */
 typedef void (*passwords_done)(void *user, uint64_t number, enum error error, const char *hash);
 
 /* Hashes the password if `hash` is empty, and otherwise verifies it against `hash`. The hash "*" matches no password,

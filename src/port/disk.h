@@ -179,12 +179,13 @@ struct disk_write {
     uint64_t offset;
     const void *data;
     size_t size;
-    struct disk_outcome outcome; /* set by `run`, or by the queue if it doesn't call `run` */
+    struct disk_outcome outcome; /* set by disk_job.run, or by the queue if it does the write itself */
 };
 
 /*
- * A unit of disk work. The submitter owns the job, and must keep it and everything it points to alive until `done` is
- * called. `run` may access only the disk and the job's own fields. Jobs of equal urgency run in submission order.
+ * A unit of disk work. The submitter owns the job, and must keep the job and everything it points to alive until `done`
+ * is called. `run` may access only the disk and the job's own fields. Jobs with the same value of `urgent` run in
+ * submission order.
  */
 struct disk_job {
     void (*run)(struct disk_job *job, struct disk *disk); /* called on the writer thread */

@@ -17,7 +17,7 @@ struct loop {
 };
 
 struct loop_handler {
-    void (*timer)(void *user); /* the deadline has passed; the timer is cleared */
+    void (*timer)(void *user); /* called when the timer expires, which also clears it */
     void (*iteration_end)(void *user);
 };
 

@@ -19,7 +19,7 @@
 
 #define NET_EXPORTER_BYTES 32u
 
-struct net_stream; /* this and net_listener are defined by the implementation */
+struct net_stream; /* opaque, like net_listener; defined by the implementation */
 struct net_listener;
 
 enum net_close_reason {
@@ -61,10 +61,14 @@ struct net_listener_handler {
     /* The callee owns `stream`, and must attach or close it before returning. `peer` is the remote address as text, and
        is valid until the callback returns. */
     void (*accepted)(void *user, struct net_stream *stream, const char *peer);
-    /* The number of file descriptors that this listener must leave free for other uses, capped at half of the process's
-       descriptor limit. When only the reserved descriptors are left, new connections are reset without calling
-       `accepted`. A closed stream holds its descriptor until the peer has closed too. The simulator has no descriptor
-       limit. */
+    /*
+     * The number of file descriptors that this listener must leave free for other uses. At most half of the process's
+     * descriptor limit is reserved. While only reserved descriptors are left, new connections are reset without calling
+     * `accepted`.
+     *
+     * Note that a closed stream holds its descriptor until the peer has closed too. The simulator has no descriptor
+     * limit.
+     */
     uint32_t reserved_fds;
     /* If true, net_stop_listening first accepts the connections in the listen backlog. If false, they are reset. The
        simulator has no backlog. */
@@ -101,8 +105,8 @@ struct net_operations {
     void (*abort)(struct net_stream *stream);
     /* Implements net_common_name. This pointer is NULL if peers never have a common name, as in the simulator. */
     const char *(*common_name)(const struct net_stream *stream);
-    /* Implements net_certificate_covers_host. If this pointer is NULL, every host is accepted, as in the simulator and
-       on the client port. */
+    /* Implements net_certificate_covers_host. If this pointer is NULL, a certificate counts as valid for every host. It
+       is NULL in the simulator, and for connections from clients. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
     /* See net_exporter. NULL if the implementation has no TLS exporter. */
     bool (*exporter)(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES]);
@@ -152,14 +156,14 @@ static inline void net_abort(struct net *net, struct net_stream *stream)
     net->operations->abort(stream);
 }
 /* Returns the common name of the peer's certificate, or NULL if no certificate was verified against a trusted CA. The
-   name is available from `accepted` on, and is valid as long as the stream. */
+   name is available once the `accepted` callback runs, and stays valid until the stream is closed. */
 static inline const char *net_common_name(struct net *net, const struct net_stream *stream)
 {
     return net->operations->common_name != NULL ? net->operations->common_name(stream) : NULL;
 }
-/* Returns true if the peer's certificate is valid for `host` (a DNS name or an IP address), or if certificates or host
-   checks are disabled. If it returns false, net->error_text lists the certificate's hosts. Call it after `accepted` or
-   `connected`. */
+/* Returns true if the peer's certificate is valid for `host` (a DNS name or an IP address). Also returns true if
+   certificates or host checks are disabled. After a result of false, net->error_text lists the certificate's hosts. The
+   stream's `accepted` or `connected` callback must have run. */
 static inline bool net_certificate_covers_host(struct net *net, const struct net_stream *stream, const char *host)
 {
     return net->operations->covers == NULL || net->operations->covers(net, stream, host);

@@ -13,10 +13,12 @@ void apply_reset_budget(struct replog *replog)
 }
 
 /*
- * Charges the entry's cost to the apply budget. Returns false if the entry must wait for the next tick.
+ * Charges the entry's cost to the apply budget, which limits the work done per timer tick. Returns false if the entry
+ * must wait for the next tick.
  *
- * An entry that costs more than the full budget gets a tick to itself, but only after the followers were told that it
- * is committed. All members then apply the entry at the same time, so none mistakes a busy peer for a failed one.
+ * An entry that costs more than the full budget is applied alone in its tick, and only after the followers were told
+ * that it is committed. All members are then busy with the entry at the same time, so none mistakes a busy peer for a
+ * failed one.
  */
 static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_t work)
 {
@@ -31,8 +33,9 @@ static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_
 
 /*
  * Skips an invalid entry, as every member does. Leaders validate entries (proposals.c), so an invalid one comes from
- * another software version or from faulty memory. Exiting instead would crash every member at every start. Skipping
- * changes the apply hash, so a member that does decode the entry is detected as diverged.
+ * another software version or from faulty memory. Treating it as fatal would crash every member at every start. The
+ * skip is recorded in the apply hash, which members compare, so a member that does decode the entry is detected as
+ * diverged.
  */
 static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
@@ -42,8 +45,8 @@ static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
                  entry_index(entry), entry_term(entry));
 }
 
-/* Applies a membership change; for the state machine, the entry is a no-op. Only members propose commands, so the
-   sessions of removed members are discarded (command_sessions.h). */
+/* Applies a membership change; for the state machine, the entry is a no-op. Also discards the duplicate-detection state
+   (command_sessions.h) of removed members, which can't propose commands any more. */
 static void apply_members(struct replog *replog, const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
@@ -84,7 +87,8 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     } else if (is_change) {
         apply_members(replog, entry);
     } else {
-        /* A slot can always be freed, because this software version appends no commands from non-members. */
+        /* Make space in the table that detects duplicate commands (command_sessions.h). This always succeeds, because
+           only members get commands into the log in this software version. */
         sessions_reserve_slot(&replog->sessions, &replog->members);
         bool first = sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
         if (!first) PROBE(DUPLICATE_DROPPED);
@@ -121,7 +125,8 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
     bool waits = replog->snapshot_waits && !replog_disk_hangs(replog);
     if (waits && status.durable_index < last) last = status.durable_index;
     if (last <= replog->current.applied) return;
-    /* Raft keeps the entries in memory until RAFT_APPLIED. */
+    /* Raft keeps the entries in memory until it receives RAFT_APPLIED below, so the loop can use them without taking
+       references. */
     raft_index first = replog->current.applied + 1;
     for (raft_index index = first; index <= last; index++) {
         if ((index - first) % PREFETCHED_MAX == 0 && replog->functions->commands.prefetch)

@@ -86,7 +86,8 @@ bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarn
     }
     if (session_was_admitted(session, incarnation, sequence)) return false;
     if (incarnation > session->incarnation) session_reset(session, incarnation);
-    /* Advance the window, and clear the bits that it reuses. */
+    /* Slide the window forward to `sequence`. The bitmap is circular, so clear each bit that now stands for a new
+       sequence number. */
     while (session->highest < sequence) {
         session->highest++;
         if (sequence - session->highest >= SESSION_WINDOW) session->highest = sequence - SESSION_WINDOW;

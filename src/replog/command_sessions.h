@@ -1,11 +1,12 @@
 /*
  * command_sessions.h - deduplicates commands, so that each is applied at most once. The sessions are replicated state.
  *
- * A command carries the identity (origin, incarnation, sequence). Each member has one session, which tracks the last
- * SESSION_WINDOW sequence numbers of its newest incarnation in a bitmap. Each sequence number is admitted once.
- * Commands from an older incarnation, or older than the window, are treated as duplicates. A member has at most half a
- * window of commands in flight, so in practice this doesn't happen to a command that is only delayed. If it does, the
- * command isn't applied, and its client is told that the outcome is unknown.
+ * A command is identified by its origin (the member that proposed it), that member's incarnation (process run), and a
+ * sequence number. Each member has one *session*: a bitmap of which of the last SESSION_WINDOW sequence numbers of its
+ * newest incarnation were applied. Commands from an older incarnation, or older than the window, are treated as
+ * duplicates. A member has at most half a window of commands in flight, so in practice a command that is only delayed
+ * isn't mistaken for a duplicate. If it is, the command isn't applied, and its client is told that the outcome is
+ * unknown.
  *
  * Payload of SNAPSHOT_CHUNK_SESSIONS:
  *
@@ -27,8 +28,8 @@ struct command_session {
     member_id member;
     uint64_t incarnation;
     uint64_t highest;
-    /* A bitmap of the last SESSION_WINDOW sequence numbers. Bit (sequence % SESSION_WINDOW) is set once the command is
-       admitted. */
+    /* A bitmap of the last SESSION_WINDOW sequence numbers. Bit (sequence % SESSION_WINDOW) is set once sessions_admit
+       has seen that sequence number. */
     uint64_t window[SESSION_WINDOW / 64];
 };
 
@@ -41,16 +42,18 @@ struct sessions {
 void sessions_init(struct sessions *sessions, uint64_t machine_number);
 void sessions_free(struct sessions *sessions);
 
-/* Discards the sessions of nodes that are no longer members. */
+/* Discards the duplicate-detection state (the session) of each node that is no longer a member. */
 void sessions_retain(struct sessions *sessions, const struct configuration *members);
-/* Ensures a free slot: if all are in use, discards the sessions of nodes that are no longer members. */
+/* Ensures that sessions->slots has a free element. If all are in use, frees those of nodes that are no longer
+   members. */
 void sessions_reserve_slot(struct sessions *sessions, const struct configuration *members);
-/* Records the command's identity. Returns false if it is a duplicate. Call sessions_reserve_slot first. */
+/* Records that the command with this identity is being applied. Returns false if the command is a duplicate. Call
+   sessions_reserve_slot first. */
 bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence);
 /* Returns true if sessions_admit would treat the command as a duplicate. */
 bool sessions_contains(const struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence);
 
-/* Returns the newest known incarnation of the member, or 0 if there is none. */
+/* Returns the member's newest incarnation (process run) from which a command was applied, or 0 if there is none. */
 uint64_t sessions_incarnation(const struct sessions *sessions, member_id member);
 
 /* Returns a digest for comparison between members. Digests are equal if all the replicated state in `sessions` is

@@ -1,13 +1,15 @@
 /*
- * divergence.c - detects members whose state has diverged, by comparing apply hashes.
+ * divergence.c - detects members whose state has diverged, by comparing apply hashes. An apply hash is a running hash
+ * of all entries that a member has applied, and of their results.
  *
  * Heartbeats and acknowledgments carry the sender's latest (index, apply hash). The leader compares each hash with its
  * own at that index. The hash is cumulative, so once a member differs, it differs at every later index. Equal hashes at
  * one index prove nothing about later ones.
  *
- * - If a follower differs from a quorum that includes the leader, the leader notifies it, and it stops serving.
- * - If the leader differs from a quorum whose members agree with each other, it stops serving and steps down until it
- *   is restarted.
+ * - If a follower differs from a quorum that includes the leader, the leader notifies the follower, which stops
+ *   serving.
+ * - If the leader differs from a quorum whose members agree with each other, the leader steps down, and stops serving
+ *   until it is restarted.
  * - If neither is established within VERDICT_TIMEOUT, the correct state is unknown, and all members stop serving.
  *
  * A witness has no state, so it doesn't take part. In a cluster of two data members and a witness, a divergence stops
@@ -17,8 +19,8 @@
 
 #include "replog/replog_internal.h"
 
-/* How long the leader waits for a quorum of matching hashes. This is long enough for running members to apply and
-   report the same indexes many times. */
+/* After the leader has seen a hash that differs from its own, it waits this long for a quorum to agree on one hash.
+   That is enough time for running members to apply and report the same indexes many times. */
 #define VERDICT_TIMEOUT(replog) (2 * (replog)->config.raft.election_timeout)
 
 void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects)
@@ -81,7 +83,8 @@ static bool peer_reported_hash(const struct peer_hash *peer, const struct hash_p
     return false;
 }
 
-/* Returns true if a quorum without the leader reported the same hash as `peer` at some index. */
+/* Returns true if `peer` and enough other followers to form a quorum reported the same hash at some log index. The
+   leader isn't counted. */
 static bool quorum_matches_peer(const struct replog *replog, const struct peer_hash *peer)
 {
     const struct configuration *members = raft_members(replog->raft);
@@ -160,7 +163,8 @@ void divergence_compare(struct replog *replog, const struct peer_message *messag
     if (status.role != RAFT_LEADER || message->hash_index == 0 || peer_view == NULL) return;
     if (replog->config.raft.witness) return;
     const struct hash_point *own = &replog->hashes[message->hash_index % HASH_RING];
-    /* The reported index is too old, or this member hasn't applied it yet. */
+    /* Ignore the report if this member has no hash of its own for that index: the index is too old, or isn't applied
+       here yet. */
     if (own->index != message->hash_index) return;
     struct peer_hash *peer = &peer_view->state;
     if (own->hash == message->apply_hash) {

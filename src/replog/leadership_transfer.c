@@ -25,13 +25,14 @@
    repeatedly filled and freed. */
 #define TRANSFER_INTERVAL(replog) (5 * (replog)->config.raft.election_timeout)
 
-/* How long a member reports priority 0 after it gave up leadership, in multiples of priority_pause. */
+/* After a member has given up leadership, it reports priority 0 for this many times priority_pause, so that leadership
+   doesn't return to it at once. */
 #define PRIORITY_SUSPENSION_PAUSES 10
 /* The maximum number of times that a transfer backoff is doubled. */
 #define DOUBLINGS_MAX 6u
 
-/* Returns the time at which a backoff ends, and increments *earlier_count. The backoff lasts `pauses` times
-   priority_pause, doubled for each earlier backoff. */
+/* Returns the time at which a new backoff ends. The backoff lasts `pauses` × priority_pause, doubled once for each
+   earlier backoff. *earlier_count is the number of those, and is incremented. */
 static time_ns leadership_back_off(const struct replog *replog, time_ns pauses, uint32_t *earlier_count)
 {
     time_ns wait = pauses * replog->config.priority_pause << *earlier_count;
@@ -188,8 +189,8 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
 
 /* ---- priorities ---- */
 
-/* Returns true if, for the last steady_time, the peer has been healthy, caught up, and of higher priority than this
-   leader. Must be called on each tick. */
+/* Returns true if, throughout the last config.steady_time, the peer has been healthy, caught up, and of higher priority
+   than this leader. Must be called on each tick, because it also tracks since when these conditions have held. */
 static bool leadership_track_eligibility(struct replog *replog, struct peer_view *peer_view)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);
@@ -202,7 +203,8 @@ static bool leadership_track_eligibility(struct replog *replog, struct peer_view
     return replog->current.now >= peer_view->eligible_since + replog->config.steady_time;
 }
 
-/* Resets the backoff for transfers to the current leader, once it has led for priority_pause. */
+/* Once the current leader has kept leadership for priority_pause, clears the backoff that delays this member's future
+   transfers to that member. */
 static void leadership_reset_backoff(struct replog *replog)
 {
     struct peer_view *leader = replog_peer_view(replog, replog->current.leader);
@@ -225,7 +227,7 @@ void leadership_check_priorities(struct replog *replog, struct replog_effects *e
         if (best == NULL || peer_view->priority > best->priority) best = peer_view;
     }
     if (best == NULL || now < replog->priority_move_after) return;
-    /* Other reasons for a transfer, and membership changes, take precedence. */
+    /* Don't transfer by priority during a shutdown, a transfer for another reason, or a membership change. */
     if (replog->stopped || replog->current.disk_full || replog->move_request != 0 ||
         !raft_may_change_members(replog->raft))
         return;

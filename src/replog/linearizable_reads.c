@@ -1,6 +1,7 @@
 /*
- * linearizable_reads.c - pending linearizable reads (dissertation §6.4). The reads of one loop iteration share one read
- * barrier (RAFT_READ), and are served once this member has applied the barrier's read index.
+ * linearizable_reads.c - pending linearizable reads (Raft dissertation §6.4). The reads of one loop iteration share one
+ * *read barrier* (RAFT_READ), in which the leader confirms its leadership and returns its commit index. The reads are
+ * served once this member has applied that index.
  *
  * Only one barrier is in flight at a time; reads that arrive meanwhile wait for the next one. If a barrier fails, its
  * reads are queued again. Without a leader, reads wait until one is elected.
@@ -47,8 +48,8 @@ static void reader_enqueue(struct replog *replog, struct pending_reader reader)
 void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind)
 {
     uint32_t in_flight = replog->queued.count + replog->in_round.count + replog->waiting.count;
-    /* Requests for a snapshot can remain pending long after their clients have timed out. Count them toward
-       requests_max only when admitting another snapshot request, so that they can't block reads. */
+    /* A client's request for a snapshot can remain pending long after the client has timed out. So that such requests
+       can't block reads, they count toward requests_max only when the new request is for a snapshot, too. */
     if (kind == READER_SNAPSHOT) in_flight += replog->snapshot_waiter_count;
     enum error rejected = ERR_OK;
     if (in_flight >= replog->config.requests_max) rejected = ERR_OVERLOADED;
@@ -72,7 +73,7 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
     reader_enqueue(replog, (struct pending_reader){.request = request, .deadline = deadline, .kind = READER_LEADER});
 }
 
-/* Fails the queued leadership checks. Unlike reads, they don't wait for a leader. */
+/* Fails the queued requests from replog_check_leadership. Unlike reads, these don't wait for a leader to be elected. */
 static void fail_leadership_checks(struct replog *replog, struct replog_effects *effects)
 {
     struct reader_list *queued = &replog->queued;
@@ -152,7 +153,7 @@ void reads_applied(struct replog *replog, struct replog_effects *effects)
         reader_list_fail(replog, waiting, ERR_NO_SPACE, effects);
 }
 
-/* Fails the reads whose deadline has passed with `error`. */
+/* Completes each read whose deadline has passed, with `error` as its result. */
 static void reader_list_expire(struct replog *replog, struct reader_list *list, enum error error)
 {
     uint32_t kept = 0;
@@ -174,16 +175,16 @@ void reads_expire(struct replog *replog)
     replog->readers_deadline = TIME_NS_NEVER;
     reader_list_expire(replog, &replog->queued, raft_status(replog->raft).leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
-    /* If all reads of the current barrier have expired, abandon the barrier. Its reply may have been lost, which must
-       not block the next barrier. */
+    /* If all reads that wait for the RAFT_READ in flight have expired, stop waiting for its reply. The reply may have
+       been lost, which would otherwise block all later reads. */
     if (replog->in_round.count == 0) replog->round_active = false;
     reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);
 }
 
 void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects)
 {
-    /* Callers must call replog_fail_machine_requests first. Otherwise the state machine would react to the failed
-       leadership checks by starting new ones. */
+    /* Callers must call replog_fail_machine_requests first. Otherwise the state machine would still have pending
+       requests, and would retry each leadership check that is failed below. */
     reader_list_fail(replog, &replog->queued, error, effects);
     reader_list_fail(replog, &replog->in_round, error, effects);
     reader_list_fail(replog, &replog->waiting, error, effects);

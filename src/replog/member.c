@@ -14,10 +14,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The extra WAL that is retained while a peer receives and loads a snapshot, as a multiple of the snapshot's size. */
+/* While a peer receives and loads a snapshot, the leader retains extra WAL for that peer to catch up from: this many
+   times the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
-/* The sequence number of the last save of the Raft state, which records a clean shutdown. */
+/* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
 #define SAVE_OF_STOP UINT64_MAX
 
 /* ---- disk ---- */
@@ -105,8 +106,8 @@ static void member_on_log_read(void *user, uint64_t peer, struct entry *const *e
 
 /* ---- log compaction on a witness (struct witness_files) ---- */
 
-/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. On a
-   witness, it is the snapshot's index or the saved log base, whichever is higher. */
+/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. A witness
+   may also remove entries up to state.base, which it has saved after all data members received them. */
 static raft_index witness_files_covered(const struct witness_files *files)
 {
     raft_index base = state_file_saved(files->state_file)->base.index;
@@ -114,7 +115,8 @@ static raft_index witness_files_covered(const struct witness_files *files)
     return base > snapshot ? base : snapshot;
 }
 
-/* Returns true if there is no gap between the snapshot and the log. Only then may the snapshot be sent. */
+/* Returns true if the witness has a snapshot, and its log continues that snapshot without a gap. Only then may the
+   witness send the snapshot to a peer. */
 static bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog)
 {
     struct raft_status status = replog_consensus(replog);
@@ -145,9 +147,14 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
     return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
 }
 
-/* Advances the witness's log base, the position up to which it may discard its log. Returns true if the base has
-   changed. The base needs a term and a chain value, which are known only for the last applied entry. So that entry is
-   recorded in files->next, and becomes the base once all data members have it. */
+/*
+ * Advances the witness's log base, the position up to which it may discard its log. Returns true if the base has
+ * changed.
+ *
+ * A position includes the entry's term and chained checksum, which are available only for the last applied entry. So
+ * this takes two stages: that entry's position is first noted in files->next, and becomes the base once all data
+ * members have the entry.
+ */
 static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
 {
     struct replog_status status = replog_status(replog);
@@ -158,7 +165,8 @@ static bool witness_advance_base(struct witness_files *files, const struct replo
     }
     if (files->next.index > replog_held_by_data_members(replog) || files->next.index > status.raft.durable_index)
         return false;
-    /* The Raft state file must already hold any configuration from the entries that will be discarded. */
+    /* The entries to be discarded may include the latest configuration. Wait until that configuration is in the Raft
+       state. */
     if (files->state->members.index < status.members->index) return false;
     PROBE(WITNESS_DROPPED_LOG);
     files->state->base = files->next;
@@ -167,7 +175,7 @@ static bool witness_advance_base(struct witness_files *files, const struct replo
 
 enum witness_action { WITNESS_NOTHING, WITNESS_SAVE_STATE, WITNESS_REMOVE_LOG };
 
-/* Returns the next compaction action. Call it at the end of each loop iteration. */
+/* Returns what the witness should do next to shrink its log. Call it at the end of each loop iteration. */
 static enum witness_action witness_files_next(struct witness_files *files, struct replog *replog)
 {
     raft_index oldest_end = wal_oldest_segment_end(files->wal);
@@ -179,9 +187,9 @@ static enum witness_action witness_files_next(struct witness_files *files, struc
 
 /* ---- snapshots ---- */
 
-/* Returns how many bytes of WAL before the snapshot at `index` are retained for lagging peers. A peer that is further
-   behind gets the snapshot instead. The entries appended while that peer receives and loads the snapshot must be
-   retained too, or the peer would need one snapshot after another. */
+/* Returns how many bytes of WAL from before the snapshot at `index` are retained for lagging peers. A peer that is
+   further behind is sent the snapshot instead. While an active peer lags, more WAL is retained: the entries appended
+   while it loads one snapshot must still exist afterward, or it would need one snapshot after another. */
 static uint64_t member_log_tail_bytes(const struct member *member, raft_index index)
 {
     if (member->is_witness) return 0;
@@ -196,7 +204,8 @@ static uint64_t member_log_tail_bytes(const struct member *member, raft_index in
     return tail;
 }
 
-/* Removes the WAL segments that the snapshot covers, except for a tail. Returns the first remaining index. */
+/* Removes the WAL segments that the snapshot covers, except for the newest ones, which lagging peers may need. Returns
+   the first remaining log index. */
 static raft_index member_compact_log(struct member *member)
 {
     raft_index index = witness_files_covered(&member->witness);
@@ -383,8 +392,8 @@ void member_prepare(struct member *member)
 }
 
 /* Copies the addresses that the peers announced into the Raft state, because the configured addresses may be outdated
-   or missing at the next start. This member's own entry changes only through the log. The URL scheme is preserved,
-   because after a restart clients use these URLs to find members. */
+   or missing at the next start. This member's own entry is skipped, since it changes only through the log. Each entry
+   keeps its scheme (http or https), because after a restart clients use these URLs to find members. */
 static void member_record_addresses(struct member *member)
 {
     for (uint32_t i = 0; i < member->state.members.count; i++) {
@@ -415,8 +424,8 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     state_file_save(member->startup.state_file, state, save->number);
 }
 
-/* Returns true if a client request may be waiting for this message. All messages are urgent, except an append that
-   carries neither entries nor a read barrier. */
+/* Returns true if a client request may be waiting for this message. All messages are urgent, except a PEER_APPEND that
+   has no entries and doesn't confirm leadership for a read. */
 static bool message_is_urgent(const struct peer_message *message)
 {
     return message->type != PEER_APPEND || message->entry_count > 0 || message->context != 0;
@@ -484,8 +493,9 @@ void member_end_iteration(struct member *member)
 
 /* ---- time ---- */
 
-/* How often the elapsed part of the upgrade wait is saved: at this interval, or every 1/32 of upgrade_wait if that is
-   shorter. A crash extends the wait by at most one interval. */
+/* After an upgrade, the cluster waits for upgrade_wait before it switches to the new data formats. The time waited so
+   far is saved at this interval, or every 1/32 of upgrade_wait if that is shorter. A crash thus extends the wait by at
+   most one interval. */
 #define UPGRADE_SAVE_INTERVAL_S 60
 
 static uint32_t upgrade_waited_s(const struct member *member)

@@ -1,5 +1,5 @@
 /*
- * member_config.h - the settings of a member, and the ports that it runs on.
+ * member_config.h - the settings of a member, and the interfaces (disk, network, event loop) that it runs on.
  */
 #ifndef CORACLE_REPLOG_MEMBER_CONFIG_H
 #define CORACLE_REPLOG_MEMBER_CONFIG_H
@@ -15,8 +15,8 @@
 
 struct member_config {
     char node_id[NODE_ID_BYTES_MAX + 1];
-    /* The initial members, including this node. After bootstrap, the log defines the membership, and these are only
-       additional addresses to try. */
+    /* The initial members, including this node. Once the cluster is bootstrapped, the log defines the membership, and
+       this list only provides additional addresses to try. */
     struct configuration members;
     bool may_join; /* request to join if the cluster was bootstrapped without this node */
     /* Nodes that are admitted by name and peer URL although they aren't members yet, such as the pods of a StatefulSet.
@@ -24,7 +24,7 @@ struct member_config {
     const struct configuration *expected_nodes;
     bool learns;               /* if this node joins, it stays a learner until an operator promotes it */
     struct member_urls listen; /* the listen addresses for peer connections */
-    const char *log_directory; /* this path and the next four must outlive the member */
+    const char *log_directory; /* all five paths must outlive the member */
     const char *log_metadata_file;
     const char *raft_state_file;
     const char *snapshot_directory;
@@ -43,22 +43,22 @@ struct member_config {
     size_t log_fill_bytes;          /* see wal.h */
     uint64_t append_bytes_max, inflight_bytes_max; /* limits for log records sent to a peer, see raft.h */
     uint64_t unapplied_bytes_max;                  /* see raft.h */
-    uint64_t apply_work_max;                       /* this and memory_budget: see replog_config in replog.h */
+    uint64_t apply_work_max;                       /* apply_work_max and memory_budget: see replog_config in replog.h */
     uint64_t memory_budget;
-    uint32_t priority; /* this and priority_pause: see replog_config in replog.h */
+    uint32_t priority; /* priority and priority_pause: see replog_config in replog.h */
     time_ns priority_pause;
-    time_ns scrub_interval; /* the time between two scrub passes over all files; 0 disables the scrub */
+    time_ns scrub_interval; /* time between two passes that check all files for corruption; 0 disables them */
     uint64_t scrub_bytes_per_second;
     /* Distinguishes clusters that are bootstrapped with the same members. NULL or "" if there is none. */
     const char *cluster_token;
     /* This node's credentials (cluster/admission.h), each NULL if absent. They must outlive the member. */
     const struct private_key *secret; /* derived from the cluster secret */
     const struct join_token *token;
-    bool only_nodes_connect; /* every peer has presented a certificate that is issued only to nodes */
+    bool only_nodes_connect; /* TLS accepts only peers with a certificate that is issued to nodes alone */
     bool force_start;        /* starts a wiped or new member without waiting for its peers */
     /* Permanently removes all other members, and continues as a single-member cluster with the local data. */
     bool force_new_cluster;
-    uint32_t learners_max; /* this, upgrade_wait, lenient and steady_time: see replog_config in replog.h */
+    uint32_t learners_max; /* learners_max, upgrade_wait, lenient and steady_time: see replog_config in replog.h */
     time_ns upgrade_wait;
     bool lenient;
     bool names_initial_members; /* `members` comes from a file that an operator wrote for all nodes */

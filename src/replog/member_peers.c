@@ -21,16 +21,17 @@ static void forced_start_save_now(struct member *member)
     if (state_file_save_now(member->startup.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
 }
 
-/* Saves the Raft state at the next flush. The WAL's metadata gets a copy, in case the Raft state file is lost. */
+/* Requests that the Raft state be saved at the next member_flush. Also copies this member's identity into the WAL's
+   metadata, in case the Raft state file is lost. */
 static void forced_start_save(struct member *member)
 {
     wal_save_identity(member->wal);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
-/* Makes this member the cluster's only member, overriding the configuration in the log. The member can lead only once
-   its next term is durable. The same save of the Raft state also records the new configuration, and marks
-   force_new_cluster as used. */
+/* Makes this member the cluster's only member, overriding the configuration in the log. The new configuration, and the
+   fact that force_new_cluster was used, are saved in the Raft state together with the next term. This member can't lead
+   before that term is on disk, so it can't lead before they are, either. */
 static void remove_other_members(struct member *member)
 {
     struct replog_status status = replog_status(member->replog);
@@ -46,7 +47,8 @@ static void remove_other_members(struct member *member)
     }
     alone.items[0] = own;
     alone.count = 1;
-    /* The effective configuration may have come from a peer, and be ahead of this log. */
+    /* Place the new configuration after the end of the log. Keep the current index if that is already higher, which
+       happens if the current configuration came from a peer. */
     if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
 
     logger_warn(member->ports.logger,
@@ -59,8 +61,8 @@ static void remove_other_members(struct member *member)
     forced_start_save(member);
 }
 
-/* Returns true if force_new_cluster must first wait to see whether a leader appears. That is the case if there are
-   other voters, and they would reach this member at its current address. */
+/* Returns true if force_new_cluster must first wait to see whether the old cluster still has a leader. Waiting is
+   useful only if there are other voters, and if they would reach this member at its current address. */
 static bool forced_start_needs_probe(const struct member *member)
 {
     const struct configuration *members = replog_members(member->replog);
@@ -74,8 +76,8 @@ static bool forced_start_needs_probe(const struct member *member)
            (host_is_unknown && own->items[0].port == listed->peer_urls.items[0].port);
 }
 
-/* Applies force_start and force_new_cluster. Call it after replay, before the log's first step. Fails the member if the
-   state can't be saved. */
+/* Applies the force_start and force_new_cluster settings. Call it after the WAL is replayed, and before the first
+   replog_step. Calls member_fail if the Raft state can't be saved. */
 static void member_forced_start_begin(struct member *member)
 {
     if (member->config->force_start) {
@@ -97,9 +99,10 @@ static void member_forced_start_begin(struct member *member)
                 "wait_ms=%lld", (long long)(duration / TIME_NS_PER_MS));
 }
 
-/* Cancels the forced start if a peer shows that an earlier start already used the force setting. `known_incarnation` is
-   the newest incarnation of this member that the authenticated peer knows, or 0. Call this before
-   membership_compare_history for that peer. Fails the member if the Raft state can't be saved. */
+/* Cancels force_start and force_new_cluster if a peer's report shows that an earlier run of this member already used
+   them. `known_incarnation` is the newest incarnation (process run) of this member that the authenticated peer has
+   seen, or 0. Call this before membership_compare_history for that peer. Calls member_fail if the Raft state can't be
+   saved. */
 static void member_forced_start_check_peer(struct member *member, uint64_t known_incarnation)
 {
     unsigned settings = forced_start_settings(member->config);
@@ -114,8 +117,8 @@ static void member_forced_start_check_peer(struct member *member, uint64_t known
         forced_start_save(member);
         return;
     }
-    /* This member will catch up like any wiped one. Record the incarnation, so that the same report doesn't cancel the
-       operator's next forced start. */
+    /* This member will now catch up like any member whose disk was wiped. Mark the reported incarnation as handled.
+       Otherwise the same report would also cancel the operator's next forced start. */
     stale_disk_mark_handled(&member->state, known_incarnation);
     forced_start_save_now(member);
 }
@@ -199,7 +202,8 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     struct member_change change;
     uint64_t requester;
     time_ns now = member_now(member);
-    /* Don't queue the request without a leader: the joining node's credential might be revoked while it waits. */
+    /* Don't propose adding the node while there is no leader. The proposal would be queued, and the node's credential
+       might be revoked before it is processed. */
     if (replog_current(member->replog)->leader == 0) return;
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
     if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
@@ -212,7 +216,7 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     member_propose_change(member, &change, requester);
 }
 
-/* Returns true if the peer's configuration is newer than this node's. */
+/* Adopts the peer's configuration if it is newer than this node's. Returns true if it was adopted. */
 static bool member_learn_members(struct member *member, const struct peer_identity *peer)
 {
     if (peer->members == NULL || !membership_receive_configuration(&member->membership, peer->members, member->replog))
@@ -245,12 +249,12 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
-    /* Exits with an error if this node has been rejected for too long. */
+    /* member_try_bootstrap fails this node if it has been rejected for too long. */
     if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member);
 }
 
-/* A warning is logged if startup verification still blocks a peer this long after its deadline. In multiples of
-   rpc_timeout. */
+/* If startup verification still distrusts a peer this many times rpc_timeout after verification.deadline, a warning is
+   logged. */
 #define DISPUTE_TIMEOUTS 3
 
 /* Returns true while startup verification forbids acting on this peer's messages. */
@@ -300,9 +304,13 @@ static void member_advance_verification(struct member *member)
     if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) member_mark_removed(member);
 }
 
-/* Returns true if a connected member was admitted with a public key that isn't pinned yet, and stores the change that
-   pins the key in `out`. A genuine member proposes this change itself. But an impostor might not, in order to go
-   unnoticed: the real node could then still connect with the join token or by address. */
+/*
+ * Looks for a connected member whose public key isn't recorded (pinned) in the configuration yet. If there is one,
+ * returns true, and stores the change that records the key in `out`.
+ *
+ * A genuine member proposes this change itself. An impostor might not, in order to go unnoticed: as long as no key is
+ * recorded, the real node can still connect with its join token or by address.
+ */
 static bool find_unpinned_key(const struct member *member, struct member_change *out)
 {
     struct peer_survey survey;
@@ -325,8 +333,8 @@ void member_update_admission(struct member *member)
     time_ns now = member_now(member);
     if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
     struct raft_status status = replog_consensus(member->replog);
-    /* Wait until this leader has applied all entries from earlier terms, since one of them may enable
-       authentication. */
+    /* Wait until this leader has applied all entries from earlier terms. One of them may turn client authentication on,
+       which requires a stricter admission policy. */
     if (current->applied_term != status.term) return;
 
     struct admission_rules rules = membership_rules(&member->membership, member->replog);
@@ -343,7 +351,8 @@ void member_update_admission(struct member *member)
     member_propose_change(member, &change, 0);
 }
 
-/* Updates the open connections and the admission policy when authentication is enabled or disabled. */
+/* Detects that client authentication was turned on or off. If so, reevaluates the open peer connections and the
+   admission policy, which both depend on it. */
 static void member_sync_auth_state(struct member *member)
 {
     const struct member_handler *handler = member->handler;
@@ -394,7 +403,8 @@ void member_sync_membership(struct member *member)
     peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
     if (configuration_find(status.members, member->state.member) == NULL) member_mark_removed(member);
 
-    /* The entry that pinned this member's key may have been rolled back. */
+    /* If the configuration doesn't have this member's public key, the log entry that recorded the key may have been
+       truncated. Have member_correct_own_entry propose it again. */
     const struct configured_member *own = configuration_find(replog_members(member->replog), member->state.member);
     if (own != NULL && !public_key_equal(&own->key, &membership->key)) member->corrected = false;
 
@@ -427,8 +437,8 @@ void member_correct_own_entry(struct member *member)
     member_propose_change(member, &change, 0);
 }
 
-/* Starts a new incarnation, because a peer knows of an incarnation of this member, or of state, that this member's
-   files don't record. */
+/* Switches this member to a new incarnation number (cluster/incarnation.h). This is needed when a peer has seen an
+   incarnation or state of this member that this member's files don't record. */
 static void member_begin_incarnation(struct member *member, const struct membership_comparison *comparison)
 {
     if (comparison->forgotten != NULL) {

@@ -9,8 +9,8 @@
 
 /* ---- fatal errors ---- */
 
-/* Records a fatal error. From now on nothing is acknowledged (contract rule 7). During startup the error isn't logged,
-   because member_start returns it to the caller. */
+/* Records a fatal error. From now on this member acknowledges nothing (durability rule 7 in raft/raft.h). During
+   startup the error isn't logged, because member_start returns it to the caller. */
 void member_fail(struct member *member, const char *text)
 {
     if (member->failed) return;
@@ -28,8 +28,8 @@ const char *member_failure(const struct member *member)
 
 /* ---- stepping ---- */
 
-/* Warns if the operation `what` took a quarter of the election timeout or more, which endangers leadership. At most one
-   warning is logged per SLOW_WARNING_INTERVAL. */
+/* Warns if the operation `what` took a quarter of the election timeout or more, because such delays can trigger an
+   election. At most one warning is logged per SLOW_WARNING_INTERVAL. */
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration)
 {
     time_ns now = member_now(member);

@@ -2,14 +2,16 @@
  * proposals.c - pending commands: appended locally on the leader, or forwarded to the leader as the same encoded bytes.
  *
  * Each command gets a sequence number, by which this member recognizes the entry when it applies it. Only then does the
- * client get its response (contract rule 4). A command that times out is dropped here, but may still be applied.
+ * client get its response (durability rule 4 in raft/raft.h). This member stops tracking a command that times out, but
+ * the command may still be applied.
  *
  * A command is retried, with a new sequence number, only if it isn't in any log and can never get there. That is known
  * in three cases:
  * - There was no leader when the command arrived.
  * - The leader replied that it didn't append the command.
- * - The first entry of a later term has been applied, and the command wasn't applied before it. Terms in a log never
- *   decrease, and a forwarded command may only be appended in the term that it names, so it can't follow that entry.
+ * - The first entry of a later term has been applied, and the command wasn't applied before it. The command can't come
+ *   later in the log either: terms in a log never decrease, and a forwarded command may only be appended in the term in
+ *   which it was forwarded.
  */
 #include <inttypes.h>
 
@@ -79,7 +81,8 @@ static uint64_t proposal_next_sequence(struct replog *replog)
 bool proposals_entry_is_valid(const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
-    /* Reject an entry without an identity: it would create a session for member 0, which makes snapshots unloadable. */
+    /* Reject an entry without an identity. Applying it would record member ID 0 in the duplicate-detection state
+       (command_sessions.h), and a snapshot with that ID can't be loaded. */
     if (identity.origin == 0 || identity.sequence == 0) return false;
     if (entry_type_of(entry) == ENTRY_COMMAND) return true;
     struct configuration members;
@@ -87,8 +90,8 @@ bool proposals_entry_is_valid(const struct entry *entry)
 }
 
 /*
- * Appends an entry to the local log. Local, forwarded and internal commands all pass through here. The entry is
- * validated first, because Raft would commit an invalid one like any other. `entry` is moved. Errors: ERR_BAD_REQUEST
+ * Appends an entry to the local log, and takes ownership of it. Local, forwarded and internal commands all pass through
+ * here. The entry is validated first, because Raft would commit an invalid one like any other. Errors: ERR_BAD_REQUEST
  * if it is invalid, those of RAFT_PROPOSE, and those of member_change_prepare.
  */
 static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
@@ -146,8 +149,8 @@ static void proposal_requeue(struct replog *replog, struct pending_proposal *wri
     proposal_release(replog, write);
 }
 
-/* Returns the time of the next retry. A leader that rejects a command is usually about to step down, and a change of
-   leader triggers a retry immediately, so this delay matters only if the leader stays. */
+/* Returns when to retry a command that no leader has accepted. The delay rarely matters: a leader that rejects a
+   command is usually about to step down, and a change of leader triggers the retry immediately. */
 static time_ns proposal_retry_time(const struct replog *replog)
 {
     return replog->current.now + replog->config.raft.election_timeout / 4;
@@ -194,7 +197,8 @@ static void proposal_forward(struct replog *replog, struct pending_proposal *wri
     raft_effects_add_message(&effects->raft, &message);
 }
 
-/* Returns the entry if it isn't shared, or else a copy, so that its identity can be set. `entry` is moved. */
+/* Returns an entry that the caller may modify: `entry` itself if it has no other references, or else a copy. Takes
+   ownership of `entry`. */
 static struct entry *proposal_unshare_entry(struct entry *entry)
 {
     if (entry->refs == 1) return entry;
@@ -300,9 +304,9 @@ enum error replog_propose_own(struct replog *replog, struct entry *entry, struct
 
 /* ---- forwarded ---- */
 
-/* Replies that a forwarded command wasn't appended. The sender may then retry the command, so every duplicate of the
-   message must get the same outcome: a command that was appended is never rejected later, and one that was rejected is
-   never appended later. */
+/* Replies that a forwarded command wasn't appended, which allows the sender to retry it. The PEER_FORWARD message may
+   be duplicated, and all copies must have the same outcome, or the command could be applied twice. So a command that
+   was already appended isn't rejected, and a rejected one is recorded so that it isn't appended later. */
 static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
                                     struct replog_effects *effects)
 {
@@ -326,8 +330,8 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
 {
     struct entry_identity identity = {.origin = 0};
     if (message->entry_count == 1) identity = entry_identity(message->entries[0]);
-    /* Reject commands from non-members. Their sessions are discarded (apply_committed.c), so their commands couldn't be
-       deduplicated. */
+    /* Reject commands from non-members. Duplicates are detected only for members (command_sessions.h), so such a
+       command could be applied twice. */
     if (configuration_find(raft_members(replog->raft), message->from) == NULL) {
         proposal_reject_forward(replog, message, ERR_NO_LEADER, effects);
         return;
@@ -343,7 +347,8 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
         proposal_reject_forward(replog, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
         return;
     }
-    /* Ignore a command that is already applied, or that is older than the deduplication window. */
+    /* Ignore a command that is already applied, or that is too old for duplicate detection to tell
+       (command_sessions.h). */
     if (sessions_contains(&replog->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
     enum error error = ERR_NO_LEADER;
     bool rejected =
@@ -421,7 +426,8 @@ void proposals_complete_deferred(struct replog *replog)
     }
 }
 
-/* Sends the new commit index to the members whose commands were applied, so that they needn't wait for a heartbeat. */
+/* Sends the new commit index to each member whose forwarded commands the leader has just applied. That member can then
+   apply them too, and respond to its clients, without waiting for a heartbeat. */
 void proposals_flush(struct replog *replog, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(replog->raft);

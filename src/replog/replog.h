@@ -26,14 +26,16 @@
 #include "replog/raft/raft.h"
 #include "replog/snapshot/snapshot_format.h"
 
-/* The maximum number of commands in flight: half of the deduplication window (command_sessions.h). */
+/* The maximum number of commands in flight. It is half of SESSION_WINDOW, the number of recent commands per member for
+   which duplicates are detected (command_sessions.h). */
 #define REPLOG_REQUESTS_LIMIT 8192u
-/* Commands are rejected once the backlog would take more than this many loop iterations to apply. This bounds how long
-   one client waits behind the expensive commands of others. */
+/* New commands are rejected once applying the pending ones would take more than this many loop iterations. This bounds
+   how long one client waits behind the expensive commands of others. */
 #define REPLOG_QUEUE_ITERATIONS 5u
 
 /* The limit on the total size of commands that wait for a leader; a single command may exceed it. It is low enough that
-   a new leader can accept the waiting commands of all members at once (unapplied_bytes_max). */
+   a new leader can accept the waiting commands of all members at once without exceeding
+   raft_config.unapplied_bytes_max. */
 #define REPLOG_WAITING_BYTES_MAX (16ull * 1024 * 1024)
 
 struct replog;
@@ -54,20 +56,20 @@ struct replog_current {
 /* One entry that is being applied. */
 struct replog_entry {
     raft_index index;
-    uint32_t chain; /* the entry's chain value (replog/log/entry.h) */
-    uint64_t hash;  /* the apply hash before this entry */
+    uint32_t chain; /* the entry's chained checksum (replog/log/entry.h) */
+    uint64_t hash;  /* the value that `apply` returned for the previous entry */
     /* The command to apply: the output of commands.decode, or the struct entry itself if there is no such callback.
        Borrowed for the call. NULL if the entry doesn't change the state machine: it is a leader's no-op, a membership
        change, a duplicate, or undecodable. */
     const void *command;
     bool unreadable; /* the entry is invalid, so every member skips it */
     bool awaited;    /* a local request is waiting for the result */
-    /* The ID of the awaiting request, or of the local request for this membership change; otherwise 0. */
+    /* The ID of the local request that waits for this command or membership change; 0 if there is none. */
     uint64_t request;
     struct entry_identity identity;      /* who proposed the entry */
     const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
-    /* Output. If `apply` sets a nonzero value, the response is deferred until commands.is_complete returns true for that
-       value, and is then delivered through `respond`. */
+    /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
+       then delivered through `respond`, once commands.is_complete returns true for that value. */
     uint64_t waits_for;
 };
 
@@ -76,8 +78,8 @@ struct replog_response {
     enum error error;
     raft_index index; /* REPLOG_WANT_SNAPSHOT: the snapshot's index */
     int64_t position; /* REPLOG_WANT_SNAPSHOT: snapshot_header.position */
-    /* Set if the command's outcome is unknown: its identity, and the only term in which it can have been appended.
-       Otherwise all zero. */
+    /* Set only if the command's outcome is unknown, as after a timeout. `given_up` is the command's identity, and
+       `term` is the only term in which it can have been appended. Otherwise both are zero. */
     struct entry_identity given_up;
     raft_term term;
 };
@@ -89,7 +91,7 @@ struct replog_response {
 struct replog_request {
     uint64_t id;      /* chosen by the host, and returned with the response; 0 if no response is wanted */
     time_ns deadline; /* 0: request_timeout from now */
-    uint64_t owner;   /* the client whose share of requests_max this request uses (base/shares.h); 0 if none */
+    uint64_t owner;   /* the client that this request counts against in requests_max (base/shares.h); 0 if none */
     /* Identifies the user for authorization. Only the state machine interprets this value. It is forwarded to the
        leader with the request, and is 0 if the leader has nothing to authorize. */
     uint64_t requester;
@@ -103,7 +105,7 @@ struct replog_request {
     };
 };
 
-/* Required: writes a snapshot in steps, while entries continue to be applied. */
+/* Required callbacks that write a snapshot, a few chunks at a time, while entries continue to be applied. */
 struct replog_snapshot_callbacks {
     /* Returns the size of the state in bytes, which determines when the next snapshot is due. */
     uint64_t (*state_bytes)(const void *machine);
@@ -115,7 +117,8 @@ struct replog_snapshot_callbacks {
     void (*end)(void *machine);
 };
 
-/* Required: restores a snapshot while the old state still serves. The order is begin, chunks, finish, commit. */
+/* Required callbacks that load a snapshot, while requests are still served from the old state. They are called in this
+   order: begin, chunk (once for each chunk), finish, commit. */
 struct replog_restore_callbacks {
     void (*begin)(void *machine, const struct snapshot_header *header);
     enum error (*chunk)(void *machine, uint8_t type, struct bytes payload);
@@ -127,18 +130,19 @@ struct replog_restore_callbacks {
     void (*abort)(void *machine);
 };
 
-/* Optional: for commands that have an encoding to validate, or that differ in cost. */
+/* Optional callbacks, for a state machine whose commands have an encoding to validate, or differ in cost. */
 struct replog_command_callbacks {
     /* Called on the leader before a command is appended. Returns false to reject a command that no member could decode.
-       Commands that this callback proposes are appended first. */
+       If the callback proposes commands of its own, they are appended before `entry`. */
     bool (*before_append)(void *machine, const struct entry *entry, struct replog_effects *effects);
     /* Announces the entries that will be applied next, in order, so that the memory they need can be prefetched. */
     void (*prefetch)(const void *machine, const struct entry *const *entries, unsigned count);
-    /* Decodes a committed entry into `command`, a buffer of decoded_bytes that the log owns and passes on to `cost` and
-       `apply`. Returns false if the entry is invalid; every member then skips it. */
+    /* Decodes a committed entry into `command`. That buffer has decoded_bytes bytes, belongs to the replicated log, and
+       is later passed to `cost` and `apply`. Returns false if the entry is invalid; every member then skips it. */
     bool (*decode)(void *machine, const struct entry *entry, void *command);
     size_t decoded_bytes;
-    /* Returns the cost of applying the command, at least 1, in the units of replog_config.apply_work_max. Default: 1. */
+    /* Returns the cost of applying the command, at least 1, in the units of replog_config.apply_work_max. If this
+       callback is NULL, every command costs 1. */
     uint64_t (*cost)(const void *machine, const void *command);
     /* Returns true once a deferred response can be sent. Required if `apply` sets replog_entry.waits_for. */
     bool (*is_complete)(const void *machine, uint64_t waits_for);
@@ -146,7 +150,7 @@ struct replog_command_callbacks {
 
 /* Optional: for requests that the leader serves without a log entry, such as lease renewals. */
 struct replog_request_callbacks {
-    /* Receives a REPLOG_MACHINE_REQUEST, whose deadline is set. Required if the host submits such requests. */
+    /* Receives a REPLOG_MACHINE_REQUEST. request->deadline is never 0. Required if such requests are ever submitted. */
     void (*submit)(void *machine, const struct replog_request *request, struct replog_effects *effects);
     /* Receives a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
     void (*receive)(void *machine, const struct peer_message *message, struct replog_effects *effects);
@@ -166,11 +170,13 @@ struct replog_hooks {
     void (*attach)(void *machine, struct replog *replog);
     /* Called at startup after each batch of the log is replayed, so that unused memory can be released. */
     void (*after_replay)(void *machine);
-    replog_hook *tick;           /* on REPLOG_TICK */
-    replog_hook *before_flush;   /* at the end of a loop iteration; proposals still join the current batch */
+    replog_hook *tick; /* on REPLOG_TICK */
+    /* At the end of a loop iteration; commands proposed here still go out in that iteration. */
+    replog_hook *before_flush;
     replog_hook *after_step;     /* the applied index or the leader may have changed */
     replog_hook *leader_changed; /* also after a reconnect to the leader: earlier messages to it may be lost */
-    /* This member no longer tracks its unapplied proposals, so the state machine must not rely on their effect. */
+    /* Called when this member stops tracking the commands that it has proposed and not yet applied. The state machine
+       must not assume that they will be applied. */
     replog_hook *proposals_abandoned;
     /* Returns the latest time at which the next tick is needed. */
     time_ns (*deadline)(const void *machine);
@@ -178,8 +184,8 @@ struct replog_hooks {
 
 /*
  * The state machine's callbacks. Each one gets the `machine` that was passed to replog_new, and runs on the thread that
- * steps the log. A callback that gets `effects` may propose, confirm leadership and send messages. No callback may step
- * the log. On a witness, only hooks.attach and `respond` are called.
+ * calls replog_step. A callback that gets `effects` may propose commands, call replog_check_leadership and send
+ * messages. No callback may call replog_step. On a witness, only hooks.attach and `respond` are called.
  */
 struct replog_machine {
     /* Applies an entry deterministically. Returns the hash of everything applied so far, including this entry and its
@@ -206,13 +212,14 @@ struct replog_config {
     uint64_t cluster_id;
     uint64_t incarnation;            /* identifies this member's commands; see replog_incarnation */
     uint64_t snapshot_log_bytes_min; /* a snapshot is due once the log since the last one exceeds this size */
-    /* For a snapshot to be due, that log must also exceed this percentage of the state's size. */
+    /* A second condition for a snapshot to be due: the log written since the last snapshot must also exceed this
+       percentage of the state's size. */
     uint32_t snapshot_state_percent;
     /* The approximate budget for applying entries between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
     uint64_t memory_budget; /* see replog_min_memory_budget */
-    /* Leadership moves to the voter with the highest priority that has been healthy and caught up for steady_time, at
-       most once per priority_pause. */
+    /* This member's priority for leadership. Leadership moves to the voter with the highest priority, once that voter
+       has been healthy and caught up for steady_time. It moves for this reason at most once per priority_pause. */
     uint32_t priority;
     time_ns priority_pause;
     /* The limit on commands in flight, and separately on reads; at most REPLOG_REQUESTS_LIMIT. Each limit is divided
@@ -225,8 +232,8 @@ struct replog_config {
        leader. */
     uint32_t learners_max;
     uint32_t release; /* of this member's binary (base/release.h) */
-    /* How long all members must run this release before the leader finishes the upgrade. 0 leaves that to an
-       operator. */
+    /* How long all members must have run this release before the leader switches the cluster to the release's data
+       formats. If 0, only an operator makes that switch. */
     time_ns upgrade_wait;
     time_ns upgrade_waited; /* how much of upgrade_wait has elapsed; see replog_upgrade_waited */
     bool lenient;           /* treat all membership changes as forced, which skips the check for a healthy quorum */
@@ -240,9 +247,9 @@ enum replog_event_type {
     REPLOG_TICK,
     REPLOG_FLUSH,
     REPLOG_MESSAGE, /* message: of any type except PEER_GOODBYE */
-    /* raft: an event for consensus. The host may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ,
-       RAFT_LOG_REMOVED, RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST, RAFT_TRANSFER and
-       RAFT_SAVE_STATE. The log generates all others itself. */
+    /* raft: an event for Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
+       RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST, RAFT_TRANSFER and RAFT_SAVE_STATE.
+       The replicated log generates all others itself. */
     REPLOG_RAFT,
     REPLOG_PROPOSE,         /* request: a command or a membership change */
     REPLOG_READ,            /* request: a linearizable read */
@@ -254,10 +261,13 @@ enum replog_event_type {
        leader; ERR_NOT_READY if the target is disconnected, can't lead, or is too far behind; ERR_OVERLOADED if another
        transfer is in progress; ERR_TIMEOUT. */
     REPLOG_MOVE_LEADER,
-    REPLOG_SNAPSHOT_SAVED,  /* snapshot_index: this member's own snapshot is durable and verified (contract rule 5) */
+    /* snapshot_index: the snapshot that this member created is durable and verified (durability rule 5 in
+       raft/raft.h) */
+    REPLOG_SNAPSHOT_SAVED,
     REPLOG_SNAPSHOT_FAILED, /* the snapshot in progress was aborted */
-    REPLOG_NEW_INCARNATION, /* restart: peers know an incarnation of this member that its files don't record */
-    REPLOG_DISK_FULL,       /* full: commands are rejected while this is true */
+    /* restart: switch to a new incarnation number, because peers have seen one that this member's files don't record */
+    REPLOG_NEW_INCARNATION,
+    REPLOG_DISK_FULL, /* full: commands are rejected while this is true */
     /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
        a command's outcome is unknown. */
     REPLOG_STOP,
@@ -289,7 +299,8 @@ struct replog_event {
 struct replog_effects {
     struct raft_effects raft; /* messages, write, save, log_reads, snapshot_peers: see raft.h */
     bool snapshot_due;        /* advisory: the host should create a snapshot now (replog_snapshot_*) */
-    bool snapshot_chunk; /* the PEER_SNAPSHOT that was just stepped is from the leader, so the host must store it */
+    /* The PEER_SNAPSHOT just passed to replog_step is from the current leader, so the caller must store its chunk. */
+    bool snapshot_chunk;
 };
 
 void replog_effects_clear(struct replog_effects *effects);
@@ -311,18 +322,18 @@ void replog_free(struct replog *replog);
 enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
 enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
 void replog_load_abort(struct replog *replog);
-/* Validates the loaded snapshot and replaces the state with it; on error, aborts the load. The host calls this only at
-   startup, before replog_boot. */
+/* Validates the loaded snapshot and replaces the state with it; on error, aborts the load. Call this only at startup,
+   before replog_boot. A running member uses replog_install_finish instead. */
 enum error replog_load_finish(struct replog *replog);
-/* Returns the chain value of the last entry that the snapshot being loaded covers. */
+/* Returns the chained checksum (log/entry.h) of the last entry covered by the snapshot that is being loaded. */
 uint32_t replog_loaded_chain(const struct replog *replog);
-/* Begins to install the loaded snapshot while serving; call it before resetting the WAL. Returns false, and changes
-   nothing, if the log has caught up and the snapshot is no longer needed. Otherwise the log accepts no append and
-   issues no write until replog_install_finish. */
+/* Begins to install a snapshot that was loaded from the leader. Call it before resetting the WAL. Returns false, and
+   changes nothing, if the log has caught up and the snapshot is no longer needed. After a result of true, this member
+   accepts no entries and issues no WAL write until replog_install_finish. */
 bool replog_install_prepare(struct replog *replog);
-/* Completes the installation: the loaded state replaces the old one, and the log restarts after the snapshot's index.
-   Pending commands that the snapshot covers fail with ERR_TIMEOUT, because their results are unknown. An error is fatal
-   to the host. */
+/* Completes the installation of a snapshot: the loaded state replaces the old one, and the log restarts after the
+   snapshot's index. Pending commands that the snapshot covers fail with ERR_TIMEOUT, because their results are unknown.
+   The caller must treat an error as fatal. */
 enum error replog_install_finish(struct replog *replog, time_ns now, struct replog_effects *effects);
 
 /* Starts Raft, after any snapshot is loaded. The snapshot fields of `boot` are ignored and derived from the loaded
@@ -340,11 +351,14 @@ time_ns replog_deadline(const struct replog *replog);
 
 /* ---- creating a snapshot in steps, while serving ---- */
 
-/* Pins the state at the applied index, and fills in the header. Returns ERR_NOT_READY if that index isn't durable
-   locally (contract rule 5), if the last snapshot already covers it, if a snapshot is being created or loaded, or if
-   this member is recovering or has diverged. */
+/* Begins a snapshot: pins the state at the applied index, and fills in the header. Returns ERR_NOT_READY if:
+   - the applied index isn't durable locally yet (durability rule 5 in raft/raft.h);
+   - the last snapshot already covers that index;
+   - a snapshot is being created or loaded;
+   - this member is recovering or has diverged. */
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
-/* Reports that the current snapshot is missing or corrupt, so that the next one may have the same index. */
+/* Reports that the current snapshot is missing or corrupt. This allows replog_snapshot_begin to create another one at
+   the same index. */
 void replog_snapshot_lost(struct replog *replog);
 /* Appends the snapshot's next chunks to `out`. Sets *done once only the END chunk is left to write. */
 void replog_snapshot_next(struct replog *replog, struct snapshot_writer *writer, struct buffer *out, bool *done);
@@ -353,10 +367,12 @@ void replog_snapshot_end(struct replog *replog);
 
 /* ---- for the host of a witness (witness.c) ---- */
 
-/* Starts the log after this committed entry, unless the snapshot is newer. Call it before replog_boot. */
+/* Makes a witness's log start after the committed entry `base`, unless the loaded snapshot is newer. Call it before
+   replog_boot. */
 void replog_skip_to(struct replog *replog, struct log_position base);
-/* These return the leader's latest report: the index up to which the committed log is durable on all data members, and
-   whether nodes may join without being added by an operator. */
+/* On a witness, these return the two values that the leader last reported. The first is the index up to which the
+   committed log is durable on all data members. The second is whether nodes may join without being added by an
+   operator. */
 raft_index replog_held_by_data_members(const struct replog *replog);
 bool replog_join_is_open(const struct replog *replog);
 
@@ -373,9 +389,9 @@ void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand)
 /* Both pointers are valid for the lifetime of the log. */
 const struct replog_current *replog_current(const struct replog *replog);
 const struct replog_config *replog_settings(const struct replog *replog);
-/* Proposes a command on behalf of the state machine; there is no response. The entry is moved. Errors include
-   ERR_NO_LEADER and ERR_OVERLOADED. On success, effects->raft.proposed_index is the command's index, at which it is
-   applied unless this member loses leadership first. */
+/* Proposes a command on behalf of the state machine, and takes ownership of the entry. There is no response. Errors
+   include ERR_NO_LEADER and ERR_OVERLOADED. On success, effects->raft.proposed_index is the command's log index. The
+   command will be applied at that index unless this member loses leadership first. */
 enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects);
 /* Checks with a quorum that this member is the leader, and reports the result to requests.leadership_checked. No result
    is reported after the deadline. */
@@ -385,37 +401,39 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
 uint64_t replog_min_memory_budget(const struct replog *replog);
 /* See raft_status. */
 struct raft_status replog_consensus(const struct replog *replog);
-/* A replicated value that the state machine owns and the log stores with the sessions. It is 0 in a new cluster. After
-   hooks.attach, only `apply` may change it. */
+/* Gets and sets one replicated number whose meaning is up to the state machine; src/kv keeps its history budget
+   there. The replicated log saves it in snapshots. It is 0 in a new cluster. After hooks.attach, only `apply` may
+   change it. */
 uint64_t replog_machine_number(const struct replog *replog);
 void replog_set_machine_number(struct replog *replog, uint64_t number);
-/* Returns a digest of the sessions and of replog_machine_number, for comparison between members
-   (command_sessions.h). */
+/* Returns a digest of the state that detects duplicate commands (command_sessions.h), and of replog_machine_number.
+   Members compare it to detect divergence. */
 uint64_t replog_sessions_digest(const struct replog *replog);
 
 /* ---- status ---- */
 
 void replog_identity(const struct replog *replog, uint64_t *cluster_id, member_id *self, raft_term *term);
 /*
- * Returns the incarnation that this member's commands carry, or will carry once it is saved. The host includes it in
- * every save of the Raft state, and reports it with RAFT_STATE_SAVED.
+ * Returns the incarnation number (cluster/incarnation.h) that identifies this member's commands. A new number is
+ * returned at once, but commands carry it only after it is saved. The caller must include it in every save of the Raft
+ * state, and report it with RAFT_STATE_SAVED.
  *
- * The incarnation increases if an applied entry or a peer shows that this member once had a higher one, which means
- * that its disk was wiped or rolled back. Without the increase, the member's commands would be dropped as duplicates.
+ * The number increases if an applied entry or a peer shows that this member once had a higher one, which means that its
+ * disk was wiped or rolled back. Without the increase, the member's commands would be dropped as duplicates.
  */
 uint64_t replog_incarnation(const struct replog *replog);
-/* Returns how much of upgrade_wait has elapsed. The host persists it periodically, and restores it at the next
-   start. */
+/* Returns how much of replog_config.upgrade_wait has elapsed. The caller saves this value periodically, and passes it
+   in replog_config.upgrade_waited at the next start. */
 time_ns replog_upgrade_waited(const struct replog *replog);
 /* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */
 struct incarnation_record replog_own_incarnation_record(const struct replog *replog);
 struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer);
-/* Returns the chain value of the last applied entry. */
+/* Returns the chained checksum (log/entry.h) of the last applied entry. */
 uint32_t replog_applied_chain(const struct replog *replog);
 /* For the simulator's checkers; see raft_entry_at. */
 bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *term, uint32_t *chain);
-/* Returns true if the command was applied, possibly as part of a snapshot, or is older than the deduplication window.
-   In either case it won't be applied in the future. */
+/* Returns true if the command was applied, possibly as part of a snapshot, or is so old that it would be dropped as a
+   duplicate (command_sessions.h). In either case it won't be applied in the future. */
 bool replog_may_have_applied(const struct replog *replog, const struct entry_identity *identity);
 
 struct replog_status {
@@ -427,14 +445,15 @@ struct replog_status {
     raft_index snapshot_index;
     bool diverged; /* this member's state differs from the majority's, so it serves no requests */
     bool disk_full;
-    /* Pending proposals are in flight or waiting for a leader. */
+    /* proposals_pending counts the commands that are in flight or waiting for a leader. */
     uint64_t proposals_applied, proposals_failed, proposals_pending;
     uint64_t entries_skipped; /* invalid entries since startup (apply_committed.c) */
     uint64_t leader_changes;
     uint64_t reads, read_rounds;
 };
 struct replog_status replog_status(const struct replog *replog);
-/* Returns the effective configuration, which may be uncommitted. Valid until the next event. */
+/* Returns the latest configuration in the log, which may be uncommitted. The pointer is valid until the next
+   replog_step. */
 const struct configuration *replog_members(const struct replog *replog);
 /* Works like raft_peers. */
 uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out);

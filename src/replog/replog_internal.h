@@ -35,7 +35,7 @@ struct proposal {
     uint64_t requester;
     time_ns deadline;
     uint64_t owner;
-    uint64_t weight; /* charged to the owner in write_shares; see proposal_weight */
+    uint64_t weight; /* how many requests this counts as in write_shares; see proposal_weight */
 };
 
 /* A command in flight: appended locally, or forwarded to the leader. */
@@ -58,8 +58,8 @@ struct waiting_proposals {
 
 enum reader_kind {
     READER_READ,
-    READER_SNAPSHOT, /* REPLOG_WANT_SNAPSHOT: needs a snapshot that covers the read index */
-    READER_LEADER,   /* replog_check_leadership; the state machine chose `request` */
+    READER_SNAPSHOT, /* REPLOG_WANT_SNAPSHOT: needs a snapshot that includes all earlier writes */
+    READER_LEADER,   /* a replog_check_leadership call; `request` is the state machine's own ID */
 };
 
 struct pending_reader {
@@ -89,7 +89,8 @@ struct hash_point {
     uint64_t hash;
 };
 
-/* The number of hashes kept for each diverged member, to find out whether diverged members agree with each other. */
+/* How many hashes the leader keeps for each member whose hashes differ from its own. They show whether such members
+   agree with each other. */
 #define PEER_REPORTS_KEPT 32u
 
 /* What the leader knows about another member's apply hashes. */
@@ -112,11 +113,13 @@ struct peer_view {
     uint64_t memory_budget;        /* the memory budget; 0 if not reported yet */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
-    /* For leadership priorities. The first two fields are reset when the leader changes. */
+    /* The fields below are for leadership transfers by priority. priority and eligible_since are reset when the leader
+       changes. */
     uint32_t priority;
-    time_ns eligible_since;  /* when the peer became an eligible transfer target; 0 if it isn't one */
-    uint32_t transfer_count; /* leadership transfers to the peer since it last stayed leader for priority_pause */
-    time_ns transfer_after;  /* backoff: no transfer to the peer before this time */
+    time_ns eligible_since; /* since when leadership could be transferred to the peer; 0 if it can't now */
+    /* Transfers to the peer, not counting those before it last kept leadership for priority_pause. */
+    uint32_t transfer_count;
+    time_ns transfer_after; /* backoff: no transfer to the peer before this time */
 };
 
 struct replog {
@@ -142,7 +145,7 @@ struct replog {
     uint32_t peer_view_count;
     uint64_t members_version;     /* raft's members_version when `peer_views` was filled in */
     struct configuration members; /* the configuration as of the last applied entry */
-    time_ns undecided_since;      /* when a divergence without a known majority was found; 0 if there is none */
+    time_ns undecided_since; /* when differing hashes were first seen with no quorum for either; 0 if there are none */
     bool stopped;
     time_ns log_write_began; /* start of the WAL write in flight; 0 if there is none */
 
@@ -163,11 +166,11 @@ struct replog {
     struct sessions forwards_rejected;
 
     /* Reads. */
-    struct reader_list queued;   /* reads that wait for the next barrier */
-    struct reader_list in_round; /* reads that the barrier in flight covers */
+    struct reader_list queued;   /* reads that wait for the next read index request (RAFT_READ) */
+    struct reader_list in_round; /* reads that wait for the reply to the RAFT_READ in flight */
     struct reader_list waiting;  /* reads that wait until their index is applied, in order */
     time_ns readers_deadline;    /* no later than the first deadline of all three lists, or TIME_NS_NEVER */
-    uint64_t read_context;       /* identifies the barrier in flight */
+    uint64_t read_context;       /* identifies the RAFT_READ in flight */
     bool round_active;
     struct shares read_shares; /* the reads in all three lists, by owner */
 
@@ -192,7 +195,7 @@ struct replog {
     struct snapshot_waiter *snapshot_waiters;
     uint32_t snapshot_waiter_count, snapshot_waiter_capacity;
     bool snapshot_active;
-    struct buffer snapshot_sessions; /* the encoded sessions as of the snapshot's index */
+    struct buffer snapshot_sessions; /* `sessions`, encoded as of the snapshot's index */
     bool snapshot_sessions_written;
 
     /* Used on a witness. */
@@ -212,7 +215,7 @@ struct replog {
     bool load_sessions_seen;
 
     uint64_t proposals_applied, proposals_failed, entries_skipped, leader_changes, reads, read_rounds;
-    uint64_t wanted_incarnation; /* takes effect once it is saved; 0 if there is none */
+    uint64_t wanted_incarnation; /* a new incarnation number, which takes effect once it is saved; 0 if none */
 };
 
 /* Returns the request's deadline, or the default one if it has none. */
@@ -222,7 +225,7 @@ static inline time_ns replog_request_deadline(const struct replog *replog, const
 }
 
 /* ---- replog_state.c ---- */
-/* Returns NULL if the id isn't that of another member. */
+/* Returns what this member knows about the peer `id`, or NULL if `id` isn't another member of the cluster. */
 struct peer_view *replog_peer_view(struct replog *replog, member_id id);
 /* Returns false if the member has been silent for an election timeout, or is disconnected. */
 bool replog_member_is_active(const struct replog *replog, member_id id);
@@ -256,7 +259,8 @@ bool release_may_rise(struct replog *replog, uint32_t release);
    neither writes nor reads. */
 bool proposals_blocked_by_disk(const struct replog *replog);
 void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects);
-/* Validates the identity of an entry, and its configuration if it has one. The state machine validates commands. */
+/* Validates an entry's identity field and, for a membership change, its configuration. A command's content is validated
+   by the state machine instead. */
 bool proposals_entry_is_valid(const struct entry *entry);
 /* Retries the commands that wait for a leader. Called at the end of a loop iteration. */
 void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects);
@@ -266,7 +270,8 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
 void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message);
 /* Finds the local request that waits for this command. Returns false if there is none. */
 bool proposals_find_request(const struct replog *replog, const struct entry_identity *identity, uint64_t *request);
-/* Records that a command of any member was applied. A nonzero `waits_for` defers its response. */
+/* Records that a command was applied, whichever member proposed it. If `waits_for` is nonzero, the response is deferred
+   (see replog_entry.waits_for). */
 void proposals_on_applied(struct replog *replog, const struct entry_identity *identity, uint64_t waits_for);
 /* Sends the deferred responses that are ready. */
 void proposals_complete_deferred(struct replog *replog);
@@ -321,7 +326,8 @@ void divergence_stop_serving(struct replog *replog, raft_index index, struct rep
 void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
 
 /* ---- apply_committed.c ---- */
-/* Applies committed entries until the budget is exhausted. Sets apply_waits if that leaves some unapplied. */
+/* Applies committed entries until this tick's work budget (apply_work_max) is exhausted. Sets replog->apply_waits if
+   committed entries are left over. */
 void apply_committed(struct replog *replog, struct replog_effects *effects);
 /* Refills the apply budget. Called at the start of a tick. */
 void apply_reset_budget(struct replog *replog);
@@ -334,12 +340,13 @@ void promotion_continue(struct replog *replog, struct replog_effects *effects);
 void finish_upgrade(struct replog *replog, struct replog_effects *effects);
 
 /* ---- witness.c ---- */
-/* Replaces the host's state machine with an empty one. */
+/* Replaces the state machine that was passed to replog_new with an empty one, because a witness stores no data. */
 void witness_init(struct replog *replog);
 /* Rejects a PEER_MACHINE_REQUEST, and ignores a PEER_MACHINE_REPLY. */
 void witness_reject_request(struct replog *replog, const struct peer_message *request, struct replog_effects *effects);
-/* A witness and its leader piggyback their reports on appends and acknowledgments. witness_annotate_messages adds them
-   to outgoing messages, and witness_receive reads them from a message that Raft has processed. */
+/* A witness and its leader exchange extra fields in appends and acknowledgments, such as how far the witness may
+   compact its log. witness_annotate_messages adds those fields to outgoing messages. witness_receive reads them from a
+   message that Raft has processed. */
 void witness_annotate_messages(const struct replog *replog, struct replog_effects *effects);
 void witness_receive(struct replog *replog, const struct peer_message *message);
 /* On the leader, sends the snapshot to each witness that requests it. Called on each tick. */

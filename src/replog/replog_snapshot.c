@@ -13,7 +13,7 @@ void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
         replog->functions->snapshot.state_bytes(replog->machine) / 100 * replog->config.snapshot_state_percent;
     if (due < replog->config.snapshot_log_bytes_min) due = replog->config.snapshot_log_bytes_min;
     bool wanted = replog->log_bytes_since_snapshot >= due || replog->snapshot_waiter_count > 0 || replog->witness_waits;
-    /* A snapshot is being written, or isn't durable yet. */
+    /* The previous snapshot is unfinished while it is being written, and until it is durable. */
     bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0;
     replog->snapshot_waits = wanted && !is_making && !replog->loading;
     if (!replog->snapshot_waits) return;
@@ -70,7 +70,7 @@ enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, st
     struct raft_status status = raft_status(replog->raft);
     const struct replog_current *current = &replog->current;
     CHECK(!replog->config.raft.witness); /* a witness's empty state must never reach another member */
-    /* Contract rule 5: the index of a snapshot is locally durable. */
+    /* A snapshot may only cover entries that are durable locally (durability rule 5 in raft/raft.h). */
     bool durable = current->applied <= status.durable_index;
     if (!durable || replog->snapshot_active || replog->loading) return ERR_NOT_READY;
     if (current->applied <= replog->snapshot_index || current->diverged || status.recovering) return ERR_NOT_READY;
@@ -195,8 +195,8 @@ bool replog_install_prepare(struct replog *replog)
     CHECK(replog->loading);
     const struct snapshot_header *header = &replog->load_header;
     struct raft_status status = raft_status(replog->raft);
-    /* If the log has caught up in the meantime, entries after the snapshot may have been acknowledged and must be
-       kept. */
+    /* Don't install the snapshot if the log has reached the snapshot's index since the transfer began. Installing it
+       would discard later entries that this member may have acknowledged. */
     bool in_log = raft_term_at(replog->raft, header->index) == header->term;
     if (status.commit >= header->index || in_log) PROBE(SNAPSHOT_NOT_NEEDED);
     if (status.commit >= header->index || in_log) return false;

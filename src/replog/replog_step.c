@@ -55,8 +55,9 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot)
     raft_boot.snapshot_index = replog->current.applied;
     raft_boot.snapshot_term = replog->current.applied_term;
     raft_boot.snapshot_chain = replog->applied_chain;
-    /* Use the snapshot's configuration only if it is at least as new as config.raft.members. If the snapshot has the
-       initial configuration (index 0), prefer config.raft.members, which has the initial members' current addresses. */
+    /* Start Raft with the snapshot's configuration, unless config.raft.members is newer. If the snapshot only has
+       the initial configuration (index 0), also keep config.raft.members, which has the initial members' current
+       addresses. */
     if (replog->members.index > 0 && replog->members.index >= replog->config.raft.members->index)
         replog->config.raft.members = &replog->members;
     replog->raft = raft_new(&replog->config.raft, &raft_boot, replog->logger);
@@ -124,8 +125,9 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
 }
 
 /*
- * Returns the time by which the next event is due. replog_deadline ensures a tick by then. If the next event comes much
- * later, this process was paused, and the silence of its peers proves nothing.
+ * Returns the latest time at which the next event should occur; replog_deadline requests a tick by then. An event that
+ * comes much later shows that this process was paused. The lack of messages during such a pause doesn't mean that the
+ * peers are down.
  */
 static time_ns replog_next_expected_event(const struct replog *replog)
 {
@@ -192,12 +194,12 @@ static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);
 }
 
-/* Starts a new incarnation if the sessions record a higher one for this member. Otherwise its commands would be dropped
-   as duplicates (command_sessions.h). */
+/* Switches to a new incarnation number if the log has commands from this member with a higher number than its current
+   one. Otherwise its new commands would be dropped as duplicates (command_sessions.h). */
 static void replog_check_incarnation(struct replog *replog, const struct raft_status *status,
                                      struct replog_effects *effects)
 {
-    if (status->recovering) return; /* this member may not have seen the newest incarnation yet */
+    if (status->recovering) return; /* wait: entries with a still higher number may be missing */
     uint64_t known = sessions_incarnation(&replog->sessions, replog->config.raft.self);
     if (known <= replog_incarnation(replog)) return;
     replog_begin_incarnation(replog, incarnation_next(known, 0, random_mix(replog->config.raft.seed ^ known)), effects);
@@ -227,9 +229,9 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         struct peer_view *peer_view = replog_peer_view(replog, raft->connected.peer);
         if (peer_view != NULL) peer_view->release = event->peer_release;
     } else if (raft->type == RAFT_LOG_READ && raft->log_read.entry_count == 0) {
-        /* Entries for a follower couldn't be read from the WAL. If the log was never compacted, the failure is
-           transient, such as too many open files, so retry. A witness always retries, because it can't create a
-           snapshot to send instead. */
+        /* Entries for a follower couldn't be read from the WAL. Normally the follower is then sent the snapshot, but in
+           two cases the read is retried instead. If there is no snapshot, the log was never compacted, so the failure
+           is transient, such as too many open files. A witness always retries, because it can't create a snapshot. */
         bool retry = replog->snapshot_index == 0 || replog->config.raft.witness;
         struct raft_event failure = {RAFT_LOG_READ, .log_read = {.peer = raft->log_read.peer, .retry = retry}};
         replog_step_raft(replog, &failure, effects);
@@ -329,8 +331,8 @@ static void replog_track_leader(struct replog *replog, member_id leader, member_
     leadership_reset(replog);
 }
 
-/* Returns true for requests that are only queued until the flush. They commit nothing, and change neither the leader
-   nor the configuration. */
+/* Returns true for requests that are only queued until REPLOG_FLUSH. They commit nothing, and change neither the leader
+   nor the configuration, so replog_step can skip its follow-up work. */
 static bool replog_event_only_queues(const struct replog_event *event)
 {
     return event->type == REPLOG_READ ||
@@ -345,7 +347,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
         replog_flush(replog, effects);
         return;
     }
-    bool only_queues = replog_event_only_queues(event); /* must precede the dispatch, which moves the entry */
+    bool only_queues = replog_event_only_queues(event); /* check first: dispatching the event gives its entry away */
     replog_dispatch_event(replog, event, effects);
     if (only_queues) return;
     apply_committed(replog, effects);
@@ -366,7 +368,8 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
 
 time_ns replog_deadline(const struct replog *replog)
 {
-    /* Request a tick immediately if committed entries are waiting for a new apply budget. */
+    /* Request a tick immediately if committed entries are left over, because each tick allows more of them to be
+       applied. */
     if (replog->apply_waits) return replog->current.now;
     const struct replog_hooks *hooks = &replog->functions->hooks;
     const time_ns deadlines[] = {replog_next_expected_event(replog), proposals_deadline(replog), reads_deadline(replog),

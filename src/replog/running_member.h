@@ -1,6 +1,6 @@
 /*
- * running_member.h - a running member of a cluster: the host of the replicated log, which executes its effects through
- * the ports. The server and the simulator run the same code. It builds on:
+ * running_member.h - a running member of a cluster. It drives the replicated log (replog.h), and executes the log's
+ * effects on the disk and the network. The server and the simulator run the same code. It builds on:
  *
  *      member_config.h               settings and ports
  *      recovery/recovery.h           recovers the Raft state, the snapshot and the WAL at startup
@@ -11,9 +11,10 @@
  *      snapshot/snapshot_store.h     creates, sends, receives and installs snapshots
  *      recovery/corruption.h         detects and repairs corrupt files while serving
  *
- * Everything runs on the core thread, except the `run` functions of disk jobs. During a loop iteration, port callbacks
- * and the owner step the log. At its end, the owner calls member_prepare once, member_flush until it returns false, and
- * then member_end_iteration. The owner controls the loop's timer, and calls member_tick at member_deadline.
+ * Everything runs on the core thread, except the `run` functions of disk jobs. During a loop iteration, disk and
+ * network callbacks pass events to the replicated log, and so does the caller, with member_step. At the end of the
+ * iteration, the caller calls member_prepare once, member_flush until it returns false, and then member_end_iteration.
+ * The caller also controls the loop's timer, and calls member_tick at member_deadline.
  */
 #ifndef CORACLE_REPLOG_RUNNING_MEMBER_H
 #define CORACLE_REPLOG_RUNNING_MEMBER_H
@@ -28,16 +29,17 @@
 struct member;
 
 struct member_handler {
-    /* Returns true if authentication is enabled in the applied state. The cluster's admission policy then becomes
-       ADMISSION_CREDENTIALS. Not called on a witness, or while member_replog is NULL. May be NULL. */
+    /* Returns true while client authentication is enabled, according to the entries applied so far. A result of true
+       makes the cluster's admission policy ADMISSION_CREDENTIALS. Not called on a witness, or while member_replog
+       returns NULL. May be NULL. */
     bool (*has_users)(void *user);
     /* Appends this member's status report, at most PEER_REPORT_BYTES_MAX bytes, which its peers expose in peer_stats.
        Called for each Status message, about twice a second. May be NULL. */
     void (*report)(void *user, struct buffer *out);
-    /* Called once the member has bootstrapped or joined its cluster; from then on, member_replog isn't NULL. Not called
-       if that is already true when member_start returns. */
+    /* Called once the member has bootstrapped or joined its cluster; from then on, member_replog doesn't return NULL.
+       Not called if the member is already in a cluster when member_start returns. */
     void (*joined)(void *user);
-    /* Called after the log is stepped, with the cost of that step (base/work.h). */
+    /* Called after replog_step, with the amount of work that it did (base/work.h). */
     void (*worked)(void *user, uint64_t work);
 };
 
@@ -50,8 +52,8 @@ struct member *member_new(struct member_config *config, const struct member_port
    must outlive the member. */
 void member_free(struct member *member);
 
-/* Recovers the member from its files. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION; then
-   `text` says what happened, where, and what to do. */
+/* Recovers the member from its files. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION.
+   After an error, `text` says what happened, where, and what to do. */
 enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES]);
 /* Listens for the other members, and connects to them. Call it after member_start. Errors: ERR_ADDRESS_IN_USE, …; the
    text is in ports->net->error_text. */
@@ -63,10 +65,10 @@ void member_step(struct member *member, struct replog_event *event);
 
 /* Repairs corrupt files, and frees space on a full disk. Call it at the end of each loop iteration. */
 void member_prepare(struct member *member);
-/* Flushes the replicated log and executes its effects. Returns false if the log wasn't stepped since the previous
-   flush, or if the member has failed. */
+/* Sends REPLOG_FLUSH to the replicated log, and executes the accumulated effects. Returns false, and does nothing, if
+   there was no member_step since the previous flush, or if the member has failed. */
 bool member_flush(struct member *member);
-/* Returns true if there are unflushed steps, so the loop must not sleep. */
+/* Returns true if member_step was called since the last member_flush. The event loop must then not sleep. */
 bool member_was_stepped(const struct member *member);
 /* Applies membership changes to the peer connections, and sends all buffered peer messages. Call it in each loop
    iteration, after member_flush. */
@@ -75,8 +77,8 @@ void member_end_iteration(struct member *member);
 void member_tick(struct member *member);
 time_ns member_deadline(const struct member *member);
 
-/* Returns the description of the member's fatal error, or NULL. A failed member acknowledges nothing (contract rule 7),
-   and the caller must stop it. */
+/* Returns the description of the member's fatal error, or NULL. A failed member acknowledges nothing (durability rule 7
+   in raft/raft.h), and the caller must stop it. */
 const char *member_failure(const struct member *member);
 
 /* Returns true if the member was permanently removed from the cluster. The caller must then stop it. */
@@ -112,8 +114,8 @@ struct member_stats {
     struct duration_histogram log_sync, state_sync;
     struct recent_durations recent_log_syncs;
     time_ns log_sync_recent_mean; /* the mean of recent_log_syncs */
-    uint64_t slow_applies;        /* steps of the replicated log that took 100 ms or more (etcd's slow applies) */
-    uint64_t late_heartbeats;     /* steps of a leader that took longer than the heartbeat interval */
+    uint64_t slow_applies;        /* replog_step calls that took 100 ms or more (etcd's slow applies) */
+    uint64_t late_heartbeats;     /* replog_step calls on a leader that outlasted the heartbeat interval */
 };
 void member_get_stats(const struct member *member, struct member_stats *out);
 

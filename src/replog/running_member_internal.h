@@ -18,16 +18,17 @@
 #include "replog/snapshot/snapshot_store.h"
 
 /*
- * Log compaction on a witness (witness.c). A witness removes entire segments, up to the later of two entries:
+ * Log compaction on a witness (witness.c). A witness removes entire WAL segments, up to the later of two entries:
  *
- *    base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
- *               segment is removed, and replay at startup begins after it.
- *    snapshot   A snapshot from the leader that is durable and verified (contract rule 5). Once the log no longer
- *               reaches back to it, it is useless, and is kept only until it is replaced.
+ *     base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
+ *                segment is removed, and replay at startup begins after it.
+ *     snapshot   The last entry of a snapshot from the leader, once that is durable and verified (durability rule 5 in
+ *                raft/raft.h). If the log is later compacted beyond this entry, the snapshot is useless, and is kept
+ *                only until it is replaced.
  *
- * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot, and the
- * leader sends the next one that it creates. If a file is corrupt or the disk is full, the request is urgent, and the
- * leader creates one immediately.
+ * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot. The leader
+ * then sends the next snapshot that it creates. If a file is corrupt or the disk is full, the request is urgent, and
+ * the leader creates a snapshot immediately.
  */
 
 /* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
@@ -38,7 +39,8 @@ struct witness_files {
     struct raft_state *state; /* compaction updates state->base */
     uint64_t log_bytes_max;
 
-    /* The candidate for the next log base; takes effect once all data members have this entry. */
+    /* The entry up to which the witness will discard its log next. It becomes state->base once all data members have
+       it. */
     struct log_position next;
 };
 
@@ -89,9 +91,10 @@ struct member {
     uint64_t members_version; /* raft_status.members_version when `peers` was last updated */
     time_ns added_at;         /* when this member last proposed to add a joining node */
     member_id joining_member; /* the last node that asked to be added */
-    time_ns correct_after;    /* no proposal to update this member's own entry before this time */
-    time_ns policy_after;     /* no proposal to change the admission policy or to pin a member key before this time */
-    bool corrected;           /* this member's entry in the configuration was found to match its settings */
+    time_ns correct_after;    /* don't propose an update of this member's entry in the configuration before this time */
+    /* Don't propose to change the admission policy, or to record a member's public key, before this time. */
+    time_ns policy_after;
+    bool corrected; /* this member's entry in the configuration was found to match its settings */
     bool removed;
 };
 
@@ -113,7 +116,8 @@ void member_forced_start_step(struct member *member);
 extern const struct peers_handler member_peers_handler;
 void member_sync_membership(struct member *member);
 void member_correct_own_entry(struct member *member);
-/* On the leader, proposes the change that admission_next_policy returns, or pins the key of an admitted member. */
+/* On the leader, proposes the change that admission_next_policy returns. If there is none, proposes to record the
+   public key of a connected member whose key isn't in the configuration yet. */
 void member_update_admission(struct member *member);
 void member_start_replog(struct member *member);
 void member_try_bootstrap(struct member *member);

@@ -47,7 +47,8 @@ static enum error empty_load_finish(void *machine)
     return ERR_OK;
 }
 
-/* A witness never creates a snapshot, so it needs no snapshot callbacks. It keeps `respond` for health checks. */
+/* The empty state machine has no snapshot callbacks, because a witness never creates a snapshot. The original `respond`
+   callback is kept, because health checks need it. */
 void witness_init(struct replog *replog)
 {
     replog->empty_machine = (struct replog_machine){
@@ -75,7 +76,7 @@ void witness_reject_request(struct replog *replog, const struct peer_message *re
     raft_effects_add_message(&effects->raft, &reply);
 }
 
-/* ---- for the witness's host ---- */
+/* ---- for the code that runs a witness (member.c) ---- */
 
 void replog_skip_to(struct replog *replog, struct log_position base)
 {
@@ -103,7 +104,8 @@ void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand)
 
 /* ---- between the leader and the witness ---- */
 
-/* Returns the minimum of `held` and the match indexes of the other data members in this configuration. */
+/* Returns the lowest of `held` and the indexes that the data members in `members` have acknowledged. This leader itself
+   is skipped. */
 static raft_index held_among(const struct replog *replog, const struct configuration *members, raft_index held)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -156,7 +158,7 @@ void witness_send_snapshots(struct replog *replog, struct replog_effects *effect
 {
     if (replog->current.now < replog->witness_snapshot_after) return;
     replog->witness_snapshot_after =
-        /* The same interval at which Raft repeats its own snapshot requests. */
+        /* Repeat at the heartbeat interval, as Raft does for followers that need a snapshot. */
         replog->current.now + replog->config.raft.heartbeat_interval;
     replog->witness_waits = false;
     if (replog->current.leader != replog->config.raft.self || replog->config.raft.witness) return;

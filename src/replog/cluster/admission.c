@@ -25,9 +25,10 @@ static enum admission_policy policy_in_effect(const struct admission_rules *rule
     return rules->latest->policy == ADMISSION_ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS;
 }
 
-/* Returns true if a peer that holds a credential for the member `entry` may claim this identity. The ids need not match
-   if the peer is not in a cluster yet. Such a peer uses a random id until it finds its configuration entry, or is added
-   to replace the member that has the same name. */
+/* Returns true if a peer that holds a credential for the member `entry` may use the identity in `claim`. Normally the
+   two member IDs must be equal. A peer that isn't in a cluster yet is exempt, because it uses a random ID. It does so
+   until it finds its entry in the configuration, or until it is added as the replacement of a member with the same
+   name. */
 static bool claim_fits(const struct admission_rules *rules, const struct configured_member *entry,
                        const struct admission_claim *claim)
 {
@@ -36,7 +37,8 @@ static bool claim_fits(const struct admission_rules *rules, const struct configu
     return !configured_member_has_started(entry) || strcmp(entry->node_id, claim->node_id) == 0;
 }
 
-/* Returns the member that has this pinned key and fits the claim, or NULL. */
+/* Returns the member for which `key` is the public key in the configuration, provided that the peer may claim to be
+   that member (claim_fits). Otherwise returns NULL. */
 static const struct configured_member *find_member_by_key(const struct admission_rules *rules,
                                                           const struct public_key *key,
                                                           const struct admission_claim *claim)
@@ -45,8 +47,9 @@ static const struct configured_member *find_member_by_key(const struct admission
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
-            /* A member's name and its own key are registered together. Before that, entry->key belongs to a join token,
-               which may have no expiry. */
+            /* entry->key is the member's own public key only once the member has started and registered its name. Until
+               then, it is the public key of a join token. Checking the expiry isn't enough, because a join token may
+               have none. */
             bool is_pinned = entry->join_token_expiry_s == 0 && configured_member_has_started(entry);
             if (is_pinned && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
         }
@@ -85,9 +88,9 @@ static bool is_found_at(const struct admission_rules *rules, const struct admiss
     return listed != NULL && member_urls_find_common(&listed->peer_urls, &evidence->found_at) != NULL;
 }
 
-/* Returns true if the first key found at the member's address is trusted (trust on first use), whatever the admission
-   policy. Exception: a member restored from a backup, which already has a name, must prove the cluster secret if there
-   is one. */
+/* Returns true if the member has no public key yet, and the first key found at its address is to be trusted (trust on
+   first use). This applies under every admission policy. Exception: if there is a cluster secret, a member that was
+   restored from a backup must prove that it knows the secret. Such a member has a name but no key. */
 static bool awaits_first_key(const struct admission_rules *rules, const struct configured_member *entry)
 {
     if (!rules->has_log || !public_key_is_none(&entry->key)) return false;
@@ -121,9 +124,9 @@ static struct admission_decision decide_by_address(const struct admission_rules 
     }
     if (!trusts_addresses) return admitted(NOT_ADMITTED, NULL);
 
-    /* Admit an unknown peer in two more cases: it may have replaced the member listed at its address, or this node has
-       no log and knows only addresses. In neither case may the peer claim to be a member that is listed at another
-       address. */
+    /* Admit a peer that the configuration doesn't list in two more cases. First, the peer is at a listed member's
+       address, and may have replaced that member. Second, this node has no log yet, so it knows its peers only by
+       address. In neither case may the peer claim to be a member that is listed at another address. */
     bool may_be_unknown_member =
         claim == NULL || (claim->is_in_cluster && configuration_find(rules->latest, claim->member) == NULL);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;

@@ -34,15 +34,17 @@
 #include "replog/cluster/join_token.h"
 #include "replog/cluster/membership_change.h"
 
-/* What the other side of a connection has proven. A key that it hasn't proven is all zero ("none"). */
+/* What the handshake has verified about the peer. Each of the three public keys is set only if the peer has shown, with
+   a signature, that it holds the matching private key. Otherwise that public key is all zero ("none"). */
 struct admission_evidence {
     struct public_key key, secret_key, join_token_key;
     char common_name[NODE_ID_BYTES_MAX + 1]; /* from a certificate issued by the operator's CA; "" if none */
     bool has_node_certificate;               /* the peer's certificate is of a kind that is issued only to nodes */
-    struct member_urls found_at; /* the addresses that this node dialed recently, and at which the peer proved `key` */
+    /* Addresses that this node dialed recently, and at which the holder of `key` responded. */
+    struct member_urls found_at;
 };
 
-/* The identity that the peer claims in its Hello. */
+/* The identity that the peer claims in the Hello message of the handshake. */
 struct admission_claim {
     member_id member;
     const char *node_id;
@@ -54,7 +56,8 @@ struct admission_rules {
     /* The latest configuration in the log, and the latest committed one. Without a log, both are the members from this
        node's settings, or those received from a peer. */
     const struct configuration *latest, *committed;
-    /* The members in this node's settings; may give additional addresses for a member's name. */
+    /* The members that this node's settings list. An address listed here also counts for the cluster member with the
+       same name. */
     const struct configuration *settings;
     const struct configuration *expected_nodes; /* see member_config; may be NULL */
     struct public_key own_secret_key;           /* public key of this node's cluster secret; may be none */
@@ -63,8 +66,10 @@ struct admission_rules {
     bool has_log;
     bool has_users;
     bool stale;
-    bool only_pinned_keys; /* set during startup verification (startup_verification.h) */
-    uint64_t now_s;        /* Unix time */
+    /* Admit only public keys that the configuration records; set during startup verification
+       (startup_verification.h). */
+    bool only_pinned_keys;
+    uint64_t now_s; /* Unix time */
 };
 
 enum admission_credential {
@@ -78,7 +83,8 @@ enum admission_credential {
 
 struct admission_decision {
     enum admission_credential credential;
-    /* The member that the credential belongs to, or that was removed. 0 if the credential isn't tied to one member. */
+    /* The member that the peer's credential belongs to, or 0 if the credential isn't tied to one member. With
+       ERR_REMOVED, the removed member that the peer is. */
     member_id member;
     /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_PEER_UNAUTHENTICATED. */
     enum error error;
@@ -93,8 +99,8 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
 /*
  * Returns true, and the change in `out`, if the configuration's admission policy or cluster secret is out of date. Call
  * it on a leader that has applied all entries from earlier terms. secret_keys[N] is the public key of the cluster
- * secret that rules->latest->items[N] has proven. `connected` is the set of members whose element of secret_keys is
- * known, including the leader.
+ * secret that the member rules->latest->items[N] holds, as verified in the handshake. `connected` is the set of members
+ * whose element of secret_keys is known, including the leader.
  *
  * A cluster without a secret adopts the first one that any member has. The secret is replaced once no connected member
  * has it, and either a quorum shares a new one or all members are connected. It is removed only if all members are

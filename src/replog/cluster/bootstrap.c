@@ -51,8 +51,8 @@ uint64_t bootstrap_cluster_id(const struct initial_member *initial_members, uint
     return id == 0 ? 1 : id;
 }
 
-/* Returns true for a member that has lost its Raft state, and with it its nonce and cluster id. It can rejoin a cluster
-   that the others have bootstrapped, but can't take part in a bootstrap. */
+/* Returns true if the Hello comes from a member that has lost its Raft state, including its bootstrap nonce and cluster
+   ID. Such a member can rejoin a cluster that the others have bootstrapped, but can't take part in a bootstrap. */
 static bool has_lost_raft_state(const struct peer_hello *hello)
 {
     return hello->cluster_state != PEER_IN_CLUSTER && peer_hello_nonce(hello) == 0;
@@ -84,8 +84,9 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
         bool wiped = known_id != 0 && known_id != id && !forced;
         return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
     }
-    /* A quorum has already bootstrapped, and can elect a leader without this member. So this member can safely withhold
-       its vote until it has caught up. */
+    /* Some initial members are missing, but a quorum has already bootstrapped the cluster. Join it as if this disk had
+       been wiped, which means not voting until caught up. That can't block the cluster, because the quorum can elect a
+       leader without this member. */
     if (configuration_is_quorum(members, bootstrapped)) {
         return (struct bootstrap_decision){.cluster_id = known_id, .wiped = !forced};
     }

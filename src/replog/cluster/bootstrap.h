@@ -13,9 +13,8 @@
 #include "replog/files/raft_state.h"
 #include "replog/peers/peer_identity.h"
 
-/* The other nodes seen so far, whether members or not. bootstrap_decide ignores disconnected nodes, because their last
-   Hello may be out of date: such a node may since have bootstrapped the cluster, together with a node whose disk was
-   wiped afterward. */
+/* The other nodes seen so far, whether members or not. bootstrap_decide ignores nodes that are disconnected, because
+   their last Hello message may be out of date. For example, such a node may since have bootstrapped the cluster. */
 #define BOOTSTRAP_NODES_MAX (2u * MEMBERS_MAX)
 struct bootstrap {
     struct bootstrap_node {
@@ -32,8 +31,8 @@ const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, m
 void bootstrap_peer_connected(struct bootstrap *bootstrap, const struct peer_identity *peer);
 void bootstrap_peer_lost(struct bootstrap *bootstrap, member_id id);
 
-/* An initial member and its nonce. bootstrap_cluster_id derives the cluster id from all of them, in any order. The id
-   is never 0. */
+/* An initial member and its random bootstrap nonce. bootstrap_cluster_id derives the cluster ID from the list of all
+   initial members. The order of the list doesn't matter, and the ID is never 0. */
 struct initial_member {
     member_id member;
     uint64_t nonce;
@@ -44,12 +43,13 @@ struct bootstrap_decision {
     uint64_t cluster_id; /* 0: wait for more members */
     bool wiped; /* the cluster was bootstrapped before this disk was initialized, so this member must catch up first */
 };
-/* `forced` is true if the operator wants this member to vote without waiting (--force-start). */
+/* Decides whether this node can enter a cluster now. `forced` is true if the operator wants this member to vote without
+   waiting (--force-start). */
 struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
                                            const struct raft_state *state, bool forced);
 
-/* Returns the release of a new cluster: the oldest one (base/release.h) that any initial member runs. `own` is this
-   member's release. */
+/* Returns the release (base/release.h) whose data formats a new cluster uses: the oldest release that any initial
+   member runs. `own` is the release that this member runs. */
 uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own);
 
 /* Appends the comma-separated names of the initial members that this node is still waiting for. */

@@ -42,7 +42,8 @@ static bool parse_url_port(struct bytes text, uint16_t *port)
     return true;
 }
 
-/* Skips `scheme` (in lower case), ignoring the case of the text. Returns false if the text doesn't start with it. */
+/* Removes the prefix `scheme` from the text, ignoring case. `scheme` must be in lower case. Returns false if the text
+   doesn't start with it. */
 static bool skip_url_scheme(struct bytes *text, const char *scheme)
 {
     size_t size = strlen(scheme);
@@ -187,7 +188,7 @@ uint32_t configuration_count_voters(const struct configuration *members, member_
     return votes;
 }
 
-/* Returns true if `set` has more than half of the voters among `electorate`. */
+/* Returns true if `set` contains more than half of the voters in `electorate`. */
 static bool has_majority(const struct configuration *members, member_set set, member_set electorate)
 {
     return 2 * configuration_count_voters(members, set & electorate) > configuration_count_voters(members, electorate);
@@ -235,9 +236,11 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
     }
 }
 
-/* A flag bit in the encoded count of removed members. If it is set, the current members' public keys follow. */
+/* A flag that is stored in the same byte as the number of removed members. If it is set, the encoded configuration
+   includes the current members' public keys. */
 #define KEYS_FOLLOW 128u
-/* A flag bit in the encoded count of removed members. If it is set, the admission policy follows. */
+/* A flag that is stored in the same byte as the number of removed members. If it is set, the encoded configuration
+   includes the admission policy. */
 #define POLICY_FOLLOWS 64u
 /* A flag bit in a member's encoded role. */
 #define IS_WITNESS 128u

@@ -64,16 +64,17 @@ struct configured_member {
     enum member_role role;
     bool witness;
     member_id replaces; /* the member that this one is replacing; 0 if none */
-    /* The member's pinned public key, which is its identity (admission.h). Until the member has started, this is the
-       public key of its join token instead. It is all zero if the member was added without a join token, or restored
-       from a backup. */
+    /* The public key that identifies the member; a key recorded here is called *pinned* (admission.h). Until the member
+       has started, this field holds the public key of its join token instead. It is all zero if the member was added
+       without a join token, or restored from a backup. */
     struct public_key key;
     uint64_t join_token_expiry_s;   /* when the join token expires, in Unix time; 0 if `key` doesn't expire */
     struct member_urls peer_urls;   /* for connections from other members; at least one */
     struct member_urls client_urls; /* advertised to clients; empty if unknown */
 };
 
-/* Returns false for a member that an operator has added, until a node has started as that member and registered its name. */
+/* Returns true once a node has started as this member and registered its name. Returns false for a member that an
+   operator has only added so far. */
 static inline bool configured_member_has_started(const struct configured_member *member)
 {
     return member->node_id[0] != 0;
@@ -83,11 +84,12 @@ static inline bool configured_member_has_started(const struct configured_member 
    members need each other's ids before they first connect. A member that joins later gets a random id instead. */
 void configured_member_set_name(struct configured_member *member, const char *node_id);
 
-/* The number of removed members that a configuration remembers. Member ids are never reused, so a request to add a
-   removed id must be a delayed duplicate. */
+/* The number of removed members that a configuration remembers. They are remembered so that a delayed duplicate of an
+   add request can't bring one back. A genuine request never reuses a member ID. */
 #define MEMBERS_REMOVED_MAX 16u
 
-/* How a node without a pinned key is admitted (admission.h). A cluster's policy never changes back from CREDENTIALS. */
+/* How a node is admitted if its public key isn't in the configuration yet (admission.h). Once a cluster's policy is
+   ADMISSION_CREDENTIALS, it never changes again. */
 enum admission_policy {
     /* The configuration was written by release 0.4, or by a restore. Treated as CREDENTIALS until the first leader sets
        a policy. */
@@ -100,18 +102,19 @@ struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
     member_id removed[MEMBERS_REMOVED_MAX]; /* ids of removed members, newest first */
-    /* The key ids of the removed members, to recognize them if they connect. An id may be all zero. */
+    /* The IDs of the removed members' public keys, used to recognize those members if they connect. An ID may be all
+       zero. */
     struct key_id removed_keys[MEMBERS_REMOVED_MAX];
     uint32_t removed_count;
     enum admission_policy policy;
     struct public_key secret_key; /* the cluster secret's public key; all zero if the cluster has no secret */
     raft_index index; /* the index of the log entry that holds this configuration; 0 for the initial configuration */
     /* The cluster's format version: members write, to disk and to each other, only what this release (base/release.h)
-       can read. A new cluster starts at the oldest release among its initial members. After an upgrade, it is raised
-       once no member is expected to be downgraded (finish_upgrade.c). 0 if releases aren't tracked. */
+       can read. A new cluster starts at the oldest release that any initial member runs. After an upgrade, this field
+       is raised once no member is expected to be downgraded (finish_upgrade.c). 0 if releases aren't tracked. */
     uint32_t release;
-    /* True if this node is configured to join an existing cluster, and hasn't been added yet. The other elements of
-       `items` are then only addresses to contact, whose names and ids may be unknown. */
+    /* True if this node is configured to join an existing cluster, and hasn't been added yet. Except for this node's
+       own entry, `items` then holds only addresses to contact, whose names and IDs may be unknown. */
     bool joins;
     /* True if this member list is only a default: no members were configured, or they came from etcd's
        --initial-cluster flags. If the log has different peer URLs for this node, the log takes precedence. */
@@ -186,7 +189,7 @@ uint32_t configuration_count_voters(const struct configuration *members, member_
 /* Returns true if the set contains a majority of the voters. During joint consensus, it must contain a majority of both
    the old and the new voters (membership_change.h). */
 bool configuration_is_quorum(const struct configuration *members, member_set set);
-/* Returns true if the member `id` alone is a quorum, so that it has no other member to catch up from. */
+/* Returns true if the member `id` is a quorum by itself. Such a member has no other voter to catch up from. */
 bool configuration_is_sole_voter(const struct configuration *members, member_id id);
 /* Returns the highest log index that a quorum has reached. reached[N] is the log index that the member items[N] has
    reached. */

@@ -1,17 +1,17 @@
 /*
- * finish_upgrade.c - raises the cluster's release (configuration.h) once all members have run the new one for long
- * enough.
+ * finish_upgrade.c - raises the cluster's format version (configuration.release) once all members have run the new
+ * release for long enough.
  *
- * Each member accumulates the time during which it has seen all members run the new release, so the wait survives
- * leader changes. The host persists this time in the Raft state, because the log may contain only what the old release
- * can read. The wall clock isn't used. A member that is down for a while doesn't reset the wait, but a downgraded
- * member does.
+ * Each member adds up the time during which it has seen all members run the new release, so the wait survives leader
+ * changes. This time is saved in the Raft state file and not in the log, because the log may contain only what the old
+ * release can read. The wall clock isn't used. The wait restarts if a member is downgraded, but not if a member is
+ * merely down for a while.
  */
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
 
-/* The most time that one event may add to the upgrade wait. Events normally arrive much more often, so a longer gap
-   means that the process was paused, or that its clock jumped. */
+/* The most time that a single event may add to the wait before an upgrade is finalized. Events normally arrive much
+   more often, so a longer gap means that the process was paused, or that its clock jumped. */
 #define EVENT_GAP_MAX (5 * TIME_NS_PER_S)
 
 static bool has_older_member(struct replog *log)

@@ -10,18 +10,19 @@
 
 #include "base/types.h"
 
-/* What is known about one incarnation of a member. */
+/* What is known about one incarnation of a member, that is, one run of its process. */
 struct incarnation_record {
     uint64_t incarnation;  /* 0 if nothing is known */
     raft_term term;        /* the highest term that the member has persisted */
-    raft_term last_term;   /* the term of its last durable entry during `term`; 0 if unknown */
-    raft_index last_index; /* the index of the member's last durable entry during `term` */
+    raft_term last_term;   /* the term of the entry at last_index; 0 if unknown */
+    raft_index last_index; /* the last entry that the member had persisted while in `term` */
 };
 
 #define INCARNATION_RANDOM_BITS 32u
 
-/* Returns the incarnation after `previous` (0 if there was none). `random` can be any number. The wall clock matters
-   only after a disk was wiped: it keeps the new incarnation above the earlier ones. */
+/* Returns the incarnation number for the next run of the process. `previous` is the last number, or 0 if there was
+   none. `random` can be any number. The wall clock matters only after a disk was wiped: it keeps the new number above
+   the forgotten earlier ones. */
 static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s, uint64_t random)
 {
     uint64_t order = (previous >> INCARNATION_RANDOM_BITS) + 1;
@@ -30,7 +31,7 @@ static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s
 }
 
 /* All of these bits are set in an incarnation number if the process was started with a --force flag
-   (recovery/recovery.h). One bit wouldn't be enough, because release 0.4 chose these bits at random. */
+   (recovery/recovery.h). Release 0.4 filled these bits at random, so a single bit would be set by chance too often. */
 #define INCARNATION_FORCED_BITS UINT64_C(0xff)
 
 static inline bool incarnation_is_forced(uint64_t incarnation)

@@ -22,7 +22,8 @@
 
 struct join_token {
     struct private_key key; /* authenticates the joining node; members store only its public key */
-    /* The members' keys when the token was created. They authenticate the cluster to the joining node. */
+    /* The IDs of the members' public keys at the time when the token was created. The joining node uses them to
+       authenticate the cluster. */
     struct key_id members[MEMBERS_MAX];
     uint32_t member_count;
 };
@@ -36,8 +37,8 @@ void join_token_format(const struct join_token *token, char text[static JOIN_TOK
 /* Returns false, and leaves `out` undefined, unless `text` is exactly what join_token_format writes. */
 bool join_token_parse(struct bytes text, struct join_token *out);
 
-/* Adds a member key, given as the hexadecimal `key_id` from the REST API. Returns false if the id is invalid or the
-   list is full. */
+/* Adds a member's public key to the token. `key_id` is the key's ID in hexadecimal, as the REST API returns it. Returns
+   false if the ID is invalid or the list is full. */
 bool join_token_add_member(struct join_token *token, struct bytes key_id);
 
 struct join_token_check {
@@ -46,9 +47,9 @@ struct join_token_check {
     bool has_expired;
 };
 
-/* Verifies a join token. `key` is the token's public key, as proven by the peer in the handshake, or all zero. The key
-   is looked up in the latest configuration, then in the committed one. `now_s` is Unix time. The result points into one
-   of the two configurations. */
+/* Verifies a join token. `key` is the token's public key, or all zero if the peer presented no token. The handshake
+   must have verified that the peer holds the private key. `key` is looked up in the latest configuration, then in the
+   committed one. `now_s` is Unix time. The result points into one of the two configurations. */
 struct join_token_check join_token_verify(const struct public_key *key, const struct configuration *latest,
                                           const struct configuration *committed, uint64_t now_s);
 

@@ -56,7 +56,7 @@ static void remove_replaced_member(struct replog *log, const struct configured_m
 void promotion_continue(struct replog *log, struct replog_effects *effects)
 {
     const struct configuration *members = raft_members(log->raft);
-    bool is_replacing = false; /* no further promotion during joint consensus */
+    bool is_replacing = false; /* while a voter is being replaced, no other member is promoted */
     for (uint32_t i = 0; i < members->count && raft_may_change_members(log->raft); i++) {
         const struct configured_member *member = &members->items[i];
         if (member->role != MEMBER_VOTER || member->replaces == 0) continue;

@@ -36,7 +36,8 @@ void membership_record_initial_members(const struct configuration *members, stru
     state->members.assumed = false;
 }
 
-/* Updates the initial members' addresses from the settings. `self` may have been renamed since the bootstrap. */
+/* Copies the addresses from this node's settings into `initial_members`. Members are matched by name, except for this
+   node: it is matched by its ID, `self`, because it may have been renamed since the bootstrap. */
 static void apply_configured_addresses(const struct member_config *config, member_id self,
                                        struct configuration *initial_members, struct logger *logger)
 {
@@ -66,7 +67,8 @@ static void apply_configured_addresses(const struct member_config *config, membe
     }
 }
 
-/* Returns true if the configuration is unchanged since a restore wrote it, so that no node can have missed a change. */
+/* Returns true if the configuration is still exactly as a restore from a backup wrote it. In that case, this node can't
+   have missed a change to it. */
 static bool is_freshly_restored(const struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -106,13 +108,15 @@ void membership_init(struct membership *membership)
 
 /* ---- what this node sends in the handshake ---- */
 
-/* Returns the last saved Raft state. A member must not send anything that isn't durable (durability rule 1). */
+/* Returns the Raft state as it was last saved to disk. Handshake messages are built from this copy, because a member
+   must not send state that it could lose in a crash (durability rule 1 in raft/raft.h). */
 static const struct raft_state *durable_raft_state(const struct membership *membership)
 {
     return state_file_saved(membership->state_file);
 }
 
-/* Merges the peer's latest term and acknowledged index into its persisted record. */
+/* Returns `recorded`, the saved record of the peer `member`, updated with the latest term and log position that the
+   peer has reported in the same incarnation (process run). */
 static struct incarnation_record merge_peer_progress(struct incarnation_record recorded, member_id member,
                                                      const struct replog *replog)
 {
@@ -127,7 +131,8 @@ static struct incarnation_record merge_peer_progress(struct incarnation_record r
 void membership_record_incarnations(struct membership *membership, const struct replog *replog)
 {
     struct raft_state *state = membership->state;
-    /* Mark this member's old incarnations as handled, unless the Raft state being saved predates entering recovery. */
+    /* Record that entering recovery has dealt with the state lost by this member's earlier incarnations (process runs).
+       Skip this if the Raft state being saved dates from before recovery was entered. */
     struct replog_status status = replog_status(replog);
     if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
     for (uint32_t i = 0; i < state->other_count; i++) {
@@ -148,8 +153,9 @@ static struct incarnation_record recorded_incarnation(const struct raft_state *s
     return (struct incarnation_record){0};
 }
 
-/* Returns the slot in membership->compared for the peer `member`. The slot holds the incarnation of this node that the
-   peer reported, once this node has checked its disk against that report. Until then it holds 0. */
+/* Returns the slot in membership->compared for the peer `member`, creating it if needed. Each peer reports which
+   incarnation (process run) of this node it last saw. The slot holds that incarnation once this node has checked its
+   disk against the report, and 0 until then. */
 static uint64_t *compared_incarnation_slot(struct membership *membership, member_id member)
 {
     for (uint32_t i = 0; i < membership->compared_count; i++) {
@@ -218,8 +224,9 @@ struct admission_rules membership_rules(const struct membership *membership, con
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
-/* Returns true if the peer was removed from this cluster. A peer that this node's configuration doesn't list may also
-   have been added recently, but in that case the peer's configuration is the newer one. */
+/* Returns true if the peer was removed from this cluster: this node's configuration doesn't list the peer, and is at
+   least as new as the peer's own. If the peer's configuration is newer, the peer may instead have been added
+   recently. */
 static bool was_removed(const struct membership *membership, const struct peer_hello *hello,
                         const struct replog *replog)
 {
@@ -263,7 +270,8 @@ static bool is_member_connected(const struct membership *membership, member_id i
     return id == membership->state->member || (node != NULL && node->connected);
 }
 
-/* Returns the reason why a joining node can't be added, or ERR_OK. Retrying won't help unless the cluster changes. */
+/* Returns the reason why a joining node can't be added, or ERR_OK. After an error, the node's retries fail the same way
+   until something changes in the cluster. */
 static enum error check_join_request(const struct membership *membership, const struct peer_identity *joiner,
                                      const struct replog *replog)
 {
@@ -315,7 +323,8 @@ static enum handshake_state reject_settings(const struct membership *membership,
     return reject_for(ERR_WRONG_CLUSTER, rejection);
 }
 
-/* An initial member must have the right cluster token, even after its disk was wiped. A joining node needs none. */
+/* Evaluates a peer while this node has no log yet. Unless this node is joining as a new member, its cluster token must
+   match the peer's. That also applies to an initial member whose disk was wiped. */
 static enum handshake_state evaluate_peer_without_log(const struct membership *membership,
                                                       const struct peer_identity *peer, struct peer_reject *rejection)
 {
@@ -387,14 +396,15 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
 
 /* ---- rejections by peers ---- */
 
-/* How long a rejection counts as recent. This exceeds the maximum reconnect backoff of a rejected node. */
+/* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
+   reconnects, so repeated rejections form an unbroken run. */
 #define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
-/* How long a rejected joining node retries, in multiples of rpc_timeout. Some rejections are transient: an exited
-   process with the same name may still appear connected, and a member that has just started accepts no join tokens or
-   addresses for a while (startup_verification.h). */
+/* How long a joining node keeps retrying while it is rejected, in multiples of rpc_timeout. It retries because some
+   rejections are transient. An exited process with the same name may still appear connected. Also, a member that has
+   just started admits no nodes by join token or address for a while (startup_verification.h). */
 #define JOIN_RETRY_TIMEOUTS 5
 
-/* Returns true if members have been rejecting this node for at least this long, and still do. */
+/* Returns true if members have been rejecting this node for at least `duration`, and still do. */
 static bool is_rejected_for(const struct membership *membership, time_ns duration)
 {
     time_ns now = loop_now(membership->ports->loop);
@@ -410,8 +420,8 @@ bool membership_may_announce_removal(enum admission_credential credential)
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection, const struct replog *replog)
 {
-    /* Ignore the removal if the peer's configuration is older than this member's. Such a peer is on a fork of the log,
-       such as a copy started with --force-new-cluster. */
+    /* A peer reports that this member was removed. Ignore that if the peer's configuration is older than this member's.
+       Such a peer is on a fork of the log, for example a copy started with --force-new-cluster. */
     if (replog != NULL && rejection->reason == ERR_REMOVED) {
         return membership_may_announce_removal(peer->admitted.credential) &&
                rejection->removed_member == membership->state->member &&
@@ -460,8 +470,8 @@ static bool member_urls_equal(const struct member_urls *a, const struct member_u
     return true;
 }
 
-/* Returns false if the settings lack the client URLs of some initial member, which is the case with etcd's flags. Each
-   initial member then registers its own client URLs in the log, so that they are known even while it is down. */
+/* Returns true if the client URLs of all initial members are known. With etcd's flags, they aren't. Each initial member
+   then registers its own client URLs in the log, so that they are known even while that member is down. */
 static bool all_have_client_urls(const struct configuration *initial_members)
 {
     for (uint32_t i = 0; i < initial_members->count; i++) {
@@ -470,8 +480,8 @@ static bool all_have_client_urls(const struct configuration *initial_members)
     return true;
 }
 
-/* Returns true for etcd's default peer URL, which a restored node gets if none was given. Other hosts can't reach
-   it. */
+/* Returns true for etcd's default peer URL, http://localhost:2380, which other hosts can't reach. A node restored from
+   a backup gets this URL if none was given. */
 static bool is_etcd_default_peer_url(const struct member_url *url)
 {
     return !url->https && url->port == 2380 && strcmp(url->host, "localhost") == 0;
@@ -502,14 +512,15 @@ bool membership_build_self_update(const struct membership *membership, const str
     return true;
 }
 
-/* Detects a stale disk by comparing this member's persisted state with a peer's record of it. */
+/* Detects that this member's disk was rolled back, by comparing its persisted state with `known`, a peer's record of
+   this member. */
 static void detect_stale_disk(struct membership *membership, const struct incarnation_record *known,
                               const struct replog *replog, struct membership_comparison *out)
 {
     struct raft_state *state = membership->state;
     struct replog_status status = replog_status(replog);
     bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0;
-    /* A sole voter has no other member to catch up from. */
+    /* Skip the check on a sole voter: it has no other member to catch up from. */
     bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
     if (!is_in_recovery && !votes_alone && !membership->config->force_start)
         out->forgotten = stale_disk_detect(state, &membership->files, known);
@@ -517,7 +528,7 @@ static void detect_stale_disk(struct membership *membership, const struct incarn
     out->known_incarnation = known->incarnation;
     if (!is_in_recovery && out->forgotten == NULL) return;
     if (known->incarnation > membership->accounted_for) membership->accounted_for = known->incarnation;
-    membership->files.term = UINT64_MAX; /* recovery restores everything, so skip further checks */
+    membership->files.term = UINT64_MAX; /* disables further checks; recovery restores all lost state */
 }
 
 struct membership_comparison membership_compare_history(struct membership *membership, const struct peer_identity *peer,
@@ -526,7 +537,8 @@ struct membership_comparison membership_compare_history(struct membership *membe
     struct membership_comparison comparison = {0};
     const struct peer_hello *hello = &peer->hello;
     const struct peer_history *history = &peer->history;
-    /* Defer the comparison until the peer's History has arrived, and this member's current incarnation is durable. */
+    /* Defer the comparison until the peer's History message has arrived, and this member has saved its current
+       incarnation number to disk. */
     if (!peer->has_history || replog_incarnation(replog) != durable_raft_state(membership)->incarnation)
         return comparison;
     if (history->known.incarnation != 0) {
@@ -615,8 +627,8 @@ static enum error check_join_aborted(const struct membership *membership, char t
     enum error reason = membership->rejected.reason;
     if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
 
-    /* A node whose settings name the members doesn't abort for lack of a credential. It may be one of those members,
-       and only be waiting for its DNS name to resolve. */
+    /* A node whose settings list the members by name doesn't exit for lack of a credential. It may be one of the listed
+       members, which the cluster will admit by address once the node's DNS name resolves. */
     bool was_given_list = configuration_find_name(&config->members, "") == NULL;
     bool lacks_credential =
         reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
@@ -659,8 +671,8 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     return state_file_save_now(membership->state_file, state, text);
 }
 
-/* Switches from bootstrapping to joining, because the cluster was bootstrapped without this node, or removed it before
-   its disk was wiped. Ids are never reused, so the node gets a new one. */
+/* Switches this node from bootstrapping to joining. This happens if the cluster was bootstrapped without the node, or
+   if the node was removed and its disk wiped afterward. Member IDs are never reused, so the node gets a new ID. */
 static enum error switch_to_joining(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
@@ -694,8 +706,9 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     struct bootstrap_decision decision =
         bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
     if (decision.cluster_id == 0) return ERR_OK;
-    /* A configuration received from a peer must stay exactly as the other members recorded it. In that case, this
-       node's new public key is pinned later, through the log. */
+    /* Fill in the release and the public keys only if this node built the configuration from its own settings. A
+       configuration received from a peer must stay exactly as the other members recorded it. This node's new public key
+       is then added later, through the log. */
     if (!membership->has_received_members) {
         membership->members.release =
             bootstrap_release(&membership->others, &membership->members, member_config_release(config));
@@ -814,8 +827,8 @@ void membership_log_recovery_status(struct membership *membership, const struct 
                     "this member lost its data and can't vote; waiting for a response from every other member",
                     "missing=\"%s\"", buffer_string(&awaited));
     } else {
-        /* Several leaders may come and go during this wait, because a leader that needs this member's acknowledgments
-           for its quorum soon steps down. */
+        /* This member waits for the others to elect a leader without it. Several leaders may come and go meanwhile,
+           because a leader soon steps down if its quorum depends on this member's acknowledgments. */
         logger_warn(membership->ports->logger,
                     "this member lost data and can't vote; waiting for the other members to elect a leader",
                     "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),

@@ -31,8 +31,8 @@ struct membership {
     struct raft_state *state;
     struct state_file *state_file;
 
-    /* The known members until this node has a log: from its settings, from its Raft state, or received from a
-       member. */
+    /* The members as far as this node knows them before it has a log. The list comes from the node's settings, from its
+       Raft state file, or from a peer. */
     struct configuration members;
     struct public_key key;        /* this node's public key */
     struct public_key secret_key; /* the cluster secret's public key; all zero if no secret is configured */
@@ -40,31 +40,34 @@ struct membership {
     bool joins;                   /* this node is new, and hasn't been added yet */
     bool has_changed;             /* `members` or `joins` has changed since the connections were last updated */
     bool has_users;               /* client authentication is enabled; kept up to date by struct member */
-    bool stale; /* this node may have missed a policy change (admission.h); cleared by struct member */
+    /* This node was down, and may have missed a change of the admission policy (admission.h); cleared by struct
+       member. */
+    bool stale;
     struct {
         enum error reason; /* of the last rejection */
         time_ns since, last_at;
     } rejected; /* The current run of consecutive rejections by members. The reason is ERR_OK if there is none. */
 
     struct incarnation_record
-        /* This process's first incarnation, with the term and last entry that were on disk when it opened its log. */
+        /* The term and last entry that were on disk when this process opened its log, and the incarnation number that
+           it started with. */
         files;
     struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
-    /* The newest incarnation of this member whose lost state is already handled, because the member has entered
-       recovery. */
+    /* The newest earlier incarnation (process run) of this member whose lost state needs no further action, because the
+       member has already entered recovery. */
     uint64_t accounted_for;
     struct {
         member_id peer;
         uint64_t incarnation;
-        /* For each peer, the incarnation of this member that the peer reported, and that this member has checked its
-           disk against. */
+        /* For each peer: the incarnation (process run) of this member that the peer last saw. It is recorded once this
+           member has checked its disk against the peer's report. */
     } compared[RAFT_STATE_OTHERS_MAX];
     uint32_t compared_count;
     time_ns report_at; /* the time of the next log message about what this node is waiting for */
     time_ns leader_seen;
     time_ns advise_at;      /* earliest time of the next warning about unknown keys */
-    bool leaderless_logged; /* the missing leader was logged since `leader_seen` */
-    time_ns distrusted_at;  /* when this node last rejected a peer that it had dialed at a listed address; 0 if never */
+    bool leaderless_logged; /* the lack of a leader was already logged */
+    time_ns distrusted_at; /* when this node last failed to authenticate a peer found at a listed address; 0 if never */
 };
 
 /* Returns the hash of the configured cluster token, or 0 if there is none. */
@@ -83,7 +86,7 @@ void membership_init(struct membership *membership);
 
 /* In the following functions, `replog` is NULL if this node has no log yet. */
 
-/* Returns the input for admission_decide. It is valid until the replog's next event. */
+/* Returns this node's inputs to admission_decide. The result is valid until the next replog_step. */
 struct admission_rules membership_rules(const struct membership *membership, const struct replog *replog);
 
 /* These return what this node sends in the handshake (peers_handler). They reveal only durable state. */
@@ -91,18 +94,18 @@ struct peer_hello membership_hello(const struct membership *membership, const st
 const struct configuration *membership_committed(const struct membership *membership, const struct replog *replog);
 struct peer_history membership_history(struct membership *membership, member_id receiver, const struct replog *replog);
 
-/* Implements peers_handler.evaluate, but never returns HANDSHAKE_ESTABLISHED: membership_compare_history decides
-   that. */
+/* Implements peers_handler.evaluate, but never returns HANDSHAKE_ESTABLISHED. A connection reaches that state only
+   through membership_compare_history. */
 enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
                                               const struct replog *replog, struct peer_reject *rejection);
 
-/* Processes a peer's committed configuration. Returns true if it is newer than this node's. In that case, if there is a
-   replog, the caller must pass the configuration to it. */
+/* Processes the committed configuration that a peer has sent. Returns true if it is newer than this node's. In that
+   case, unless `replog` is NULL, the caller must pass the configuration to the replicated log. */
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members,
                                       const struct replog *replog);
 
-/* Returns true if a peer with this credential is trusted to report this member's removal. A removal is final, so an
-   address or a join token isn't enough. */
+/* Returns true if a peer that was admitted with this credential is trusted when it reports that this member was
+   removed. A removal is final, so a peer admitted only by its address or by a join token isn't trusted. */
 bool membership_may_announce_removal(enum admission_credential credential);
 /* Records that a peer rejected this node. Returns true if the rejection proves that this member was removed. */
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
@@ -117,13 +120,13 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
 bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
                                   struct member_change *out);
 
-/* The result of checking a peer's History for signs that this member's disk is stale (rolled back). */
+/* The result of checking a peer's History message for signs that this member's disk is stale (rolled back). */
 struct membership_comparison {
-    bool is_complete; /* both sides have persisted each other's incarnation */
+    bool is_complete; /* each side has saved the other's incarnation number to disk */
     bool save;        /* the Raft state has changed, and must be saved */
-    /* The peer knows of an incarnation or of state that this member's disk lacks. This member must continue with an
-       incarnation after `known_incarnation`. If `forgotten` isn't NULL, it describes what was lost, and the member must
-       enter recovery as if its disk had been wiped. */
+    /* The peer has seen an incarnation (process run) of this member, or state of this member, that this member's disk
+       doesn't record. This member must switch to an incarnation number above `known_incarnation`. If `forgotten` isn't
+       NULL, it describes what was lost, and this member must also enter recovery as if its disk had been wiped. */
     bool needs_new_incarnation;
     uint64_t known_incarnation;
     const char *forgotten;
@@ -135,15 +138,19 @@ void membership_record_incarnations(struct membership *membership, const struct 
 
 void membership_connected(struct membership *membership, const struct peer_identity *peer);
 void membership_lost(struct membership *membership, member_id member);
-/* Stores in `out` the nodes to connect to while this node has no log. If a joining node is connected to no cluster
-   member, the addresses in its settings are included too. The member list that it received may be outdated, if the
-   sender was removed long ago. */
+/* Stores in `out` the nodes to connect to while this node has no log. While a joining node is connected to no cluster
+   member, the addresses in its settings are included too. They are the fallback in case the member list that the node
+   received is outdated, because its sender was removed long ago. */
 void membership_contacts(const struct membership *membership, struct configuration *out);
 
-/* Bootstraps or joins the cluster, once enough peers are known. From then on, state->cluster_id is nonzero and durable.
-   Errors, described in `text`, are those of state_file_save_now. A new node that the members keep rejecting eventually
-   gets ERR_PEER_UNAUTHENTICATED (it has no credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_IN_USE, ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE
-   or ERR_TOO_MANY_WITNESSES. */
+/*
+ * Bootstraps or joins the cluster if enough peers are known; otherwise does nothing. Once it has succeeded,
+ * state->cluster_id is nonzero and saved to disk.
+ *
+ * Errors, described in `text`, are those of state_file_save_now. In addition, a new node that the members keep
+ * rejecting eventually gets ERR_PEER_UNAUTHENTICATED (it has no credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_IN_USE,
+ * ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE or ERR_TOO_MANY_WITNESSES.
+ */
 enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
 
 /* The membership_log_* functions periodically log what this node is waiting for. A node without a log waits for the

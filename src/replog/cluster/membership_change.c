@@ -9,7 +9,8 @@
 /* The first release whose configurations have an admission policy. */
 #define POLICY_RELEASE 5u
 
-/* The leader can't process the request yet. The proposer queues and retries it, exactly as if there were no leader. */
+/* The leader can't process the membership change yet. The member that proposed the change queues and retries it,
+   exactly as if there were no leader. */
 #define CHANGE_RETRY_LATER ERR_NO_LEADER
 
 static bool concerns_one_member(enum member_change_kind kind)
@@ -47,7 +48,8 @@ bool member_change_read(const struct entry *entry, struct member_change *out)
 
 /* ---- applying a change ---- */
 
-/* Returns true if another member has one of these peer URLs. A member and its successor may share an address. */
+/* Returns true if another member has one of the peer URLs of the member `by`. A member and the one that replaces it may
+   share an address. */
 static bool url_is_taken(const struct configuration *members, const struct configured_member *by)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -58,8 +60,8 @@ static bool url_is_taken(const struct configuration *members, const struct confi
     return false;
 }
 
-/* Returns an error if there are too many learners or voters. A successor isn't counted as a voter, since its
-   predecessor will be removed. */
+/* Returns an error if there are too many learners or voters. A member that is replacing another one isn't counted as a
+   voter, because the old member will be removed. */
 static enum error check_member_limits(const struct configuration *members, enum member_role role, uint32_t learners_max)
 {
     uint32_t voters = 0, learners = 0;
@@ -82,9 +84,9 @@ static enum error check_witnesses(const struct configuration *members)
     return count > 1 ? ERR_TOO_MANY_WITNESSES : ERR_OK;
 }
 
-/* Returns true if the candidate is already a member, possibly under another id. This happens if a node requests to
-   join, and then finds that an operator has already added it. Applying the join request anyway would replace the node's
-   member entry with one whose id no node uses. */
+/* Returns true if the candidate is already a member, either under its own ID or under another ID with the same public
+   key. The latter happens if a node requests to join, and then finds that an operator has already added it. Applying
+   that join request anyway would replace the node's member entry with one whose ID no node uses. */
 static bool is_already_member(const struct configuration *members, const struct configured_member *candidate)
 {
     for (uint32_t i = 0; i < members->count && !public_key_is_none(&candidate->key); i++) {
@@ -138,8 +140,8 @@ static enum error apply_policy_change(const struct member_change *change, struct
     bool needs_credentials = members->policy == ADMISSION_CREDENTIALS || !public_key_is_none(&change->secret_key);
     if (needs_credentials && change->policy != ADMISSION_CREDENTIALS) return ERR_BAD_REQUEST;
 
-    /* Release 0.4 can't decode a policy, so raise the cluster's release. This is safe: no member can still be running
-       0.4, whose peer protocol is incompatible. */
+    /* Release 0.4 can't decode a configuration that has an admission policy, so raise the cluster's release when the
+       first policy is set. This is safe: no member can still be running 0.4, whose peer protocol is incompatible. */
     bool is_from_0_4 = members->policy == ADMISSION_UNDECIDED && members->release == POLICY_RELEASE - 1;
     if (is_from_0_4) members->release = POLICY_RELEASE;
     members->policy = change->policy;
@@ -173,7 +175,7 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
 /* ---- the leader's checks ---- */
 
 /* Returns the members that can contribute to a quorum: this node, and each peer that is active, isn't recovering, and
-   has been connected since `since`. */
+   has been connected without interruption since the time `since`. */
 static member_set healthy_members(const struct replog *log, const struct configuration *members, time_ns since)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
@@ -186,7 +188,8 @@ static member_set healthy_members(const struct replog *log, const struct configu
     return set;
 }
 
-/* Returns true if at least one voter with data remains after all replacements are complete. */
+/* Returns true if at least one voter that isn't a witness remains after all pending member replacements are
+   complete. */
 static bool keeps_data_voter(const struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -212,9 +215,10 @@ static bool may_be_promoted(const struct replog *log, member_id id)
 /*
  * Returns ERR_OK if the next configuration has a healthy quorum (etcd's strict reconfiguration check).
  *
- * A node that requests to join (it has a name) is running and has no vote yet, so it always passes. A member added by
- * an operator (it has no name) is counted as a voter that is down, as in etcd. So all three voters must be healthy
- * before a fourth is added. A cluster with a single voter is exempt, since it couldn't grow otherwise.
+ * Adding a node that has itself requested to join always passes, because the node is running and has no vote yet. Such
+ * a request is recognized by its member name. A member that an operator adds has no name yet, and is counted as a voter
+ * that is down, as in etcd. So all three voters must be healthy before an operator adds a fourth. A cluster with a
+ * single voter is exempt, since it couldn't grow otherwise.
  */
 static enum error check_quorum_after_change(const struct replog *log, const struct member_change *change,
                                             const struct configuration *next)
@@ -227,8 +231,9 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
     if (configuration_count_voters(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
     if (change->forced || log->config.lenient) return ERR_OK;
-    /* A member that has just caught up may have connected only recently. So don't require a minimum connection time for
-       its promotion, or for the removal of the member that it replaces. */
+    /* Normally, a peer counts as healthy only after it has been connected for steady_time. Waive this for a
+       promotion, and for the removal of the member that the promoted one replaces: the new voter may have connected
+       only recently. */
     const struct configured_member *successor = configuration_successor(now, change->member.id);
     bool is_settled = change->kind == MEMBER_PROMOTE || (successor != NULL && successor->role == MEMBER_VOTER);
     time_ns steady_time = is_settled ? 0 : log->config.steady_time;
@@ -241,9 +246,9 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     return ERR_UNHEALTHY;
 }
 
-/* Sets candidate->replaces if the candidate has the name of a member that is down. If that member already has a
-   successor that is down too, the candidate replaces the successor instead. Returns ERR_NAME_IN_USE if a running member
-   has the name. */
+/* Handles a candidate that has the same name as an existing member. If that member is running, returns ERR_NAME_IN_USE.
+   If it is down, sets candidate->replaces to it. If its replacement has already been added and is down too, the
+   candidate replaces that replacement instead. */
 static enum error resolve_name_conflict(const struct replog *log, struct configured_member *candidate)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -296,8 +301,9 @@ static bool member_urls_are_valid(const struct member_urls *urls)
     return true;
 }
 
-/* Validates the name and URLs in a change. Also rechecks the policy for a node that was admitted by its address (the
-   requester is REPLOG_ANONYMOUS), because the admitting member may have missed a policy change. */
+/* Validates the name and URLs in a change. If the change adds a node that was admitted only by its address (the
+   requester is REPLOG_ANONYMOUS), also checks that the admission policy still allows that. The member that admitted the
+   node may have missed a policy change. */
 static enum error validate_member_change(const struct configuration *members, const struct member_change *change,
                                          uint64_t requester)
 {

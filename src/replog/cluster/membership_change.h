@@ -87,7 +87,7 @@ enum member_change_kind {
     MEMBER_UPDATE,  /* sets the name, key, peer URLs or client URLs of member.id; empty fields are left unchanged */
     MEMBER_PROMOTE, /* uses member.id */
     MEMBERS_RAISE_RELEASE,
-    MEMBERS_SET_POLICY, /* never weakens the policy; replaces or removes the cluster secret */
+    MEMBERS_SET_POLICY, /* sets the admission policy, which can only get stricter, and the cluster secret */
 };
 
 struct member_change {
@@ -95,11 +95,11 @@ struct member_change {
     bool forced; /* apply the change even if it leaves no healthy quorum */
     struct configured_member member;
     uint32_t release;             /* for MEMBERS_RAISE_RELEASE */
-    enum admission_policy policy; /* this and secret_key are for MEMBERS_SET_POLICY */
+    enum admission_policy policy; /* policy and secret_key are for MEMBERS_SET_POLICY */
     struct public_key secret_key;
 };
 
-/* Encodes the request as a new entry without an identity. The caller owns the entry. */
+/* Encodes the request as a new log entry, which the caller owns. The entry's identity field is left zero. */
 struct entry *member_change_entry(const struct member_change *change);
 /* Returns false if the entry isn't a valid change request. */
 bool member_change_read(const struct entry *entry, struct member_change *out);

@@ -27,8 +27,8 @@ static bool would_reject_peer(const struct configuration *reported, const struct
            admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
 }
 
-/* Returns true if `peer` would be rejected under the configuration that any other peer has reported. One objection is
-   enough: with a majority vote, two peers with revoked keys could outvote an up-to-date member. */
+/* Returns true if `peer` would be rejected under a configuration that some other peer has reported. A single such
+   report is enough. If a majority were required, two peers with revoked keys could outvote an up-to-date member. */
 static bool is_disputed(const struct peer_survey *survey, const struct peer_identity *peer,
                         const struct admission_rules *rules)
 {
@@ -40,8 +40,9 @@ static bool is_disputed(const struct peer_survey *survey, const struct peer_iden
     return false;
 }
 
-/* Returns true if the peer at `position` has sent its configuration, and was found at an address that this node dialed.
-   Returns false if an earlier peer in the survey was found at the same address. */
+/* Returns true if the peer at `position` has sent its configuration, and was found at an address that this node
+   dialed. Each address counts only once: the result is false if an earlier element of `survey` was found at the same
+   address. */
 static bool reports_from_new_address(const struct peer_survey *survey, uint32_t position)
 {
     const struct peer_identity *peer = survey->items[position].identity;

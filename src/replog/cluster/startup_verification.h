@@ -38,21 +38,23 @@ struct startup_verification {
     bool has_logged_dispute; /* not used by this module; lets the caller log a dispute only once */
 };
 
-/* Returns true if this peer must be verified. A node without a log needn't verify peers that have no log either, nor
-   peers that have proven its cluster secret. */
+/* Returns true if this peer must be cross-checked against the other peers before it is trusted. If this node has no
+   log, two kinds of peer are exempt: those that aren't in a cluster either, and those that have shown that they know
+   this node's cluster secret. */
 bool startup_verification_applies(const struct startup_verification *verification, const struct peer_identity *peer,
                                   bool has_log);
 /* Enters COLLECTING if the phase is IDLE. */
 void startup_verification_begin(struct startup_verification *verification, time_ns deadline);
-/* Returns true if this node must still ignore the peer's messages. Call it only if startup_verification_applies.
-   `rules` are this node's own. */
+/* Returns true if this node must still ignore the peer's messages. Call it only if startup_verification_applies returns
+   true for the peer. `rules` are this node's own admission rules. */
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
                                  const struct peer_identity *peer, const struct admission_rules *rules);
 /* Advances to the next phase if possible. Returns true if the phase changed, in which case the caller must reevaluate
    all peers. A node without a log never gets past CHECKING. */
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now);
-/* Returns true if no voter other than `self` is left that could report a newer configuration. */
+/* Returns true if every voter other than `self` has either reported its configuration, or turned out to have a
+   different node at its address. No voter is then left that could report a newer configuration. */
 bool startup_verification_has_queried_all(const struct startup_verification *verification,
                                           const struct peer_survey *survey, const struct configuration *members,
                                           member_id self);

@@ -9,7 +9,8 @@
 
 #include <stdio.h>
 
-/* How long a public key found at a dialed address counts as evidence for admission, in multiples of rpc_timeout. */
+/* After this node has dialed an address and found a peer with some public key there, it associates the key with that
+   address for this many times rpc_timeout. Admission by address relies on this. */
 #define FOUND_KEY_LIFETIME 10
 
 static bool handshake_is_closed(const struct peer_connection *connection)
@@ -56,8 +57,9 @@ static struct member_urls addresses_of_key(const struct peers *peers, const stru
     return urls;
 }
 
-/* Schedules a dial to every listed address that this node has no connection with. Call it after rejecting a peer with
-   an unknown public key: finding that key at a listed address may admit the peer. */
+/* Schedules a dial to every listed address that this node has no connection with. Call it after rejecting an incoming
+   peer with an unknown public key. If that same key is then found at a listed address, the peer may be admitted by
+   address. */
 static void schedule_dial_backs(struct peers *peers)
 {
     time_ns soon = peers_now(peers) + PEERS_BACKOFF_MIN;
@@ -94,8 +96,8 @@ static void send_members_if_new(struct peer_connection *connection)
     connection->sent.members_index = members->index;
 }
 
-/* Sends a History unless the last one had the same incarnations. A changed term or log position alone doesn't trigger a
-   new History, since these change constantly. */
+/* Sends a History message if its incarnation numbers differ from those last sent. A changed term or log position alone
+   doesn't trigger a new message, since those change constantly. */
 static void send_history_if_new(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -109,8 +111,9 @@ static void send_history_if_new(struct peer_connection *connection)
     *sent = history;
 }
 
-/* Sends the Hello, Members and History messages whose content has changed, as far as the handshake state allows. A
-   connection is tied to one pair of member ids, so it is closed when a joining node adopts its final id. */
+/* Sends the Hello, Members and History messages whose content has changed, as far as the handshake state allows. If
+   this node's member ID has changed, closes the connection instead, because a connection is tied to one pair of IDs.
+   That happens when a joining node adopts its final ID. */
 static void send_handshake_updates(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -128,8 +131,8 @@ static void send_handshake_updates(struct peer_connection *connection)
     send_history_if_new(connection);
 }
 
-/* Gossips the addresses that members have announced. If a member has moved, this node may be the only one that knows
-   its new address. */
+/* Sends the peer the addresses that other members have announced to this node. If a member has moved, this node may be
+   the only one that knows its new address. */
 static void send_addresses(struct peer_connection *connection)
 {
     const struct peers *peers = connection->peers;
@@ -156,8 +159,8 @@ void handshake_send_status(struct peer_connection *connection)
 
 /* ---- Authenticate ---- */
 
-/* Stores the connection's channel binding in `out`. Returns false, and drops the connection, if the connection doesn't
-   use TLS 1.3. */
+/* Stores the connection's channel binding in `out`: the value that both sides sign to tie their keys to this TLS
+   connection. If the connection doesn't use TLS 1.3, drops it and returns false. */
 static bool get_channel_binding(struct peer_connection *connection, bool signer_is_client, struct proof_binding *out)
 {
     out->signer_is_client = signer_is_client;
@@ -190,7 +193,8 @@ void handshake_begin(struct peer_connection *connection)
     if (connection->outgoing) send_authenticate(connection, true);
 }
 
-/* Returns false, and drops the connection, unless the member key's proof and all other proofs present are valid. */
+/* Verifies the signatures in the peer's Authenticate message. The one for the member key is required, and the others
+   are checked if present. If any check fails, drops the connection and returns false. */
 static bool verify_proofs(struct peer_connection *connection, const struct peer_authenticate *message)
 {
     struct proof_binding binding;
@@ -290,8 +294,8 @@ static void receive_authenticate(struct peer_connection *connection, const struc
 
 /* ---- announced addresses ---- */
 
-/* Records an announced address, unless one from the same or a later incarnation is known. Returns true if the member's
-   address has changed. */
+/* Records the address that a member has announced. Ignores it if an announcement from the same or a later incarnation
+   (process run) of that member is known. Returns true if the member's address has changed. */
 static bool record_announced_address(struct peers *peers, const struct peer_address *address)
 {
     struct peer *peer = peers_find(peers, address->member);
@@ -335,7 +339,8 @@ static void mark_peer_reachable(struct peer_connection *connection)
     record_announced_addresses(peers, &own, 1);
 }
 
-/* Returns the state that the handler chose. If that is CLOSED, the peer has already been rejected. */
+/* Calls peers_handler.evaluate, and returns the handshake state that it chose. If the result is HANDSHAKE_CLOSED, this
+   function has already rejected the peer. */
 static enum handshake_state evaluate_peer(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -383,10 +388,15 @@ void handshake_refresh(struct peer_connection *connection)
 
 /* ---- the first Hello ---- */
 
-/* Returns true if the peer's certificate is valid for a host at which this node expects the peer. A member is expected
-   at its configured hosts, and so is a joining node that was admitted only by its certificate's common name. Any other
-   node is expected at the host in its Hello. If the result is false, ports->net->error_text lists the certificate's
-   hosts. */
+/*
+ * Returns true if the peer's certificate is valid for a host at which this node expects the peer:
+ *
+ * - for a member, one of its configured hosts;
+ * - for a node admitted only by its certificate's common name, one of the hosts of the member with that name;
+ * - for any other node, the host in its Hello message.
+ *
+ * If the result is false, ports->net->error_text lists the certificate's hosts.
+ */
 static bool has_certificate_for_address(const struct peer_connection *connection, const struct peer *peer)
 {
     struct net *net = connection->peers->ports->net;
@@ -421,9 +431,9 @@ static bool is_same_process(const struct peer_identity *first, const struct peer
     return public_key_equal(&first->key, &second->key) && first->hello.incarnation == second->hello.incarnation;
 }
 
-/* Returns true if `second` must be rejected as a duplicate of the connected process `first`. A duplicate runs on a copy
-   of the member's files, or under the same name. The first process is assumed to be alive while it is connected: its
-   connection would close if the process were killed, and would soon time out if its host failed. */
+/* Two processes claim to be the same member, for example because one runs on a copy of the other's files. Returns true
+   if `second` must be rejected in favor of `first`, which is already connected. `first` is assumed to be alive: its
+   connection would have closed if the process had been killed, and would soon time out if its host had failed. */
 static bool is_second_process(const struct peer_identity *first, const struct peer_identity *second)
 {
     if (is_same_process(first, second)) return false;
@@ -458,7 +468,8 @@ static bool keeps_current_connection(const struct peer_connection *connection, c
     return connection->outgoing || (current->outgoing && is_recent && peers->self < peer->id);
 }
 
-/* Adds an authenticated node that isn't in the configuration. Returns NULL if there are too many guests. */
+/* Adds a guest: a peer that is authenticated, but isn't in the configuration. Returns NULL if there are too many
+   guests. */
 static struct peer *add_guest(struct peers *peers, const struct peer_hello *hello)
 {
     uint32_t guest_count = 0;
@@ -476,7 +487,7 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
 }
 
 /* Returns true if the connection may become the active connection of `peer`. Otherwise closes the connection and
-   returns false. `peer` is NULL if the sender is neither a member nor a guest. */
+   returns false. `peer` is NULL if this node has no struct peer for the sender yet. */
 static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
@@ -505,8 +516,8 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) PROBE(PEER_ADMITTED_BY_SECRET);
     if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) PROBE(PEER_ADMITTED_BY_ADDRESS);
 
-    /* A different node responded at the dialed member's address. Continue the handshake, since it may have a newer
-       configuration. */
+    /* If this node dialed one member's address and a different node responded, count the dial as failed. Still continue
+       the handshake with that node, since it may have a newer configuration. */
     struct peer *dialed = connection->peer;
     if (dialed != NULL && dialed->id != hello->member) {
         connection->peer = NULL;
@@ -585,7 +596,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     const struct peer_hello *hello = peer_connection_is_identified(connection) ? &connection->identity.hello : NULL;
     if (decide_admission(connection, hello).error == ERR_OK)
         peers->handler->rejected(peers->user, &connection->identity, rejection);
-    bool had_succeeded = connection->reported; /* a successful connection has reset the backoff */
+    bool had_succeeded = connection->reported; /* if so, the reconnect backoff was reset, and needs a delay below */
     peer_connection_reset(connection, false);
     if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
 

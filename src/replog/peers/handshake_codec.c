@@ -39,7 +39,8 @@ static void append_handshake_frame(Coracle__Peer__Handshake *handshake, struct b
     mem_free(packed);
 }
 
-/* Appends a Handshake frame whose oneof is set to `message`. KIND and `field` name the alternative. */
+/* Appends a Handshake frame whose protobuf oneof is set to `message`. KIND and `field` are the name of the oneof's
+   alternative, in upper and in lower case. */
 #define APPEND_HANDSHAKE(KIND, field, message, out)                                                                    \
     do {                                                                                                               \
         Coracle__Peer__Handshake handshake = CORACLE__PEER__HANDSHAKE__INIT;                                           \
@@ -316,7 +317,7 @@ static bool decode_reject(const Coracle__Peer__Reject *from, struct peer_reject 
                                 .members_index = from->members_index};
     for (size_t i = 0; i < from->detail.len; i++) {
         uint8_t c = from->detail.data[i];
-        /* The detail is logged inside double quotes. */
+        /* Replace quotes and unprintable bytes, because this text will be logged inside double quotes. */
         out->detail[i] = c >= ' ' && c <= '~' && c != '"' ? (char)c : '?';
     }
     return true;

@@ -36,7 +36,8 @@ struct proof {
     uint8_t signature[KEY_SIGNATURE_BYTES];
 };
 
-/* The channel binding: the connection and direction for which a proof is valid. */
+/* The TLS connection and the direction for which a signature (struct proof) is valid. This is known as channel
+   binding. */
 struct proof_binding {
     uint8_t exporter[NET_EXPORTER_BYTES];
     bool signer_is_client; /* the signer dialed the connection */
@@ -54,7 +55,8 @@ bool proof_verify(const struct keys *keys, const struct proof *proof, enum proof
 #define PEER_REPORT_BYTES_MAX 768u
 #define PEER_VERSION_BYTES 32u
 
-/* Proves possession of the sender's keys. This is the only message that is read from an unauthenticated peer. */
+/* The Authenticate message, whose signatures show that the sender holds its private keys. It is the only message that
+   is read from an unauthenticated peer. */
 struct peer_authenticate {
     uint32_t version_min, version_max; /* the supported protocol versions */
     struct proof proofs[PROOF_PURPOSE_COUNT];
@@ -67,7 +69,8 @@ enum peer_cluster_state {
 };
 enum peer_join_role { PEER_JOINS_AS_VOTER, PEER_JOINS_AS_LEARNER, PEER_JOINS_AS_WITNESS };
 
-/* Identifies the sender. It is sent again whenever the sender's incarnation or cluster state changes. */
+/* The Hello message, which identifies the sender. It is sent again whenever `incarnation` or `cluster_state`
+   changes. */
 struct peer_hello {
     member_id member; /* never 0 */
     char node_id[NODE_ID_BYTES_MAX + 1];
@@ -96,16 +99,18 @@ struct peer_hello {
 uint64_t peer_hello_cluster_id(const struct peer_hello *hello);
 uint64_t peer_hello_nonce(const struct peer_hello *hello);
 
-/* Lets the receiver detect that its own disk was rolled back. Contains only durable state. */
+/* The History message. It reports what the sender knows about the receiver, so that the receiver can detect that its
+   own disk was rolled back. It contains only state that the sender has saved to disk. */
 struct peer_history {
     raft_term term;                  /* the sender's current term */
     struct incarnation_record known; /* the sender's record of the receiver; all zero if none */
-    /* The incarnation of the sender that the receiver reported in its own History, once the sender has checked its disk
-       against that report. */
+    /* Acknowledges the receiver's History message. That message named an incarnation (process run) of the sender. Once
+       the sender has checked its disk against the message, it echoes that incarnation here. */
     uint64_t compared;
 };
 
-/* An address that a member has announced. A later incarnation's announcement replaces it. */
+/* An address that a member has announced. An announcement with a higher `incarnation`, from a later run of the member's
+   process, replaces it. */
 struct peer_address {
     member_id member;
     uint64_t incarnation;
@@ -125,7 +130,7 @@ struct peer_status {
 /* Says why the sender closes the connection. */
 struct peer_reject {
     enum error reason;             /* never ERR_OK */
-    member_id removed_member;      /* this and members_index are for ERR_REMOVED */
+    member_id removed_member;      /* removed_member and members_index are set only with ERR_REMOVED */
     raft_index members_index;      /* the log index of the sender's committed configuration */
     char detail[ERROR_TEXT_BYTES]; /* for an operator; may be empty */
 };
@@ -146,7 +151,7 @@ struct handshake_message {
     union {
         struct peer_authenticate authenticate;
         struct peer_hello hello;
-        /* The latest committed configuration; not empty, and each member has a peer URL. */
+        /* The sender's latest committed configuration. It has at least one member, and each member has a peer URL. */
         struct configuration members;
         struct peer_history history;
         struct peer_addresses addresses;

@@ -8,8 +8,8 @@
 #include "base/protobuf_wire.h"
 #include "replog/peers/peer_message.h"
 
-/* A frame must be able to hold a snapshot chunk, and the largest batch that Raft sends. That batch may be a single
-   entry that exceeds the batch size limit. */
+/* A frame must be able to hold a snapshot chunk, and the largest append message that Raft sends. A single large entry
+   is sent even if it exceeds the size limit for append messages, so check against the largest entry. */
 _Static_assert(PEER_FRAME_BYTES_MAX >= PEER_PROTOBUF_BYTES_MAX + ENTRY_HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MAX,
                "the largest entry fits into a frame");
 

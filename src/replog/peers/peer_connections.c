@@ -69,8 +69,8 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
 {
     peer->failures++;
     peer_schedule_retry(peers, peer);
-    /* If the peer is responsible for dialing, this node dials only after waiting for it. A single failure then means
-       that the peer has been missing for a while. */
+    /* Normally, warn after connect_attempts_max failures. If the peer is responsible for dialing, warn after the first
+       failure: this node dials such a peer only after it has already waited for a while. */
     bool missed = peer->failures >= peers->config->connect_attempts_max || peer_should_dial_us(peers, peer);
     if (responded || !missed || peer->unreachable_logged || peer->guest) return;
     peer->unreachable_logged = true;
@@ -200,9 +200,10 @@ void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbe
 {
     bool is_waited_for = trip->expects_reply && trip->sent != 0;
     if (is_waited_for && heartbeat->term == trip->term) return;
-    /* Only a heartbeat that starts a new read round is sure to get an immediate reply. A heartbeat that only announces
-       a commit index carries no read round, and the next one repeats the round that the peer has already confirmed. So
-       remember the highest round sent in this term. */
+    /* A reply is certain only if this heartbeat starts a new read round, that is, if its `context` is higher than any
+       sent before in this term. Compare with that highest round and not with the previous heartbeat's: a heartbeat that
+       only announces a commit index has context 0, and the next one repeats a round that the peer has already
+       confirmed. */
     if (heartbeat->term != trip->term) trip->read_round = 0;
     trip->expects_reply = heartbeat->context > trip->read_round;
     if (trip->expects_reply) trip->read_round = heartbeat->context;

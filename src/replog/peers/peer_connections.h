@@ -29,13 +29,15 @@
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)
 /* A connection is reset if its send queue exceeds this limit. */
 #define PEERS_QUEUE_BYTES_MAX (4u * PEER_FRAME_BYTES_MAX)
-/* The maximum number of accepted connections that are unauthenticated, or lingering after a rejection. At the limit, a
+/* The maximum number of accepted connections that are unauthenticated, or still open after a rejection. At the limit, a
    new connection evicts the oldest one, preferably from the same host. A real member is unlikely to be evicted, because
-   it sends its proofs right after the TLS handshake, without another round trip. */
+   it authenticates right after the TLS handshake, without another round trip. */
 #define PEERS_UNAUTHENTICATED_MAX 128u
-/* The minimum interval between warnings about rejected connections, per member and for all unknown peers together. */
+/* The minimum interval between warnings about rejected connections. It applies to each member separately, and to all
+   unknown peers as one group. */
 #define PEERS_REJECTION_INTERVAL (10 * TIME_NS_PER_S)
-/* The minimum interval between dial-backs to one address, which unauthenticated peers can trigger (handshake.h). */
+/* An unauthenticated peer can cause this node to dial the listed addresses (a dial-back, see handshake.h). This is the
+   minimum interval between such dials to one address. */
 #define PEERS_DIAL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
 
 struct peers;
@@ -46,9 +48,9 @@ struct peers_handler {
     struct admission_decision (*admit)(void *user, const struct admission_evidence *evidence,
                                        const struct admission_claim *claim);
 
-    /* These provide the current content of this node's handshake messages. `hello` omits the peer URL. `members` and
-       `history` are called only while this node is PEER_IN_CLUSTER. The configuration that `members` returns is valid
-       until `members` is called again. */
+    /* These four callbacks provide the current content of this node's handshake messages. `hello` need not fill in
+       peer_url. `members` and `history` are called only while this node is PEER_IN_CLUSTER. The configuration that
+       `members` returns is valid until `members` is called again. */
     void (*hello)(void *user, struct peer_hello *out);
     const struct configuration *(*members)(void *user);
     void (*history)(void *user, member_id receiver, struct peer_history *out);
@@ -68,21 +70,21 @@ struct peers_handler {
     void (*message)(void *user, const struct peer_message *message);
 };
 
-/* `key` is this node's member key, and is copied. The other arguments must outlive the result. No connection is opened
+/* `key` is this node's private key, and is copied. The other arguments must outlive the result. No connection is opened
    before peers_set_members. */
 struct peers *peers_new(const struct member_config *config, const struct member_ports *ports,
                         const struct peers_handler *handler, void *user, const struct private_key *key);
 void peers_free(struct peers *peers);
 
 /*
- * Sets the members to keep connections with. A connected node that is no longer listed becomes a guest until either
- * side closes the connection. `assumed` is true if the ids are provisional, because this node isn't in a cluster yet.
- * Don't call this from a peers_handler callback.
+ * Sets the members to keep connections with. If a connected node is no longer listed, its connection stays open, as
+ * that of a guest (a non-member), until either side closes it. `assumed` is true if the member IDs are provisional,
+ * because this node isn't in a cluster yet. Don't call this from a peers_handler callback.
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
 
 /* peers_address returns the address that a member has announced, or NULL if there is none. peers_restore_address sets
-   it from persisted state, before peers_start. */
+   that address from the saved Raft state, and must be called before peers_start. */
 const struct member_url *peers_address(const struct peers *peers, member_id member);
 void peers_restore_address(struct peers *peers, member_id member, const struct member_url *url);
 
@@ -107,8 +109,8 @@ time_ns peers_deadline(const struct peers *peers);
 member_set peers_connected(const struct peers *peers, const struct configuration *members);
 
 void peers_survey(const struct peers *peers, struct peer_survey *out);
-/* Returns the public key of the cluster secret that a connected member has proven. The key is all zero if the member
-   has proven no secret, or isn't connected. */
+/* Returns the public key of the cluster secret that a connected member holds, as verified in the handshake. Returns all
+   zeros if the member presented no secret, or isn't connected. */
 struct public_key peers_secret_key(const struct peers *peers, member_id member);
 /* Returns when this node last rejected a peer whose public key was unknown, or 0 if it never has. */
 time_ns peers_unknown_key_seen_at(const struct peers *peers);

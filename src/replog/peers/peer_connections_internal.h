@@ -12,16 +12,17 @@
 #include "replog/peers/peer_connections.h"
 #include "replog/peers/peer_message.h"
 
-/* How long to wait for a peer that is responsible for dialing, in multiples of rpc_timeout. If the peer hasn't
-   connected after one to two times this delay, this node dials the peer itself. */
+/* How long to wait for a peer that is responsible for dialing, in multiples of rpc_timeout. If the peer doesn't
+   connect, this node dials it instead, at a random time between one and two such waits. */
 #define PEER_MISSING_TIMEOUTS 2
 
 /*
  * The round-trip time to a peer, measured by the leader's heartbeats and their replies.
  *
- * An idle follower doesn't reply to every heartbeat, so the time is normally measured from the latest one. But a
- * heartbeat that starts a read round always gets an immediate reply, so its send time is kept until that reply arrives.
- * Otherwise no measurement could exceed the heartbeat interval.
+ * An idle follower doesn't reply to every heartbeat, so a reply is normally timed from the latest heartbeat. By that
+ * method alone, no measurement could exceed the heartbeat interval. But a heartbeat that confirms leadership for new
+ * reads (it starts a *read round*) always gets an immediate reply. Its send time is therefore kept until that reply
+ * arrives.
  *
  * Zero-initialize the struct before use.
  */
@@ -58,8 +59,8 @@ struct peer_connection {
     struct admission_evidence evidence;
     struct peer_identity identity;
     struct configuration *members; /* owns the storage of identity.members */
-    /* The handshake content that this node last sent on the connection, so that only changes are sent. The incarnation
-       is 0 before the first Hello. */
+    /* The handshake content that this node last sent on the connection, so that only changes are sent. sent.incarnation
+       is 0 until the first Hello is sent. */
     struct {
         member_id member;
         uint64_t incarnation;
@@ -81,8 +82,9 @@ struct logged_rejection {
     time_ns next_at; /* when the next one may be logged */
 };
 
-/* A rejection whose log message is deferred. Admission by address normally begins by rejecting the peer's unknown
-   public key. So such a rejection is logged only if no connection with that key succeeds soon afterward. */
+/* A rejection whose log message is deferred. A peer that is admitted by its address is normally rejected once first,
+   because its public key is unknown until this node has dialed that address. To avoid a false alarm, such a rejection
+   is logged only if no connection with the same key succeeds soon afterward. */
 struct deferred_rejection {
     time_ns log_at; /* when to log the rejection; TIME_NS_NEVER if none is deferred */
     struct public_key key;
@@ -131,7 +133,8 @@ struct peers {
     const struct member_ports *ports;
     const struct peers_handler *handler;
     void *user;
-    /* This node's member key and credentials; all zero for a credential that it doesn't have. */
+    /* This node's own key pair, and those of its cluster secret and join token. A pair is all zero if the node lacks
+       that credential. */
     struct key_pair keys[PROOF_PURPOSE_COUNT];
     member_id self;
     struct net_listener *listeners[MEMBER_URLS_MAX];
@@ -173,9 +176,9 @@ static inline bool peer_connection_is_up(const struct peer_connection *connectio
     return connection != NULL &&
            (connection->state == HANDSHAKE_BOOTSTRAPPING || connection->state == HANDSHAKE_ESTABLISHED);
 }
-/* Returns true if the peer, rather than this node, is responsible for dialing. Normally the member with the smaller id
-   dials. But a joining node always dials: at first no member knows its address, and once it is added, the members wait
-   for it until it has registered its name. */
+/* Returns true if the peer, rather than this node, is responsible for dialing. Normally the member with the smaller ID
+   dials. A joining node is the exception, and always dials, because at first no member knows its address. Even after it
+   is added, the members wait for it to dial until it has registered its name. */
 bool peer_should_dial_us(const struct peers *peers, const struct peer *peer);
 /* Schedules the next attempt to connect to a member, with backoff and jitter. */
 void peer_schedule_retry(struct peers *peers, struct peer *peer);
@@ -186,9 +189,9 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
 void peer_connection_reset(struct peer_connection *connection, bool crashed);
 /* Sends the buffered output, then closes the connection gracefully. */
 void peer_connection_close(struct peer_connection *connection);
-/* Closes the connection to a peer that may never close its own side. After a plain net_close, such a stream would hold
-   a socket and a TLS session for a long time. So the stream is moved to a new connection in HANDSHAKE_CLOSING, and such
-   connections are limited in lifetime and number. */
+/* Closes the connection to a peer that might never close its own side. After a plain net_close, such a stream would
+   hold a socket and a TLS session for a long time. Instead, the stream is moved to a new struct peer_connection in the
+   state HANDSHAKE_CLOSING. Connections in that state time out, and their number is limited. */
 void peer_connection_linger(struct peer_connection *connection);
 /* Logs a rejection, subject to the rate limit. `event` must be a static string. `detail` explains this particular
    case. */

@@ -14,21 +14,22 @@ enum handshake_state {
     HANDSHAKE_CONNECTING,
     HANDSHAKE_AUTHENTICATING,
     HANDSHAKE_AWAITING_HELLO,
-    HANDSHAKE_WAITING,       /* the peer isn't a member yet, or this node doesn't know or trust the members yet */
+    HANDSHAKE_WAITING, /* the peer isn't a member yet, or this node hasn't learned or verified the member list yet */
     HANDSHAKE_BOOTSTRAPPING, /* both belong to the same cluster, but at least one has no log yet */
-    HANDSHAKE_COMPARING,     /* waiting until both sides have persisted each other's incarnation */
+    HANDSHAKE_COMPARING,     /* waiting until each side has saved the other's incarnation number to disk */
     HANDSHAKE_ESTABLISHED,
 };
 
 /* An authenticated peer: a member, or a joining node with a credential. */
 struct peer_identity {
-    struct admission_decision admitted; /* the credential that admitted it, and as which member */
-    struct public_key key;              /* its member key */
+    struct admission_decision admitted; /* the credential that admitted the peer, and as which member */
+    struct public_key key;              /* the peer's public key */
     struct peer_hello hello;            /* the last one received; all zero before the first */
     bool has_history;                   /* a History was received after that Hello */
     struct peer_history history;
-    const struct configuration *members; /* the last configuration that it sent; may be NULL */
-    /* What the peer has proven; startup verification rechecks it against other configurations. */
+    const struct configuration *members; /* the last configuration that the peer sent; may be NULL */
+    /* The keys and credentials that the handshake has verified. Startup verification rechecks them against the
+       configurations that other peers report. */
     const struct admission_evidence *evidence;
 };
 
@@ -46,13 +47,15 @@ enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,
     DIAL_FOUND_OTHER, /* a node that wasn't admitted, or another member */
-    /* An admitted node that doesn't know this node's key, or that can't be accepted because its member id or all guest
-       slots are taken. */
+    /* This node admitted the node at that address, but the connection failed anyway. Either that node rejected this
+       node's public key as unknown, or its member ID is already in use, or there are too many guests (connected
+       non-members). */
     DIAL_WAS_REJECTED,
     DIAL_FOUND_PEER, /* an admitted node, whose connection has since closed */
 };
 
-/* The current state of all members and guests. It is valid until the next event on any connection. */
+/* The connection state of all members, and of connected nodes that aren't members. It is valid until the next event on
+   any connection. */
 struct peer_survey {
     struct surveyed_peer {
         member_id id;

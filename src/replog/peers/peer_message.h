@@ -17,15 +17,18 @@ enum peer_message_type {
     PEER_PREVOTE_REPLY, /* rejected: the vote was denied */
     PEER_VOTE,          /* index, log_term: the last entry; transfer: vote even if there is a leader */
     PEER_VOTE_REPLY,    /* rejected: the vote was denied */
-    /* index, log_term: the entry before `entries`; commit; context: the read round. Without entries, this is a
-       heartbeat or a probe. */
+    /* index, log_term: the entry before `entries`; commit: the leader's commit index; context: the number of the
+       heartbeat round that confirms leadership for reads. Without entries, this is a heartbeat, or tests whether the
+       logs match at `index`. */
     PEER_APPEND,
-    /* index: the last durable matching entry, or the rejected index; hint_index, hint_term: where the leader should
-       probe next; context: echoed from the PEER_APPEND */
+    /* index: the last durable entry that matches the leader's log or, if `rejected` is set, the `index` of the rejected
+       PEER_APPEND; hint_index, hint_term: after a rejection, the last entry that may still match; context: echoed from
+       the PEER_APPEND */
     PEER_APPEND_REPLY,
     PEER_SNAPSHOT, /* index, log_term: the snapshot's last entry; offset, total, data: one chunk */
-    /* index: the snapshot's last entry; offset: the number of bytes received. If `rejected` is set, the leader must
-       resend from `offset`, unless `reason` is set too: then the receiver declines the snapshot. */
+    /* index: the snapshot's last entry; offset: the number of bytes received. If `rejected` is set without a
+       `reason`, the leader must resend from `offset`. If `rejected` is set with a `reason`, the follower declines
+       the snapshot. */
     PEER_SNAPSHOT_REPLY,
     PEER_TIMEOUT_NOW, /* leadership transfer: the receiver must campaign immediately */
     PEER_READ,        /* requests a read index from the leader; context: identifies the request */
@@ -33,7 +36,7 @@ enum peer_message_type {
        sender isn't the leader */
     PEER_READ_REPLY,
     /* Forwards a command to the leader. entries: the one command to propose; context: its sequence number; incarnation:
-       the sender's; requester: see the field. */
+       the sender's incarnation number; requester: the user on whose behalf the command is proposed. */
     PEER_FORWARD,
     /* context: the command's sequence number. If `rejected` is set, the command wasn't proposed, and `reason` says why.
        Otherwise the command was applied, and `commit` is the leader's commit index. */
@@ -60,14 +63,16 @@ struct peer_message {
     raft_index commit;
     bool rejected;
     bool transfer;
-    /* The sender's acknowledgment doesn't count toward any quorum (raft.h, 'Recovering'). */
+    /* The sender may have lost log entries, so its acknowledgment doesn't count toward any quorum (see 'Recovering' in
+       raft.h). */
     bool recovering;
     uint32_t reason; /* an enum error, in a rejection or a reply */
     raft_index hint_index;
     raft_term hint_term;
     uint64_t context;
     uint64_t incarnation;
-    /* The sender's apply hash after applying hash_index, to detect divergence. hash_index is 0 if there is none. */
+    /* The sender's running hash of all entries applied up to hash_index, and of their results. It is compared to detect
+       divergence. hash_index is 0 if the message carries no hash. */
     raft_index hash_index;
     uint64_t apply_hash;
     uint64_t machine[3]; /* opaque values for the state machine */

@@ -56,7 +56,8 @@ static void peers_receive_message(struct peer_connection *connection, const stru
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "message received before the handshake");
         return;
     }
-    /* Drop the message; this happens, for example, just after either side starts a new incarnation. */
+    /* Drop messages that arrive while the handshake is incomplete. That is no protocol error: it happens, for example,
+       just after either side has switched to a new incarnation number. */
     if (connection->state != HANDSHAKE_ESTABLISHED) return;
     struct peer_message message;
     if (peer_message_decode(frame, &message) != ERR_OK) {
@@ -138,7 +139,8 @@ static void peers_on_closed(void *user, enum net_close_reason reason)
 static const struct net_stream_handler stream_handler = {
     .connected = peers_on_connected, .received = peers_on_received, .closed = peers_on_closed};
 
-/* Evicts the oldest unauthenticated connection if there are too many, preferably one from `origin`. */
+/* If there are too many unauthenticated connections, closes the oldest one from the host `origin`. If that host has
+   none, closes the oldest of all. */
 static void limit_unauthenticated_peers(struct peers *peers, uint64_t origin)
 {
     struct peer_connection *connection, *oldest = NULL, *oldest_from_host = NULL;
@@ -211,7 +213,8 @@ static bool is_address_dialed(const struct peers *peers, const struct configured
     return false;
 }
 
-/* Dials the expected nodes that aren't members yet, to learn their keys. */
+/* Dials the nodes in member_config.expected_nodes that aren't members yet. This shows which public key is at each
+   address, so that those nodes can be admitted by address. */
 static void probe_expected_nodes(struct peers *peers)
 {
     const struct configuration *expected = peers->config->expected_nodes;
@@ -225,8 +228,9 @@ static void probe_expected_nodes(struct peers *peers)
 
 /* ---- the list of members ---- */
 
-/* Dials a peer, or waits for the peer to dial. A peer that was connected before is always dialed immediately: it should
-   learn of this node's new incarnation quickly, and may be in a long backoff. */
+/* Dials a peer, or waits for the peer to dial if that is its responsibility. A peer that this node was connected to
+   before is always dialed immediately. It should learn quickly that this node has restarted, and its own next attempt
+   may be far off because of backoff. */
 static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 {
     bool was_met = peer->announced.incarnation != 0;
@@ -417,7 +421,8 @@ void peers_tick(struct peers *peers, time_ns now)
         if (now >= peer_connection_deadline(connection)) {
             peer_connection_reset(connection, false);
         } else if (now >= next_status_time(connection)) {
-            /* Reevaluate periodically: join tokens expire, and a join request may have to be proposed again. */
+            /* Reevaluate a peer that isn't admitted by its own key, or isn't fully connected. Its join token may have
+               expired, or its join request may have to be proposed again. */
             if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !peer_connection_is_up(connection))
                 handshake_refresh(connection);
             if (peer_connection_is_identified(connection)) handshake_send_status(connection);

@@ -113,8 +113,8 @@ void raft_members_free(struct raft *raft)
 
 static void raft_adopt_configuration(struct raft *raft, const struct entry *entry)
 {
-    /* An entry at the committed configuration's own index is adopted too, because the committed configuration may have
-       been loaded from the Raft state file, which lacks most URLs. */
+    /* Skip entries that are older than the committed configuration. The entry at that configuration's own index isn't
+       skipped: the copy in memory may have come from the Raft state file, which lacks most URLs. */
     if (entry_type_of(entry) != ENTRY_MEMBERSHIP || entry_index(entry) < raft_committed_members(raft)->index) return;
     struct configuration *members = mem_alloc(sizeof *members);
     if (configuration_of_entry(entry, members)) {
@@ -252,8 +252,8 @@ void progress_free_inflight(struct progress *peer, raft_index acked)
 
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer)
 {
-    /* A witness gets a quarter of the window, because it has little memory, and keeps two copies of each entry until
-       the entry is durable. */
+    /* A witness may have only a quarter of inflight_bytes_max unacknowledged. It has little memory, and keeps two
+       copies of each entry until the entry is durable. */
     const struct configuration *members = raft_members(raft);
     if (peer->inflight_bytes > raft->config.inflight_bytes_max / 4 && configuration_is_witness(members, peer->id))
         return false;

@@ -7,8 +7,8 @@
 
 /* After the leader's process has crashed, a member waits at most this long before it campaigns. */
 #define QUICK_WAIT_MAX (20 * TIME_NS_PER_MS)
-/* The minimum wait between quick retries of a campaign. A member that has granted a pre-vote also waits at least this
-   long. */
+/* At startup and after a leader's crash, a failed campaign is retried quickly, but no sooner than this. A member that
+   has granted a pre-vote also waits at least this long before it campaigns itself. */
 #define QUICK_RETRY (30 * TIME_NS_PER_MS)
 #define QUICK_TRIES_MAX 10u
 
@@ -43,8 +43,8 @@ static void reset_retry_timer(struct raft *raft)
     }
 }
 
-/* Returns true if the candidate's log is at least as up-to-date as this member's, including entries that this member
-   knows it has lost (dissertation §3.6.1). */
+/* Returns true if a candidate whose last entry is (index, term) has a log at least as up-to-date as this member's
+   (dissertation §3.6.1). Entries that this member knows it has lost count as part of its log. */
 static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_term term)
 {
     raft_term last_term = raft_log_last_term(&raft->log);
@@ -61,7 +61,7 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
     return term > last_term || (term == last_term && index >= last_index);
 }
 
-/* The conditions that votes and pre-votes have in common. */
+/* Checks the conditions that a candidate must meet for both a vote and a pre-vote. */
 static enum vote_decision check_candidate(const struct raft *raft, const struct peer_message *request)
 {
     if (election_in_startup_wait(raft)) return VOTE_DENIED_JUST_STARTED;
@@ -135,8 +135,8 @@ void election_tally_votes(struct raft *raft, struct raft_effects *effects)
     }
 }
 
-/* Returns true if this member is a voter. A removed member remains one until its removal is committed, because it may
-   hold the only copy of that entry (dissertation §4.2.2). */
+/* Returns true if this member is a voter. A member that is being removed remains a voter until the removal is
+   committed, because it may hold the only copy of the entry that removes it (dissertation §4.2.2). */
 static bool election_is_voter(const struct raft *raft)
 {
     const struct configuration *newest = raft_members(raft);
@@ -144,10 +144,14 @@ static bool election_is_voter(const struct raft *raft)
     return configuration_is_voter(newest, raft->config.self);
 }
 
-/* Returns true if the cluster may be unable to elect a leader unless this learner campaigns. Suppose that a voter has
-   an entry that promotes this learner, but a later leader has overwritten that entry in the learner's log. That voter
-   may need the learner's vote, and can't get it if the learner's log is more up-to-date. The learner, however, can win
-   the votes of the other members, which are a quorum in the learner's configuration. */
+/*
+ * Returns true if this learner has been without a leader for so long that it should campaign. That resolves the
+ * following deadlock.
+ *
+ * A voter's log has an entry that promotes this learner, but a later leader has overwritten that entry in the learner's
+ * log. The voter may need the learner's vote to win, and is denied it if the learner's log is more up-to-date. The
+ * learner itself can win, because the other members are a quorum in its configuration.
+ */
 static bool learner_must_campaign(const struct raft *raft)
 {
     return raft->number < MEMBERS_MAX && raft->idle_timeouts >= LEARNER_CAMPAIGN_TIMEOUTS;
@@ -306,8 +310,9 @@ void election_peer_lost(struct raft *raft, member_id peer, bool crashed)
 
 void election_on_resume(struct raft *raft)
 {
-    /* Extend the timer only if the leader has been in contact since the last pause. Otherwise let the pre-vote find out
-       whether there is still a leader. */
+    /* This process was paused, so restart the election timer: the leader's silence meant nothing. Do so only if a
+       message from the leader has arrived since the previous pause, or repeated pauses could postpone an election
+       forever. */
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0 || raft->leader_crashed || !raft->leader_contact_since_resume)
         return;
     raft->leader_contact_since_resume = false;

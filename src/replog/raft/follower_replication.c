@@ -1,9 +1,9 @@
 /*
  * follower_replication.c - a follower appends the leader's entries, truncates a conflicting suffix of its log, and
- * acknowledges. A follower that lost entries or votes recovers here.
+ * acknowledges. This file also implements the recovery of a follower that has lost entries or votes.
  *
- * An acknowledgment is cumulative: it carries the lower of the last index known to match the leader's log and the last
- * durable index. So one acknowledgment per write is enough, and a late or duplicated one is harmless.
+ * An acknowledgment is cumulative: it carries the highest index that is both durable and known to match the leader's
+ * log. So one acknowledgment per WAL write is enough, and a late or duplicated one is harmless.
  */
 #include <inttypes.h>
 
@@ -69,16 +69,16 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
     return true;
 }
 
-/* Backpressure: returns true if too many bytes wait to be applied. New entries then aren't acknowledged, so the leader
-   stops sending. Returns false unless some of the unapplied entries are committed: otherwise, withholding
-   acknowledgments could stall commits. */
+/* Returns true if too many bytes of entries wait to be applied. The follower then stops acknowledging new entries, so
+   that the leader stops sending (backpressure). The result is false if none of the waiting entries is committed: they
+   may need this follower's acknowledgment to be committed at all. */
 static bool follower_apply_is_backlogged(const struct raft *raft)
 {
     return raft->applied < raft->commit && raft->unapplied_bytes > raft->config.unapplied_bytes_max;
 }
 
-/* Returns true if an acknowledgment is needed. An idle follower acknowledges heartbeats only often enough for
-   CheckQuorum. */
+/* Returns true if a heartbeat must be acknowledged. An idle follower skips most heartbeats, and replies only often
+   enough that the leader doesn't step down for lack of a quorum (CheckQuorum). */
 static bool follower_ack_is_needed(const struct raft *raft)
 {
     time_ns interval = raft->config.election_timeout / 3;
@@ -91,13 +91,14 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     struct raft_log *log = &raft->log;
     raft_index previous = message->index;
     if (raft->installing) {
-        /* Accept no entries, but still acknowledge, because installing a large snapshot takes longer than an election
-           timeout. */
+        /* While a snapshot is being installed, accept no entries, but still acknowledge. Installing a large snapshot
+           takes longer than an election timeout, and the leader would consider a silent follower to be down. */
         if (message->context > raft->ack_context) raft->ack_context = message->context;
         raft->ack_due = true;
         return;
     }
-    /* Entries before first_index are committed, so they match the leader's. */
+    /* Entries that were compacted away (before first_index) can't be compared. They are committed, so they match the
+       leader's anyway. */
     bool compared = previous + 1 >= log->first_index;
     if (previous > log->last_index || (compared && raft_log_term(log, previous) != message->log_term)) {
         if (previous <= raft->commit) follower_record_contradiction(raft, previous);
@@ -115,7 +116,8 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     if (verified > raft->verified) raft->verified = verified;
     raft_update_commit(raft, message->commit);
     if (message->context > raft->ack_context) raft->ack_context = message->context;
-    /* New entries are acknowledged once their write is durable. */
+    /* Acknowledge now only if the entries are already durable. Otherwise the acknowledgment is sent when their WAL
+       write completes. */
     if (message->entry_count > 0 && raft->verified <= log->durable_index) raft->ack_due = true;
     if (message->entry_count == 0 && follower_ack_is_needed(raft)) raft->ack_due = true;
     recovering_continue(raft, effects);
@@ -147,8 +149,8 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
     raft->known_last_term = uncertainty->known_last_term;
 }
 
-/* The term and vote on a stale disk may be as outdated as its log. The member continues as a new incarnation, so it
-   must receive every peer's term again. */
+/* Treats this member like one whose disk was wiped, because the term and vote on a stale (rolled-back) disk may be as
+   outdated as its log. The peers' terms must be collected again, as they are after a restart. */
 void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
 {
     PROBE(STALE_DISK_DETECTED);
@@ -167,8 +169,9 @@ static bool is_wiped(const struct raft *raft)
     return !raft->extent_known && raft->no_vote_before_term > 0;
 }
 
-/* Returns true if a wiped member still needs this peer's term, because it may have voted for the peer. A member without
-   a name has never started, and can't have been a candidate (membership_change.c). */
+/* Returns true if this member, whose disk was wiped, still needs to learn this peer's term, because it may have voted
+   for the peer. A peer without a name is exempt: it has never started, so it can't have been a candidate
+   (membership_change.c). */
 static bool recovering_needs_term(const struct raft *raft, const struct progress *peer)
 {
     return !peer->term_known && progress_is_member(peer) && raft_members(raft)->items[peer->number].node_id[0] != 0;
@@ -180,10 +183,12 @@ bool recovering_awaits(const struct raft *raft, const struct progress *peer)
 }
 
 /*
- * Finds an upper bound on the terms in which this member can have voted or acknowledged before its disk was wiped. The
- * bound is the highest term among the peers, because every candidate that this member voted for, and every leader that
- * it followed, had durably reached the term in question. A vote for itself in a later term is irrelevant, because that
- * campaign is over. Returns false until the terms of all other members are known.
+ * Finds an upper bound on the terms in which this member can have voted or acknowledged before its disk was wiped.
+ * Returns false until the terms of all other members are known.
+ *
+ * The bound is the highest term among the peers: every candidate that this member voted for, and every leader that it
+ * followed, had saved the term in question to disk. This member may have voted for itself in a later term, but that
+ * vote is harmless, because its campaign ended with the wipe.
  */
 static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
 {
@@ -203,8 +208,9 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     if (is_wiped(raft)) {
         if (!find_term_before_wipe(raft, &before_wipe)) return;
         if (before_wipe > raft->term) {
-            /* Adopt the higher term before requesting a read index. A leader with a lower term could return an index
-               that precedes an entry that this member acknowledged before the wipe. */
+            /* Adopt the highest term before requesting the read index, which is the index that this member must catch
+               up to. A leader with a lower term could return an index that is too low, and misses entries that this
+               member acknowledged before the wipe. */
             raft_become_follower(raft, before_wipe, 0, effects);
             return;
         }

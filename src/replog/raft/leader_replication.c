@@ -7,7 +7,7 @@
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
-/* Appends the entry (moved) to the leader's log. */
+/* Appends the entry to the leader's log, and takes ownership of it. */
 static void leader_append_entry(struct raft *raft, struct entry *entry)
 {
     entry_seal(entry, raft->log.last_index + 1, raft->term, raft_log_chain(&raft->log, raft->log.last_index));
@@ -127,7 +127,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
     if (event->log_read.entry_count == 0) {
         PROBE(LOG_READ_GONE);
         progress_probe(peer);
-        peer->probe_sent = true; /* don't probe before the next heartbeat */
+        peer->probe_sent = true; /* delays the next append to this peer until the next heartbeat */
         if (event->log_read.retry) return;
         /* The entries were compacted away or are corrupt, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
@@ -175,7 +175,8 @@ static void leader_finish_transfer(struct raft *raft, struct raft_effects *effec
 {
     if (raft->transfer_target == 0 || raft->transfer_sent) return;
     struct progress *peer = raft_peer(raft, raft->transfer_target);
-    /* A newer configuration may have removed the target. */
+    /* Wait until the transfer's target is connected and has the entire log. `peer` is NULL if a newer configuration has
+       removed the target. */
     if (peer == NULL || peer->match < raft->log.last_index || !peer->connected) return;
     raft->transfer_sent = true;
     struct peer_message message = raft_message_to(raft, PEER_TIMEOUT_NOW, peer->id);
@@ -268,8 +269,8 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         struct progress *peer = &raft->peers[i];
         peer->caught_up = progress_has_caught_up(raft, peer);
         peer->probe_sent = false;
-        /* Go back to probing if the appends in flight stay unacknowledged. A connection doesn't lose messages, but a
-           follower drops appends while it installs a snapshot. */
+        /* If the appends in flight stay unacknowledged, resend them, starting after the last acknowledged entry. A
+           connection doesn't lose messages, but a follower drops appends while it installs a snapshot. */
         bool stalled = peer->inflight_count > 0 && raft->now >= peer->last_advanced + 2 * raft->config.election_timeout;
         if (peer->state == PROGRESS_REPLICATE && stalled) {
             progress_probe(peer);
@@ -290,13 +291,15 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
 void leader_advance_commit(struct raft *raft)
 {
     if (raft->role != RAFT_LEADER) return;
-    raft_index match[MEMBERS_MAX + 1] = {0};       /* the extra element is a dummy for non-members */
-    match[raft->number] = raft->log.durable_index; /* contract rule 3 */
+    raft_index match[MEMBERS_MAX + 1] = {0}; /* the extra element is a dummy for non-members */
+    /* The leader counts only what is durable here (durability rule 3 in raft.h). */
+    match[raft->number] = raft->log.durable_index;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         match[raft->peers[i].number] = raft->peers[i].recovering ? 0 : raft->peers[i].match;
     }
     raft_index index = configuration_quorum_index(raft_members(raft), match);
-    /* Only entries of the current term are committed by counting (dissertation §3.6.2). */
+    /* Count replicas only to commit an entry of the current term. Entries of earlier terms are committed along with it
+       (dissertation §3.6.2). */
     if (index > raft->commit && raft_log_term(&raft->log, index) == raft->term) raft_commit_up_to(raft, index);
 }
 
@@ -314,9 +317,10 @@ static void leader_on_rejection(struct raft *raft, struct progress *peer, const 
     if (message->index <= peer->match) return; /* a late reply */
     if (peer->state == PROGRESS_SNAPSHOT) return;
     /*
-     * Every append in flight behind a lost one is rejected, and one probe resolves all of these rejections. So while
-     * probing, ignore all rejections but the probe's own. Afterward, ignore those that predate the follower's last
-     * acknowledgment. Otherwise each rejection would resend all following entries, and multiply the rejections.
+     * When one append is lost, the follower rejects every append that was sent after it. Reacting to each of these
+     * rejections would resend all following entries each time, and cause still more rejections. So ignore two kinds.
+     * While probing for the point where the logs match, ignore all rejections but that of the probe itself. At any
+     * time, ignore those that predate the follower's last acknowledgment.
      */
     if (peer->state == PROGRESS_PROBE && message->index != peer->next - 1) return;
     if (message->hint_index < peer->match) return;
@@ -324,7 +328,8 @@ static void leader_on_rejection(struct raft *raft, struct progress *peer, const 
     raft_index hint = raft_log_last_at_most(&raft->log, message->hint_index, message->hint_term);
     raft_index next = hint + 1;
     if (next > message->index) next = message->index;
-    /* Entries below first_index - 1 can't be compared. The follower then needs a snapshot (next < first_index). */
+    /* If the follower's hint is before first_index - 1, the leader no longer has that entry to compare. Setting `next`
+       below first_index causes a snapshot to be sent. */
     if (message->hint_index + 1 < raft->log.first_index) next = message->hint_index + 1;
     if (raft_log_term(&raft->log, hint) > message->hint_term) next = hint;
     if (next <= peer->match) next = peer->match + 1;
@@ -349,8 +354,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
                      "index=%" PRIu64 " last_index=%" PRIu64, message->index, raft->log.last_index);
         return;
     }
-    /* A recovering follower can't confirm a read barrier. Once it has recovered, it sends the same read round
-       (`context`) again. */
+    /* A recovering follower's reply doesn't count as confirming this leader for reads. Once the follower has recovered,
+       it acknowledges the same heartbeat round (`context`) again. */
     if (!message->recovering && message->context > peer->read_round && message->context <= raft->read_round) {
         peer->read_round = message->context;
         read_index_acked(raft, effects);
@@ -402,7 +407,8 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
         raft->last_ack_at = ACK_AT_ONCE; /* the leader will probe the new connection, and needs an immediate reply */
     if (raft->role != RAFT_LEADER) return;
     read_index_forget(raft, event->connected.peer);
-    /* Messages in flight are lost. A restarted peer may also have lost entries, so its match index is reset. */
+    /* Messages on the old connection are lost, so resume after the last acknowledged entry. A peer that has restarted
+       may also have lost entries, so forget what it had acknowledged. */
     if (restarted) peer->match = 0;
     if (peer->match > 0) peer->next = peer->match + 1;
     if (peer->next > raft->log.last_index + 1) peer->next = raft->log.last_index + 1;

@@ -1,15 +1,15 @@
 /*
  * raft.h - the Raft consensus algorithm as a pure state machine.
  *
- * raft_step consumes one event and appends to a list of effects. It makes no system call and reads no clock: the caller
- * passes the time. Random numbers come only from raft_config.seed.
+ * raft_step consumes one event and appends to a list of effects, which its caller, the *host*, executes. raft_step
+ * makes no system call and reads no clock: the host passes the time. Random numbers come only from raft_config.seed.
  *
  * Source: Ongaro's dissertation, figure 3.1 (the rules), §3.8 (timing), §3.10 (transfer), §4.2.3 (stickiness), §6.4
  * (linearizable reads), §9.6 (PreVote), §10.2 (pipelining, the leader's parallel write).
  *
  * ---- Persist before you send ----
  *
- * Code and tests cite the rules of this contract by number:
+ * Code and tests cite these rules by number, as "durability rule N" or "contract rule N":
  *
  * 1. A vote or a new term is durable before any message that reveals it is sent.
  * 2. A follower acknowledges index i only after all entries up to i are durable.
@@ -95,13 +95,14 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER 
 struct raft_config {
     member_id self;
     const struct configuration *members; /* the latest committed configuration, which includes `self`; copied */
-    bool witness;                        /* see 'A witness' */
+    bool witness;                        /* this member stores no data; see 'A witness' above */
     time_ns election_timeout; /* a follower campaigns after 1 to 1.6 times this without contact from a leader */
     time_ns heartbeat_interval;
     /* Start the first pre-vote shortly after startup, instead of after an election timeout. PreVote prevents this from
        disrupting an existing leader. */
     bool quick_start;
-    /* The longest time after startup that this member waits for contact with all peers before it votes. */
+    /* After startup, this member neither votes nor campaigns until all peers have contacted it, or until this much time
+       has passed. */
     time_ns listen_time;
     uint64_t seed;               /* for the randomized timeouts */
     uint64_t append_bytes_max;   /* record bytes per append; a single record may exceed it */
@@ -119,11 +120,12 @@ struct raft_boot {
     raft_index snapshot_index; /* the entry before the first one of the log */
     raft_term snapshot_term;
     uint32_t snapshot_chain;
-    /* For a wiped member: 1 at its first start, and the saved value at later starts. 0 for any other member. */
+    /* This member must not vote in earlier terms. After its disk was wiped, this is 1 at the first start, and the saved
+       value at later starts. 0 if the disk wasn't wiped. */
     raft_term no_vote_before_term;
 };
 
-/* The log may lack entries that this member acknowledged (see 'Recovering'). */
+/* Describes a log that may lack entries that this member has acknowledged (see 'Recovering' above). */
 struct raft_uncertainty {
     bool extent_known; /* nothing after (known_last_index, known_last_term) was ever acknowledged */
     raft_index known_last_index;
@@ -152,16 +154,16 @@ enum raft_event_type {
     RAFT_SNAPSHOT_SENT,      /* snapshot_sent: a snapshot transfer to a peer has finished or failed */
     RAFT_PEER_CONNECTED,     /* connected: messages in flight on an earlier connection are lost */
     RAFT_PEER_LOST,          /* lost: the connection to a peer has closed */
-    RAFT_TRANSFER,           /* target: transfers leadership to this member; 0 selects the most up-to-date follower */
+    RAFT_TRANSFER,           /* target: the member to transfer leadership to; 0 selects the most up-to-date follower */
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
     RAFT_STALE_DISK, /* the disk is stale: it lacks state that peers have seen, so the member is treated as wiped */
-    /* This process was paused or busy, so the silence of its peers proves nothing. The election and CheckQuorum timers
-       are extended, but not again until another message arrives from the peers. The host must send this event before
-       any events that queued up during the pause. */
+    /* This process was paused or busy, so the lack of messages doesn't mean that its peers are down. Raft restarts the
+       election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since
+       the first. The caller must send this event before any events that queued up during the pause. */
     RAFT_RESUMED,
-    RAFT_SAVE_STATE, /* forces a save, because the host has other state to persist along with term and vote */
+    RAFT_SAVE_STATE, /* forces a raft_save, because the caller has other state to save along with term and vote */
 };
 
 struct raft_event {
@@ -214,7 +216,7 @@ struct raft_write {
     raft_index commit;
     raft_term previous_term; /* of the entry before the first */
     uint32_t previous_chain;
-    struct entry **entries; /* owned by the effects, with a reference each; to move them out, set this to NULL */
+    struct entry **entries; /* one reference each, owned by raft_effects; set this to NULL to take them over */
     uint32_t entry_count;
 };
 
@@ -240,8 +242,8 @@ struct raft_read_log {
     uint64_t bytes_max;
 };
 
-/* The actions that the host must execute after raft_step. Raft grows the arrays and reuses them. raft_effects_clear
-   releases the messages and entries that the host hasn't taken over. */
+/* The actions that the caller of raft_step (the host) must execute. Raft grows the arrays and reuses them.
+   raft_effects_clear releases the messages and entries that the host hasn't taken ownership of. */
 struct raft_effects {
     struct peer_message *messages; /* to send now: everything on which they depend is durable */
     uint32_t message_count, message_capacity;
@@ -258,8 +260,8 @@ struct raft_effects {
     raft_index proposed_index;
 };
 
-/* Adds a message (moved) without waiting for term and vote to be saved. The message must not reveal a term or vote that
-   isn't durable yet. */
+/* Adds a message to send immediately, and takes ownership of its entries. Unlike Raft's own messages, it doesn't wait
+   for term and vote to be saved, so it must not reveal a term or vote that isn't durable yet. */
 void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message);
 void raft_effects_add_snapshot_peer(struct raft_effects *effects, member_id peer);
 void raft_effects_clear(struct raft_effects *effects);
@@ -298,7 +300,8 @@ struct raft_status {
     raft_index durable_index;
     raft_index first_index; /* index of the first entry that the log still has */
     bool recovering;
-    /* This member must not vote in earlier terms, because it lost its record of those votes; 0 if it lost none. */
+    /* This member must not vote in terms below this one, because it has lost the record of its votes in them. 0 if it
+       lost none. */
     raft_term no_vote_before_term;
     /* The index at which the leader's log conflicts with an entry that this member must keep; 0 if there is none. */
     raft_index contradicted_index;
@@ -312,7 +315,8 @@ struct raft_status {
 raft_term raft_current_term(const struct raft *raft);
 struct raft_status raft_status(const struct raft *raft);
 
-/* These return the effective configuration, and the latest committed one. Both are valid until the next event. */
+/* These return the latest configuration in the log, committed or not, and the latest committed one. Both are valid
+   until the next raft_step. */
 const struct configuration *raft_members(const struct raft *raft);
 const struct configuration *raft_committed_members(const struct raft *raft);
 /* Returns true if this member leads and would accept a new configuration now. */
@@ -335,18 +339,18 @@ uint32_t raft_peers(const struct raft *raft, struct raft_peer_status *out);
 /* Returns the status of one peer; its id is 0 if it isn't a member. */
 struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id);
 
-/* Returns this member's term and last entry; the incarnation isn't set. For a recovering member, these are upper bounds
-   that include what it may have lost. */
+/* Returns this member's term and last entry; the `incarnation` field isn't set. If this member is recovering, the
+   values are upper bounds that include whatever it may have lost. */
 struct incarnation_record raft_own_incarnation_record(const struct raft *raft);
-/* Returns what this member knows about a peer's current incarnation: its highest durable term, and the last entry that
-   it acknowledged to this member in that term. */
+/* Returns what this member knows about the current run (incarnation) of a peer's process: the peer's highest durable
+   term, and the last entry that the peer acknowledged to this member in that term. */
 struct incarnation_record raft_peer_incarnation_record(const struct raft *raft, member_id id);
 
 /* Returns the term of the entry at `index`, or 0 if the index is outside the log. */
 raft_term raft_term_at(const struct raft *raft, raft_index index);
 
-/* For the simulator's checkers: gets the term and chain value (replog/log/entry.h) of a cached entry, or of the one
-   just before the cache. Returns false for any other index. */
+/* For the simulator's checkers: gets the term and chained checksum (replog/log/entry.h) of an entry that is in memory,
+   or of the entry just before the first such entry. Returns false for any other index. */
 bool raft_entry_at(const struct raft *raft, raft_index index, raft_term *term, uint32_t *chain);
 
 const char *raft_role_name(enum raft_role role);

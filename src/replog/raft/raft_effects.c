@@ -1,5 +1,5 @@
-/* raft_effects.c - builds the effects for the host: saves, writes, and messages, which wait until term and vote are
-   durable. */
+/* raft_effects.c - builds the effects that Raft's caller executes: saves of term and vote, log writes, and messages. A
+   message is deferred until the current term and vote are durable. */
 #include "replog/raft/raft_internal.h"
 
 void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message)

@@ -33,7 +33,7 @@
  * durable) is in memory. Terms are run-length encoded, and known from first_index - 1 on.
  */
 
-/* Entries from first_index to the next run's first index - 1 have this term. */
+/* A run of consecutive entries with the same term. It extends from first_index up to the start of the next run. */
 struct raft_term_run {
     raft_index first_index;
     raft_term term;
@@ -45,13 +45,14 @@ struct raft_log {
     raft_index first_index;
     raft_index cache_first;
     raft_index last_index;
-    uint32_t cache_base_chain; /* chain value of the entry before cache_first */
+    uint32_t cache_base_chain; /* chained checksum (log/entry.h) of the entry before cache_first */
     uint64_t cached_bytes;
 
     struct raft_term_run *runs; /* the entries' terms, run-length encoded; the first run begins at first_index - 1 */
     size_t run_count, run_capacity;
 
-    /* Durability: one write at a time, each with its own number (contract rule 6). */
+    /* Durability. One log write is in flight at a time, and its completion is recognized by its number (durability rule
+       6 in raft.h). */
     raft_index durable_index;
     uint64_t undurable_bytes;   /* of the entries after durable_index */
     raft_index unwritten_first; /* entries from this index on aren't in any write yet */
@@ -60,34 +61,39 @@ struct raft_log {
     raft_index write_last; /* the last entry that the pending write makes durable; a truncation lowers it */
 };
 
-/* Initializes an empty log that follows the entry (index, term, chain). All three are 0 for a new cluster. */
+/* Initializes an empty log that continues after the entry with this index, term and chained checksum. All three are 0
+   for a new cluster. */
 void raft_log_init(struct raft_log *log, raft_index index, raft_term term, uint32_t chain);
 void raft_log_free(struct raft_log *log);
-/* Removes all entries, and restarts the log after (index, term, chain). The completion of a pending write is
-   ignored. */
+/* Removes all entries, and restarts the log after the entry with this index, term and chained checksum. If a log write
+   is in flight, its completion will be ignored. */
 void raft_log_reset(struct raft_log *log, raft_index index, raft_term term, uint32_t chain);
 
 /* Marks all entries as durable, because they were read from disk. */
 void raft_log_recovered(struct raft_log *log);
 
-/* Returns the term of the entry at `index`, which may be first_index - 1, or 0 outside of the log. */
+/* Returns the term of the entry at `index`. The valid range is first_index - 1 to last_index; for any other index, the
+   result is 0. */
 raft_term raft_log_term(const struct raft_log *log, raft_index index);
 static inline raft_term raft_log_last_term(const struct raft_log *log)
 {
     return raft_log_term(log, log->last_index);
 }
-/* Returns the chain value of the entry at `index`, from cache_first - 1 to last_index. */
+/* Returns the chained checksum (log/entry.h) of the entry at `index`, which must be in the range cache_first - 1 to
+   last_index. */
 uint32_t raft_log_chain(const struct raft_log *log, raft_index index);
-/* Returns the largest index that is at most `index` and whose term is at most `term`, but at least first_index - 1. */
+/* Returns the index of the last entry whose index is at most `index` and whose term is at most `term`. If there is
+   none, returns first_index - 1. */
 raft_index raft_log_last_at_most(const struct raft_log *log, raft_index index, raft_term term);
 
 /* Returns an entry in memory; borrowed. */
 struct entry *raft_log_entry(const struct raft_log *log, raft_index index);
 
-/* Returns how many entries from `first` on fit into `bytes_max`, at least one if there is one. *bytes is their size. */
+/* Returns how many entries from `first` on fit into `bytes_max`, and sets *bytes to their total size. The first entry
+   is always counted, even if it is too large. */
 uint32_t raft_log_count_that_fits(const struct raft_log *log, raft_index first, uint64_t bytes_max, uint64_t *bytes);
 
-/* Adds the next entry (moved); its index must be last_index + 1. */
+/* Appends the entry, and takes ownership of it. Its index must be last_index + 1. */
 void raft_log_append(struct raft_log *log, struct entry *entry);
 /* Removes all entries from `index` on, which must be in memory. */
 void raft_log_truncate(struct raft_log *log, raft_index index);
@@ -119,7 +125,7 @@ struct inflight {
 /* A leader's view of one follower. */
 struct progress {
     member_id id;
-    uint32_t number; /* position in the configuration, or MEMBERS_MAX for a guest */
+    uint32_t number; /* position in the configuration, or MEMBERS_MAX for a non-member */
     enum progress_state state;
     raft_index match; /* the peer's log is durable and matches the leader's up to this index */
     raft_index next;
@@ -130,19 +136,20 @@ struct progress {
     bool connected;
     time_ns connected_since; /* TIME_NS_NEVER if it isn't connected */
     bool caught_up;          /* progress_has_caught_up was true at the last heartbeat, or at some time since */
-    bool probe_sent;         /* PROBE: an append was sent; SNAPSHOT: a snapshot was requested from the host */
-    /* In PROGRESS_PROBE: the probing append carries entries, so only an acknowledgment that covers one of them
-       completes the probe. */
+    bool probe_sent; /* PROGRESS_PROBE: an append was sent; PROGRESS_SNAPSHOT: sending the snapshot was requested */
+    /* In PROGRESS_PROBE: the append that tests whether the logs match carries entries. Only an acknowledgment that
+       covers at least one of them then proves the match. */
     bool probe_has_entries;
-    bool log_read_pending;  /* the host is reading entries for the peer */
+    bool log_read_pending;  /* entries for the peer are being read from disk */
     bool recovering;        /* its acknowledgments count toward no quorum */
     bool granted, rejected; /* the peer's vote in the current campaign */
-    bool term_known;        /* the peer's term was received since startup; first_term is the first value */
+    bool term_known; /* the peer has reported its term since this member started; first_term is the first report */
     raft_term first_term;
-    struct incarnation_record incarnation_record; /* what the peer has reported in its current incarnation */
+    /* The term and last entry that the peer has reported since its last restart. */
+    struct incarnation_record incarnation_record;
     time_ns last_contact;
     time_ns last_advanced; /* when `match` last advanced, or when no appends were last in flight */
-    uint64_t read_round;   /* the last read barrier round that the peer confirmed */
+    uint64_t read_round;   /* the last heartbeat round for reads that the peer confirmed */
     struct inflight inflight[PROGRESS_INFLIGHT_MAX];
     uint32_t inflight_head, inflight_count;
     uint64_t inflight_bytes;
@@ -173,7 +180,7 @@ enum append_rejection {
     APPEND_REJECTED_TERM_MISMATCH, /* the entry that precedes the new ones has a different term in this member's log */
 };
 
-/* A pending read barrier. `from` is the follower that requested it, or 0 for this member. */
+/* A pending request for a read index (a *read barrier*). `from` is the follower that sent it, or 0 for this member. */
 struct pending_read {
     member_id from;
     uint64_t context;
@@ -219,11 +226,11 @@ struct raft {
     time_ns election_deadline;
     time_ns leader_contact;           /* time of the last message from a leader; 0 if there was none */
     bool leader_contact_since_resume; /* a leader's message has arrived since the last RAFT_RESUMED */
-    bool leader_crashed;              /* the leader's connection was reset, or there is no leader yet: campaign soon */
+    bool leader_crashed; /* campaign soon: the leader's connection was reset, or this member has just started */
     uint32_t quick_tries;
     uint32_t idle_timeouts; /* consecutive election timeouts in which this member couldn't campaign */
     bool transfer_campaign;
-    bool is_ahead;      /* this witness saw a candidate whose log is behind its own, and no leader since */
+    bool is_ahead;      /* this witness denied a candidate with an older log, and has had no leader since */
     bool must_not_lead; /* this member must not lead, after RAFT_STEP_DOWN */
 
     /* Follower. */
@@ -244,11 +251,12 @@ struct raft {
     struct configuration **configurations;
     uint32_t configuration_count, configuration_capacity;
     uint64_t members_version;
-    /* The last log index at the start of the current and of the previous catch-up round (dissertation §4.2.1). */
+    /* The last log index at the start of the current catch-up round, and at the start of the previous one. A round
+       lasts one election timeout, and is used to decide whether a learner has caught up (dissertation §4.2.1). */
     raft_index round_index, previous_round_index;
     time_ns round_ends;
     time_ns heartbeat_deadline;
-    time_ns quorum_deadline;     /* CheckQuorum */
+    time_ns quorum_deadline;     /* when the leader next checks that it still has a quorum (CheckQuorum) */
     time_ns quorum_postponed_at; /* when RAFT_RESUMED last postponed CheckQuorum */
     raft_index term_first_index; /* index of this leader's first entry */
     member_id transfer_target;
@@ -257,11 +265,13 @@ struct raft {
     bool transfer_sent;
 
     /* Read barriers. */
-    struct pending_read *reads; /* the first `round_reads` are in the running round, the others wait for the next one */
+    /* The first `round_reads` belong to the heartbeat round in flight; the others wait for the next. */
+    struct pending_read *reads;
     uint32_t read_count, read_capacity;
     uint32_t round_reads;
     uint64_t read_round;
-    /* When a heartbeat round that went to only a quorum is resent to all members; else TIME_NS_NEVER. */
+    /* If the heartbeat round in flight was sent to only a quorum of the members: when to resend it to all of them.
+       Otherwise TIME_NS_NEVER. */
     time_ns round_deadline;
     /* Read barriers that this follower has sent to the leader; only `context` is used. */
     struct pending_read *forwarded;
@@ -274,7 +284,8 @@ struct raft {
 /* A value for last_ack_at that forces an acknowledgment of the next heartbeat. */
 #define ACK_AT_ONCE (-TIME_NS_NEVER / 2)
 
-/* The context of the read barrier that Raft itself requests to end this member's recovery. */
+/* The `context` of the read index request that Raft makes for itself while this member is recovering. Recovery ends
+   when the log reaches that index. */
 #define READ_CONTEXT_RECOVERY UINT64_MAX
 
 static inline time_ns raft_random_time(struct raft *raft, time_ns low, time_ns high)
@@ -282,7 +293,8 @@ static inline time_ns raft_random_time(struct raft *raft, time_ns low, time_ns h
     return (time_ns)random_between(&raft->random, (uint64_t)low, (uint64_t)high);
 }
 
-/* Returns the last entry that this member may acknowledge (contract rule 2). */
+/* Returns the last index that this member may acknowledge: the entries up to it match the leader's, and are durable
+   (durability rule 2 in raft.h). */
 static inline raft_index raft_acknowledged(const struct raft *raft)
 {
     return raft->verified < raft->log.durable_index ? raft->verified : raft->log.durable_index;
@@ -294,16 +306,18 @@ void effects_add_log_read(struct raft_effects *effects, const struct raft_read_l
 bool raft_state_durable(const struct raft *raft);
 void raft_set_vote(struct raft *raft, raft_term term, member_id vote);
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to);
-/* Sends the message (moved) once term and vote are durable (contract rule 1). */
+/* Sends the message once the current term and vote are durable (durability rule 1 in raft.h). Takes ownership of its
+   entries. */
 void raft_send(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
-/* Drops vote replies to the peer that are still waiting for a save. Called when the peer has a new incarnation: if its
-   disk was wiped or rolled back, it may campaign again in the same term with a different log. */
+/* Drops this member's vote replies to `peer` that are still waiting for the vote to be saved. Called when the peer
+   reconnects with a new incarnation number. If its disk was wiped or rolled back, it may campaign again in the same
+   term with a different log, and must not receive a vote meant for the old log. */
 void raft_forget_votes(struct raft *raft, member_id peer);
 /* Saves term and vote if they have changed. */
 void raft_issue_save(struct raft *raft, struct raft_effects *effects);
 /* Sends the messages that waited for this save. */
 void raft_state_saved(struct raft *raft, uint64_t number, struct raft_effects *effects);
-/* Issues a write for the entries that aren't part of one yet, unless a write is in flight. */
+/* Requests a WAL write of the entries that weren't passed to the WAL yet. Does nothing while a write is in flight. */
 void raft_issue_write(struct raft *raft, struct raft_effects *effects);
 
 /* ---- effective_configuration.c ---- */
@@ -312,15 +326,16 @@ static inline bool progress_is_member(const struct progress *peer)
     return peer->number < MEMBERS_MAX;
 }
 struct progress *raft_peer(struct raft *raft, member_id id);
-/* Resets the peer's replication progress, to start probing at the end of the log. */
+/* Resets the peer's replication progress. The leader then searches for the last matching entry, starting at the end of
+   its log. */
 void progress_begin(const struct raft *raft, struct progress *peer);
 void progress_probe(struct progress *peer);
 /* Returns true if the leader replicates to this peer: the peer is a member, or was removed but hasn't yet been told
    that its removal is committed. */
 bool progress_is_served(const struct progress *peer);
 /* Returns true if the peer's log is close enough to the leader's for a promotion. Under load every member lags a
-   little, so the peer needs only the entries from before the previous catch-up round. Replicating the rest takes about
-   as long as an election (dissertation §4.2.1). */
+   little, so the peer needs only the entries that the leader had one to two election timeouts ago
+   (previous_round_index). Replicating the rest takes about as long as an election (dissertation §4.2.1). */
 bool progress_has_caught_up(const struct raft *raft, const struct progress *peer);
 /* Returns true if more entries may be sent before the peer acknowledges the last ones. */
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer);
@@ -329,7 +344,8 @@ void progress_free_inflight(struct progress *peer, raft_index acked);
 void progress_clear_inflight(struct progress *peer);
 /* Records the commit index that the follower will know once it has received the entries up to `last_index`. */
 void progress_record_sent_commit(const struct raft *raft, struct progress *peer, raft_index last_index);
-/* Copies the follower's last acknowledged entry into its incarnation record, which outlives this leadership. */
+/* Copies the follower's last acknowledged entry into peer->incarnation_record. Unlike peer->match, that record stays
+   valid after this member steps down. */
 void progress_record_acknowledged(const struct raft *raft, struct progress *peer);
 
 /* Adds a record for a guest: a peer that isn't in the configuration. Returns NULL if all slots are in use. */
@@ -338,20 +354,21 @@ void raft_members_init(struct raft *raft, const struct configuration *members);
 void raft_members_free(struct raft *raft);
 /* Drops the configurations of the entries from `index` on. */
 void raft_members_truncate(struct raft *raft, raft_index index);
-/* Appends the entry (moved) to the log. */
+/* Appends the entry to the log, and takes ownership of it. */
 void raft_append(struct raft *raft, struct entry *entry);
 /* Removes the entries from `index` on. */
 void raft_truncate(struct raft *raft, raft_index index);
 /* Advances the commit index, and the committed configuration with it. */
 void raft_commit_up_to(struct raft *raft, raft_index index);
-/* On a follower, advances the commit index to the leader's, as far as the logs are known to match. */
+/* On a follower, advances the commit index to `commit`, the leader's commit index, but not beyond the last entry that
+   is known to match the leader's log. */
 void raft_update_commit(struct raft *raft, raft_index commit);
 /* Adopts a configuration as committed, even if its entry isn't in this log yet. */
 void raft_learn_members(struct raft *raft, const struct configuration *members);
 
 /* ---- read_index.c ---- */
-/* Sends a heartbeat to the members in `to`. MEMBERS_ALL includes removed members that don't know of their removal
-   yet. */
+/* Sends a heartbeat to the members in `to`. If `to` is MEMBERS_ALL, also sends one to each removed member that hasn't
+   been told yet that its removal is committed. */
 void heartbeat_send_all(struct raft *raft, member_set to, struct raft_effects *effects);
 void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_round, struct raft_effects *effects);
 void read_index_request(struct raft *raft, member_id from, uint64_t context, struct raft_effects *effects);
@@ -360,10 +377,11 @@ void read_index_acked(struct raft *raft, struct raft_effects *effects);
 void read_index_tick(struct raft *raft, struct raft_effects *effects);
 /* Returns false if the reply shows that its sender is no longer the leader. */
 bool read_index_on_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
-/* Fails all pending read barriers, because this member has lost its leadership, or its contact with the leader. */
+/* Fails all pending requests for a read index. Called when this member has lost its leadership, or its contact with the
+   leader. */
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects);
-/* Drops the read barriers that the peer `from` requested over an earlier connection, because the peer may reuse their
-   `context` values. */
+/* Drops the read index requests that the peer `from` sent over an earlier connection. The peer may reuse their
+   `context` values, and would then mistake an old reply for a new one. */
 void read_index_forget(struct raft *raft, member_id from);
 /* Drops the record of a read that was forwarded to the leader. */
 void read_index_forget_forwarded(struct raft *raft, uint64_t context);
@@ -378,8 +396,8 @@ void election_reset_timer(struct raft *raft);
 bool election_is_sticky(const struct raft *raft);
 /* Becomes a follower of `leader` (0 if unknown) in `term`, which must not be lower than the current term. */
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects);
-/* Records a term that the peer has reported, and so has durably reached. The first report since this member started is
-   also kept as first_term. */
+/* Records a term that the peer has reported. A peer reports only terms that it has saved to disk. The first term that
+   it reports after this member has started is also kept as progress.first_term. */
 void raft_record_peer_term(struct raft *raft, member_id id, raft_term term);
 /* Returns true, and logs an error, if the term is higher than elections can have reached (TERM_LEAP_MAX). */
 bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term term);
@@ -391,7 +409,8 @@ bool raft_handle_term(struct raft *raft, const struct peer_message *message, str
 bool raft_accept_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 
 /* ---- follower_replication.c ---- */
-/* Advances this member's recovery: requests a read index, and finishes once the log is durable up to it. */
+/* Advances this member's recovery from lost entries: requests a read index from the leader, and ends the recovery once
+   the local log is durable up to that index. */
 void recovering_continue(struct raft *raft, struct raft_effects *effects);
 /* Returns true if this member was wiped and needs the peer's term before it can finish recovering. */
 bool recovering_awaits(const struct raft *raft, const struct progress *peer);
@@ -422,7 +441,8 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 void election_start_timer(struct raft *raft);
 void election_tick(struct raft *raft, struct raft_effects *effects);
 void election_campaign(struct raft *raft, bool transfer, struct raft_effects *effects);
-/* Becomes leader if this member is elected. Its own vote counts once it is durable. */
+/* Becomes the leader if a quorum has voted for this member. Waits until this member's vote for itself is saved to
+   disk. */
 void election_tally_votes(struct raft *raft, struct raft_effects *effects);
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void election_on_prevote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);

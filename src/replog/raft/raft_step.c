@@ -1,8 +1,8 @@
 /* raft_step.c - starts Raft, dispatches its events, and reports its status. */
 #include "replog/raft/raft_internal.h"
 
-/* A follower uses only this fraction (1/n) of the cache budget, because its cache is useful only if it becomes
-   leader. */
+/* A follower caches at most cache_bytes_max divided by this number, because its cached entries are useful only if it
+   becomes the leader. */
 #define FOLLOWERS_CACHE_PART 8u
 
 const char *raft_role_name(enum raft_role role)
@@ -11,8 +11,8 @@ const char *raft_role_name(enum raft_role role)
     return names[role];
 }
 
-/* Raises the term to that of a recovered entry. The member may have crashed before saving the term, or lost its state
-   file. */
+/* Raises the current term to `term`, the term of an entry found on disk at startup. The saved term can be lower if the
+   member crashed before saving it, or lost its Raft state file. */
 static void recover_term(struct raft *raft, raft_term term)
 {
     if (term <= raft->term) return;
@@ -112,7 +112,8 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
         break;
     case PEER_READ_REPLY:
         if (!read_index_on_reply(raft, message, effects)) {
-            /* The leader has stepped down. Forget it, because a retry of the read would be rejected too. */
+            /* The reply shows that its sender is no longer the leader. Clear raft->leader, or the read would be retried
+               with the same member and rejected again. */
             raft_become_follower(raft, raft->term, 0, effects);
         } else if (message->context == READ_CONTEXT_RECOVERY && raft->recovery_read_index != 0) {
             recovering_continue(raft, effects);
@@ -125,7 +126,7 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
         }
         break;
     default:
-        break; /* the host handles snapshot replies and forwarding */
+        break; /* snapshot replies and forwarded commands are handled outside of Raft */
     }
 }
 
@@ -163,8 +164,8 @@ static void raft_on_applied(struct raft *raft, raft_index index)
     evict_entries(raft);
 }
 
-/* If the peer is the leader, fails the read barriers that were sent to it, because they may be lost with the
-   connection. */
+/* If `peer` is the leader, fails the read index requests that this member sent to it, because they may have been lost
+   with the connection. */
 static void raft_fail_forwarded_reads(struct raft *raft, member_id peer, struct raft_effects *effects)
 {
     if (peer != raft->leader) return;
@@ -199,8 +200,8 @@ static void raft_on_peer_lost(struct raft *raft, const struct raft_event *event,
 static void raft_on_installed(struct raft *raft, const struct raft_event *event)
 {
     CHECK(event->installed.index > raft->commit);
-    /* If the log contained the snapshot's last entry, the reset would discard later entries that may have been
-       acknowledged. */
+    /* A snapshot must not be installed if the log already has the snapshot's last entry. Resetting the log would then
+       discard the entries after it, which this member may have acknowledged. */
     bool in_log = raft_log_term(&raft->log, event->installed.index) == event->installed.term;
     CHECK(!in_log);
     raft->installing = false;
@@ -210,7 +211,8 @@ static void raft_on_installed(struct raft *raft, const struct raft_event *event)
     raft_commit_up_to(raft, event->installed.index);
     raft->applied = event->installed.index;
     raft->unapplied_bytes = 0;
-    /* The snapshot came from a leader, so every later leader's log contains it. */
+    /* The log now matches that of whichever member leads, up to the snapshot's index: the snapshot came from a leader
+       and covers only committed entries. */
     raft->verified = raft->leader != 0 ? event->installed.index : 0;
     raft->ack_due = true;
 }
@@ -302,7 +304,8 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         raft->state_dirty = true;
         break;
     }
-    /* RAFT_APPLIED also occurs during replay, when the host can't execute a save yet. */
+    /* Issue no save until some event other than RAFT_APPLIED has occurred. RAFT_APPLIED also occurs while the log is
+       replayed at startup, when the caller can't execute a save yet. */
     raft->begun |= event->type != RAFT_APPLIED;
     if (raft->begun) raft_issue_save(raft, effects);
 }

@@ -1,15 +1,16 @@
 /*
  * read_index.c - linearizable reads without log entries (dissertation §6.4).
  *
- * The leader uses its commit index as the read index of all reads that arrived since the last round began. It then
- * confirms with a round of heartbeats that it is still the leader. Only one round is in flight at a time. A round never
- * confirms a read that arrived after it began.
+ * The leader takes its commit index as the *read index* of all waiting reads. It then confirms with a *round* of
+ * heartbeats that it is still the leader. Only one round is in flight at a time. A read that arrives during a round
+ * waits for the next one.
  */
 #include "replog/raft/raft_internal.h"
 
 #include "base/probe.h"
 
-/* How long a heartbeat round for reads waits for the chosen quorum before it is sent to all members. */
+/* A heartbeat round for reads is first sent to just enough members for a quorum. If they haven't all replied after this
+   delay, it is sent to all members. */
 #define ROUND_WIDEN_DELAY (2 * TIME_NS_PER_MS)
 
 static void pending_read_push(struct pending_read **array, uint32_t *count, uint32_t *capacity,
@@ -59,9 +60,9 @@ void read_index_request(struct raft *raft, member_id from, uint64_t context, str
 }
 
 /*
- * Begins a heartbeat round. If possible, it goes only to a quorum of the members that confirmed the last round, because
- * a reply costs a follower more than a read costs the leader. If they don't reply in time, read_index_tick sends the
- * heartbeats to all members.
+ * Begins a round of heartbeats that confirms this member's leadership for reads. Replying costs a follower more than a
+ * read costs the leader, so the heartbeats go to as few members as possible: a quorum chosen from those that replied to
+ * the last round. If they don't reply in time, read_index_tick sends the heartbeats to all members.
  */
 static void read_index_begin_round(struct raft *raft, struct raft_effects *effects)
 {
@@ -79,8 +80,8 @@ static void read_index_begin_round(struct raft *raft, struct raft_effects *effec
 
 void read_index_flush(struct raft *raft, struct raft_effects *effects)
 {
-    /* Recheck the current round. The other members may have been removed since it began, in which case no reply will
-       come. */
+    /* Check whether the heartbeat round in flight is already confirmed. If the other members were removed since it
+       began, no reply will arrive to trigger that check. */
     read_index_acked(raft, effects);
     if (raft->role != RAFT_LEADER || raft->round_reads > 0 || raft->read_count == 0) return;
     if (raft->commit < raft->term_first_index) {
@@ -133,8 +134,8 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
         raft_update_commit(raft, message->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
             raft->recovery_read_requested = false;
-            /* A recovery_read_index of 0 means "none". The leader's index is never 0, because a leader replies only
-               after it has committed an entry. */
+            /* This can't be confused with 0, which means that no index was received: a leader replies only after it has
+               committed an entry, so message->index is at least 1. */
             raft->recovery_read_index = message->index;
             return true;
         }
@@ -183,7 +184,8 @@ void read_index_forget_forwarded(struct raft *raft, uint64_t context)
 void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_round, struct raft_effects *effects)
 {
     struct peer_message message = raft_message_to(raft, PEER_APPEND, peer->id);
-    /* The follower is known to have this entry, so it never rejects the heartbeat. */
+    /* Refer to an entry that the follower has acknowledged, or to index 0 if that entry was compacted away. Either way,
+       the follower never rejects the heartbeat. */
     message.index = peer->match + 1 < raft->log.first_index ? 0 : peer->match;
     message.log_term = message.index == 0 ? 0 : raft_log_term(&raft->log, message.index);
     message.commit = raft->commit;

@@ -24,8 +24,8 @@ bool election_is_sticky(const struct raft *raft)
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects)
 {
     CHECK(term >= raft->term);
-    /* A new term resets the follower's state even if the leader is the same, because that member may have truncated its
-       log since it last led. */
+    /* In a new term, reset the follower's state below even if the same member leads again. That member may have
+       truncated its log since it last led, so entries that matched then may not match now. */
     bool new_term = term > raft->term;
     if (raft->role == RAFT_LEADER) {
         for (uint32_t i = 0; i < raft->peer_count; i++) progress_record_acknowledged(raft, &raft->peers[i]);
@@ -40,7 +40,8 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
                 logger_info(raft->logger, "stepped down", "term=%" PRIu64 " leader=none", term);
             }
         }
-        /* A candidate that lost keeps its short timer, so that it retries soon. */
+        /* Reset the election timer, unless this member is a candidate that lost and knows no leader. Such a candidate
+           keeps its short timer, so that it retries soon. */
         if (raft->role == RAFT_LEADER || leader != 0) election_reset_timer(raft);
         effects->role_changed = true;
     }
@@ -125,8 +126,9 @@ static void reject_old_term(struct raft *raft, const struct peer_message *messag
 }
 
 /*
- * The largest accepted increase of the term. Elections raise terms one at a time, so no correct member is further
- * ahead. Without a limit, a single message could exhaust the range of terms and prevent all future elections.
+ * The most by which a message's term may exceed this member's. Elections raise terms one at a time, so no correct
+ * member is ever this far ahead. Without a limit, a single message could exhaust the range of terms and prevent all
+ * future elections.
  */
 #define TERM_LEAP_MAX ((raft_term)1 << 40)
 

@@ -8,7 +8,7 @@ fuzz_targets = {
     'backup_report': [api_dep],
     'certificate': [os_dep, codec_dep],
     'client': [sim_dep, cli_dep, nghttp2],
-    'credentials': [api_dep],
+    'credentials': [server_dep],
     'etcd_db': [etcd_files_dep],
     'etcd_wal': [etcd_files_dep],
     'http1': [http_dep],

@@ -23,6 +23,7 @@ class Arm64Test(e2e.TestCase):
     def test_units(self):
         tests = {each["name"]: each for each in json.loads(e2e.run("meson", "introspect", "--tests", BUILD)) if "coracle:unit" in each["suite"]}
         del tests["unit/os/process"]  # qemu-user doesn't support PR_SET_CHILD_SUBREAPER, which this test needs to reap orphans
+        del tests["unit/os/growth_limit"]  # qemu-user reports success for setrlimit(RLIMIT_DATA), but ignores it
         e2e.run(dist.REPOSITORY / "tools/static.sh", "arm64", *(os.path.relpath(each["cmd"][0], BUILD) for each in tests.values()))
         done = subprocess.run(["meson", "test", "-C", BUILD, "--no-rebuild", "--print-errorlogs", *tests], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)

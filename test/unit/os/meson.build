@@ -6,6 +6,7 @@ os_tests = [
     'disk_queue',
     'dns_srv',
     'jwt_signature',
+    'growth_limit',
     'limits',
     'log_output',
     'loop',

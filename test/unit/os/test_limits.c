@@ -7,10 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -220,27 +218,6 @@ static void page_cache_counts_as_free_in_the_tightest_group(void **state)
     assert_int_equal(os_cgroup_free_memory_at(membership, directory), 1320);
 }
 
-static bool can_map(size_t size_bytes)
-{
-    return mmap(NULL, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED;
-}
-
-static void a_process_cannot_grow_beyond_its_limit(void **state)
-{
-    (void)state;
-    pid_t child = fork();
-    if (child == 0) {
-        int fd = memfd_create("file", 0);
-        bool is_limited = os_limit_growth(64u << 20, 1000) && os_free_memory().process_free_bytes <= 65u << 20;
-        bool limits_memory = can_map(32u << 20) && !can_map(48u << 20);
-        bool limits_files = pwrite(fd, "x", 1, 999) == 1 && pwrite(fd, "x", 1, 1000) < 0;
-        _exit((is_limited ? 0 : 1) + (limits_memory ? 0 : 2) + (limits_files ? 0 : 4));
-    }
-    int status = -1;
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -251,7 +228,6 @@ int main(void)
         cmocka_unit_test(invalid_files_mean_no_limit),
         cmocka_unit_test(the_group_with_the_least_headroom_limits_threads),
         cmocka_unit_test(page_cache_counts_as_free_in_the_tightest_group),
-        cmocka_unit_test(a_process_cannot_grow_beyond_its_limit),
         cmocka_unit_test(open_files_limit_is_raised_to_the_hard_one),
         cmocka_unit_test(usage_follows_what_the_process_does),
     };

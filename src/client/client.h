@@ -75,7 +75,8 @@ struct client_request {
        the message passed to client_send becomes the body, and the body of a successful response is delivered as a
        single message. */
     const char *method;
-    const char *path; /* static for gRPC ("/etcdserverpb.KV/Put"); copied for a REST request */
+    /* For gRPC, must be a static string, such as "/etcdserverpb.KV/Put". For REST, the client copies it. */
+    const char *path;
     const struct client_handler *handler;
     void *user;
     time_ns timeout; /* for the whole call, retries included; above 0; TIME_NS_NEVER if there is none */

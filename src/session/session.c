@@ -448,7 +448,8 @@ const char *session_call_rest(struct session *session, const char *method, const
     if (wait_for_response(session, &request, bytes_of_string(body))) {
         return buffer_string(&session->response);
     }
-    session->explained = session->error != ERR_TIMEOUT; /* the node's message is more specific than the standard text */
+    /* Except after a timeout, report the node's own message instead of the generic error_text(). */
+    session->explained = session->error != ERR_TIMEOUT;
     explain_session_rejection(session, ETCD_METHOD_COUNT, NULL);
     return NULL;
 }

@@ -208,7 +208,7 @@ struct store_loader {
     struct store *store;
     store_revision revision;
     store_revision compacted_revision;
-    struct store_record *last; /* the record of the previous item, which is its key's oldest version so far; or NULL */
+    struct store_record *last; /* The last record loaded, or NULL. A key's versions are loaded newest first. */
     uint64_t slots;            /* number of loaded records that need a history slot */
     bool failed;
 };

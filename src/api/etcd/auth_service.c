@@ -117,8 +117,8 @@ static enum api_wait begin_change(struct etcd_call *call)
     return API_HASH_PASSWORD;
 }
 
-/* The values of call->number in a call that changes users or roles. CHANGES_USERS: the change is in progress.
-   CONFIRMS_CALLER: the caller was denied, and will be authorized again after a read barrier. */
+/* The phase of a call that changes users or roles, stored in call->number. CHANGES_USERS: the change is in progress.
+   CONFIRMS_CALLER: the permission check failed, possibly on stale data, and is repeated after a read barrier. */
 enum { CHANGES_USERS, CONFIRMS_CALLER };
 
 static enum error check_change(const struct etcd_call *call, bool finally)

@@ -515,8 +515,8 @@ static void write_change_file(struct archiver *archiver)
         return;
     }
     if (error != ERR_OK && error != ERR_EXISTS) {
-        /* On a new kind of storage error, schedule the maintenance job now. The job may free space, and its audit shows
-           whether the archive can still be read. */
+        /* If the storage error differs from the previous one, run the maintenance job now: it may free space, and it
+           checks that the archive is still readable. */
         if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
         archiver_record_target_failure(archiver, "can't write a change file; retrying", error);
         return;

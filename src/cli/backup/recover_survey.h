@@ -69,8 +69,8 @@ void survey_read_files(struct survey *survey, const struct config *config);
 /* Queries the endpoints, and then the other members. `listed`, which may be empty, supplies missing client addresses.
    If the connection flags are invalid, prints the error and returns false. */
 bool survey_query(struct survey *survey, const struct remote_options *options, const struct configuration *listed);
-/* Sets is_wiped for members whose nodes were found only without data or in another cluster. Call it after all reads and
-   queries. */
+/* Sets is_wiped for each member whose data wasn't found, and whose node is now empty or in another cluster. Call it
+   after all reads and queries. */
 void survey_mark_wiped(struct survey *survey);
 /* Returns the sighting of the member at this index of `members`. It is blank if the member wasn't found. */
 struct sighting *survey_member(struct survey *survey, uint32_t position);

@@ -89,8 +89,9 @@ static bool is_found_at(const struct admission_rules *rules, const struct admiss
 }
 
 /* Returns true if the member has no public key yet, and the first key found at its address is to be trusted (trust on
-   first use). This applies under every admission policy. Exception: if there is a cluster secret, a member that was
-   restored from a backup must prove that it knows the secret. Such a member has a name but no key. */
+   first use). This applies under every admission policy. Exception: if there is a cluster secret, returns false for a
+   member that was restored from a backup, which is recognized by having a name but no key. That member must prove that
+   it knows the secret. */
 static bool awaits_first_key(const struct admission_rules *rules, const struct configured_member *entry)
 {
     if (!rules->has_log || !public_key_is_none(&entry->key)) return false;

@@ -134,8 +134,8 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
         raft_update_commit(raft, message->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
             raft->recovery_read_requested = false;
-            /* This can't be confused with 0, which means that no index was received: a leader replies only after it has
-               committed an entry, so message->index is at least 1. */
+            /* A recovery_read_index of 0 means "no reply yet". A reply's index is at least 1, because a leader replies
+               only after it has committed an entry. */
             raft->recovery_read_index = message->index;
             return true;
         }

@@ -57,7 +57,7 @@ struct cluster_state {
     struct backup_status backups;
 };
 
-void diagnostics_evaluate(const struct cluster_state *state, struct diagnostics *out);
+void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostics *out);
 
 /* Returns "note", "warning" or "bad". */
 const char *diagnostic_level_name(enum diagnostic_level level);

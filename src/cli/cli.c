@@ -80,23 +80,23 @@ enum cli_exit cli_exit_of(enum error error)
     }
 }
 
-int cli_print_failure(bool json, enum error failure, const char *where, const char *message)
+int cli_print_failure(bool json, enum error error, const char *where, const char *message)
 {
-    const char *code = error_code(failure);
+    const char *code = error_code(error);
     if (!json) {
         if (where != NULL) {
             cli_fail(CLI_FAILED, "%s (%s, %s)", message, code, where);
         } else {
             cli_fail(CLI_FAILED, "%s", message);
         }
-        return cli_exit_of(failure);
+        return cli_exit_of(error);
     }
     struct buffer out = {0};
     json_append_format(&out, "{'error': {'code': %s, 'message': %s", code, message);
     if (where != NULL) json_append_format(&out, ", 'endpoint': %s", where);
     buffer_append_string(&out, "}}\n");
     cli_print_and_free(&out);
-    return cli_exit_of(failure);
+    return cli_exit_of(error);
 }
 
 int cli_fail_with(bool json, enum error error, const char *format, ...)

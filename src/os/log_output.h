@@ -42,6 +42,6 @@ struct os_logger_options {
 struct logger *os_logger_new(const struct os_logger_options *options);
 
 /* Logs the pending repeat counts, if that is possible without blocking, and frees the logger. */
-void os_logger_free(struct logger *logger);
+void os_logger_free(struct logger *base);
 
 #endif

@@ -56,7 +56,7 @@ void os_loop_free(struct os_loop *loop);
 struct os_signal;
 struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*arrived)(void *user, int signal_number),
                                 void *user);
-void os_signal_free(struct os_signal *heard);
+void os_signal_free(struct os_signal *watcher);
 
 /* For the other parts of src/os: */
 

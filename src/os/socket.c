@@ -419,7 +419,7 @@ static enum error listen_failed(const char *host, uint16_t port, const char *cau
     return error_format(text, error, "listen on %s port %u: %s", host, port, cause);
 }
 
-enum error listener_open(struct listeners *all, const char *host, uint16_t port, uint32_t reserved_fds,
+enum error listener_open(struct listeners *listeners, const char *host, uint16_t port, uint32_t reserved_fds,
                          listener_accepted *accepted, void *user, struct listener **out,
                          char text[static ERROR_TEXT_BYTES])
 {
@@ -443,7 +443,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     }
 
     struct listener *listener = mem_alloc_zero(sizeof *listener);
-    status = uv_poll_init(os_loop_uv(all->loop), &listener->poll, fd);
+    status = uv_poll_init(os_loop_uv(listeners->loop), &listener->poll, fd);
     if (status != 0) {
         close(fd);
         mem_free(listener);
@@ -452,7 +452,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     struct sockaddr_storage own = {0};
     socklen_t own_size = sizeof own;
     CHECK(getsockname(fd, (struct sockaddr *)&own, &own_size) == 0);
-    listener->all = all;
+    listener->all = listeners;
     listener->accepted = accepted;
     listener->user = user;
     listener->fd = fd;
@@ -460,9 +460,9 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     listener->port = os_address_port(&own);
     listener->address = own;
     listener->poll.data = listener;
-    LIST_INSERT_HEAD(&all->open, listener, in_all);
-    all->references++;
-    if (!all->paused) poll_listener(listener, true);
+    LIST_INSERT_HEAD(&listeners->open, listener, in_all);
+    listeners->references++;
+    if (!listeners->paused) poll_listener(listener, true);
     *out = listener;
     return ERR_OK;
 }
@@ -508,9 +508,9 @@ static void listeners_timer_closed(uv_handle_t *handle)
     listeners_unref(handle->data);
 }
 
-void listeners_free(struct listeners *all)
+void listeners_free(struct listeners *listeners)
 {
-    CHECK(LIST_EMPTY(&all->open));
-    uv_close((uv_handle_t *)&all->timer, listeners_timer_closed);
-    listeners_unref(all);
+    CHECK(LIST_EMPTY(&listeners->open));
+    uv_close((uv_handle_t *)&listeners->timer, listeners_timer_closed);
+    listeners_unref(listeners);
 }

@@ -46,7 +46,7 @@ void os_tls_prepare(void);
 
 /* Loads the files. If they are invalid or inconsistent, returns NULL and writes the file and a remedy to `text`. The
    logger is borrowed. */
-struct os_tls *os_tls_new(const struct os_tls_settings *settings, struct logger *logger,
+struct os_tls *os_tls_new(const struct os_tls_settings *given, struct logger *logger,
                           char text[static ERROR_TEXT_BYTES]);
 /* First free the networks that use this TLS configuration. */
 void os_tls_free(struct os_tls *tls);

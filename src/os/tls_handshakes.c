@@ -440,30 +440,30 @@ static int evict_if_full(struct handshakes *all, int fd)
 
 /* ---- interface ---- */
 
-struct tls_handshake *handshakes_begin(struct handshakes *all, int fd, const char *host, const char *peer,
+struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, const char *host, const char *peer,
                                        handshake_done *done, void *user)
 {
-    CHECK(all->accepts == (host == NULL));
-    if (all->accepts) fd = evict_if_full(all, fd);
-    struct os_connection connection = all->security->secure(all->security, fd, host);
+    CHECK(handshakes->accepts == (host == NULL));
+    if (handshakes->accepts) fd = evict_if_full(handshakes, fd);
+    struct os_connection connection = handshakes->security->secure(handshakes->security, fd, host);
     struct tls_handshake *handshake = mem_alloc_zero(sizeof *handshake);
-    handshake->all = all;
+    handshake->all = handshakes;
     handshake->connection = connection;
     handshake->done = done;
     handshake->user = user;
-    handshake->deadline_ms = uv_now(all->timer.loop) + HANDSHAKE_MS;
+    handshake->deadline_ms = uv_now(handshakes->timer.loop) + HANDSHAKE_MS;
     handshake->poll.data = handshake;
     snprintf(handshake->peer, sizeof handshake->peer, "%s", peer);
-    if (uv_poll_init(os_loop_uv(all->loop), &handshake->poll, connection.fd) != 0) {
+    if (uv_poll_init(os_loop_uv(handshakes->loop), &handshake->poll, connection.fd) != 0) {
         connection.operations->close(&connection);
         mem_free(handshake);
         return NULL;
     }
-    TAILQ_INSERT_TAIL(&all->all, handshake, in_all);
+    TAILQ_INSERT_TAIL(&handshakes->all, handshake, in_all);
     add_to_counts(handshake);
-    all->references++;
-    if (!uv_is_active((uv_handle_t *)&all->timer)) arm_handshake_timer(all);
-    if (all->accepts) {
+    handshakes->references++;
+    if (!uv_is_active((uv_handle_t *)&handshakes->timer)) arm_handshake_timer(handshakes);
+    if (handshakes->accepts) {
         poll_handshake(handshake, UV_READABLE);
     } else {
         enqueue_handshake(handshake);
@@ -481,9 +481,9 @@ void handshake_cancel(struct tls_handshake *handshake)
     }
 }
 
-void handshakes_cancel_all(struct handshakes *all, void *user)
+void handshakes_cancel_all(struct handshakes *handshakes, void *user)
 {
-    for (struct tls_handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
+    for (struct tls_handshake *handshake = TAILQ_FIRST(&handshakes->all), *next; handshake != NULL; handshake = next) {
         next = TAILQ_NEXT(handshake, in_all);
         if (handshake->user == user) handshake_cancel(handshake);
     }
@@ -524,12 +524,12 @@ static void handshake_timer_closed(uv_handle_t *handle)
     handshakes_unref(handle->data);
 }
 
-void handshakes_free(struct handshakes *all)
+void handshakes_free(struct handshakes *handshakes)
 {
-    for (struct tls_handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
+    for (struct tls_handshake *handshake = TAILQ_FIRST(&handshakes->all), *next; handshake != NULL; handshake = next) {
         next = TAILQ_NEXT(handshake, in_all);
         handshake_cancel(handshake);
     }
-    uv_close((uv_handle_t *)&all->timer, handshake_timer_closed);
-    handshakes_unref(all);
+    uv_close((uv_handle_t *)&handshakes->timer, handshake_timer_closed);
+    handshakes_unref(handshakes);
 }

@@ -33,6 +33,6 @@ void skip_index_add(struct skip_index *skip_index, struct store_record *record);
 /* Removes the record if skip_index_selects it. The record must be its key's oldest version in the history. */
 void skip_index_remove(struct skip_index *skip_index, const struct store_record *record);
 /* Returns the key's oldest indexed version after `revision`, or NULL if there is none. O(log n). */
-struct store_record *skip_index_above(const struct skip_index *skip_index, struct bytes key, store_revision revision);
+struct store_record *skip_index_above(const struct skip_index *skip_index, struct bytes name, store_revision revision);
 
 #endif

@@ -137,7 +137,7 @@ void wal_clear_uncertainty(struct wal *wal);
 /* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An
    append larger than WAL_BATCH_RECORD_BYTES_TARGET is written as several batches in sequence. If it needs a new segment
    and the disk is full, it waits. */
-void wal_append(struct wal *wal, struct raft_write *write);
+void wal_append(struct wal *wal, struct raft_write *from);
 
 /* Reads entries from first_index up to last_index asynchronously, limited to about bytes_max bytes. `done` borrows the
    entries. It receives none if the entry at first_index has been removed, if that entry's segment can't be opened, or

@@ -298,11 +298,11 @@ struct wal_scrub {
 };
 
 /* Starts verifying a segment at offset 0. */
-void wal_scrub_begin(struct wal_scrub *verify, uint64_t log_id, struct wal_file file, bool headless);
+void wal_scrub_begin(struct wal_scrub *scrub, uint64_t log_id, struct wal_file file, bool headless);
 
 /* Verifies the next `size` bytes, a multiple of WAL_BATCH_ALIGNMENT. On a bad block, returns ERR_CORRUPT_FILE and sets
    *bad_offset; nothing more may be fed after that. */
-enum error wal_scrub_feed(struct wal_scrub *verify, const uint8_t *data, size_t size, uint64_t *bad_offset);
+enum error wal_scrub_feed(struct wal_scrub *scrub, const uint8_t *data, size_t size, uint64_t *bad_offset);
 
 /* Returns true if no block in `data` is corrupt or partially written. `data` was read from file offset `offset`. */
 bool wal_blocks_are_recyclable(uint64_t log_id, struct wal_file file, uint64_t offset, const uint8_t *data,
@@ -310,6 +310,6 @@ bool wal_blocks_are_recyclable(uint64_t log_id, struct wal_file file, uint64_t o
 
 /* Finishes verifying a segment, after all of its used bytes were fed. Returns ERR_CORRUPT_FILE if the last batch is
    incomplete. */
-enum error wal_scrub_end(const struct wal_scrub *verify, uint64_t *bad_offset);
+enum error wal_scrub_end(const struct wal_scrub *scrub, uint64_t *bad_offset);
 
 #endif

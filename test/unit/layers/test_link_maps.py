@@ -25,12 +25,8 @@ def linked_objects(text):
     return {match.groups() for match in MEMBER.finditer(text)}
 
 
-# Objects of shared directories that only commands use, and no node: `coracle debug` prints files, `coracle backup` reads corrupt
-# ones.
-COMMANDS_ONLY = {
-    ("replog", "replog_log_log_salvage.c.o"),
-    ("store", "store_snapshot_item.c.o"),
-}
+# Objects of shared directories that only commands use, and no node: `coracle backup` reads corrupt files.
+COMMANDS_ONLY = {("replog", "replog_log_wal_salvage.c.o")}
 
 
 def shared_objects(text):

@@ -156,7 +156,7 @@ class Credentials(e2e.TestCase):
 
     def test_the_order_is_that_of_the_aws_cli(self):
         self.environment["AWS_EC2_METADATA_SERVICE_ENDPOINT"] = self.aws.url
-        self.assertRegex(self.once(), "^config: .*no credentials")
+        self.assertRegex(self.once(), "^config: .*no AWS credentials")
         self.assertEqual(self.aws.fetches, 0)
         self.environment["AWS_EC2_METADATA_DISABLED"] = "false"
         self.assertEqual(self.once(), "imds-1")

@@ -158,10 +158,10 @@ static int run_get(struct call_run *run)
     range_check_ctl_key(run, &get_options.range);
     if (level) get_options.range.prefix = get_options.keys_only = true;
     if (run->problem.size == 0) {
-        request = get_request(&get_options, run->arguments, run->argument_count, &run->arena, &run->problem);
-        /* If the error message begins with a flag's name, that flag has an unknown value. etcdctl has a separate exit
-           code for this case. */
-        if (request == NULL && run->problem.data[0] == '-') run->problem_code = CTL_BAD_FORMAT;
+        bool has_unknown_value = false; /* etcdctl has a separate exit code for this error */
+        request = get_request(&get_options, run->arguments, run->argument_count, &run->arena, &run->problem,
+                              &has_unknown_value);
+        if (has_unknown_value) run->problem_code = CTL_BAD_FORMAT;
     }
     if (level) check_separator_flags(run);
     if (run->as_etcdctl) check_ctl_get(run);

@@ -70,7 +70,7 @@ static int parse_flag_choice(const char *flag, const char *word, const char *con
 }
 
 Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const char *const *keys, size_t key_count,
-                                        struct arena *arena, struct buffer *problem)
+                                        struct arena *arena, struct buffer *problem, bool *has_unknown_value)
 {
     /* Indexed by the values of etcd's protobuf enum. */
     static const char *const orders[] = {"NONE", "ASCEND", "DESCEND"};
@@ -85,7 +85,10 @@ Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const
         consistency =
             parse_flag_choice("consistency", options->consistency, consistencies, ARRAY_COUNT(consistencies), problem);
     }
-    if (order < 0 || field < 0 || consistency < 0) return NULL;
+    if (order < 0 || field < 0 || consistency < 0) {
+        if (has_unknown_value != NULL) *has_unknown_value = true;
+        return NULL;
+    }
 
     Etcdserverpb__RangeRequest *request = arena_alloc(arena, sizeof *request);
     etcdserverpb__range_request__init(request);

@@ -50,8 +50,9 @@ struct get_options {
         OPT_TEXT("consistency", &(options)->consistency, "l|s",                                                        \
                  "l: linearizable; s: serializable, which needs no quorum but may return stale data.")
 
+/* *has_unknown_value (may be NULL) is set if --order, --sort-by or --consistency has an unknown value. */
 Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const char *const *keys, size_t key_count,
-                                        struct arena *arena, struct buffer *problem);
+                                        struct arena *arena, struct buffer *problem, bool *has_unknown_value);
 
 struct put_options {
     const char *lease;

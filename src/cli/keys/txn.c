@@ -244,7 +244,7 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
         struct get_options options = {0};
         const struct option_row rows[] = {GET_ROWS(&options)};
         if (txn_parse_flags(parser, rows, ARRAY_COUNT(rows), count - 1, words + 1, keys, &key_count)) {
-            request = get_request(&options, keys, key_count, parser->arena, parser->problem);
+            request = get_request(&options, keys, key_count, parser->arena, parser->problem, NULL);
         }
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
     } else if (strcmp(words[0], "del") == 0) {

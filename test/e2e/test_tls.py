@@ -290,7 +290,7 @@ class Test(e2e.TestCase):
             node.flags = [*node.flags, *self.flags(node, certificates, PEER_FLAGS), *second]
         cluster.start()
         first = cluster.nodes[0]
-        e2e.wait_until(lambda: "the certificate of CN=nodes lists no hosts" in first.log(), "the first node says whose certificate it saw")
+        e2e.wait_until(lambda: "the certificate of CN=nodes is valid for no host" in first.log(), "the first node says whose certificate it saw")
         for node in cluster.nodes:
             node.stop()
             node.flags.append("--peer-skip-client-san-verification")

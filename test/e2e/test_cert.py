@@ -318,7 +318,7 @@ class LocalClusterTest(Certificates):
             """The reason isn't logged at once if another handshake has just failed."""
             with self.assertRaises((ssl.SSLError, ConnectionError)):
                 handshake("root")
-            return "the certificate of CN=root is valid for no host" in log.read_text()
+            return "the certificate of CN=root is for no host" in log.read_text()
 
         e2e.wait_until(logs_reason, "the node says why")
 

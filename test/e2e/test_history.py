@@ -306,7 +306,7 @@ class UndoTest(HistoryCase):
         self.out("lease", "revoke", lease)
         out, code = reply(b"y\n")
         self.assertEqual(code, 1)
-        self.assertRegex(out, r"leave +app/000100 .*changed.*\nleave +app/000200 .*revoked.\nDone: 298 recreated, .* 2 skipped")
+        self.assertRegex(out, r"leave +app/000100 .*modified by another client.*\nleave +app/000200 .*revoked.\nDone: 298 recreated, .* 2 skipped")
         del before["app/000200"]
         self.assertEqual(self.contents("app/"), before | {"app/000100": "newer"})
 

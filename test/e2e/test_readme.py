@@ -80,7 +80,7 @@ class Readme(e2e.TestCase):
                 self.assertIn(part, printed, shell.stderr)
 
         # A second run must find the nodes running. The nodes of another checkout must have no influence.
-        self.assertIn("its nodes run already", self.dev(work_dir, "run", "--detach"))
+        self.assertIn("the nodes are already running", self.dev(work_dir, "run", "--detach"))
         other = self.checkout()
         taken = subprocess.run([other / "dev", "run", "--detach", f"--api-port-start={api}", f"--rpc-port-start={rpc}"],
                                env=e2e.clean_environment(), capture_output=True, text=True, timeout=e2e.WAIT_S)

@@ -16,7 +16,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 RETIRED = {
     r"(?:un)?answer(?:s|ed|ing)?": "response, respond",
     r"refus(?:e[sd]?|ing|al[s]?)": "reject; deny, for votes and permissions",
-    r"under ?way": "in flight, in progress",
+    r"under[ -]?way": "in flight, in progress",
     r"rights": "permissions",
     r"greet(?:s|ed|ing|ings)?": "handshake, hello",
     r"found(?:s|ed|ing|er|ers)": "bootstrap, initial member",

@@ -18,7 +18,7 @@ from test_differential import PATIENCE
 
 OPERATIONS = "1000" if coracle.e2e.QUICK else "2500"
 ROOT = "root:a secret of root's"  # the tests in Go create it with this password
-PARTS = ("enabling", "who-may-what", "unions", "tokens", "sequence", "under-way")
+PARTS = ("enabling", "who-may-what", "unions", "tokens", "sequence", "in-flight")
 
 
 class Users(coracle.TestCase):

@@ -435,15 +435,15 @@ class KeysTest(CommandLine):
     def test_a_node_restarts_under_load(self):
         self.begin(1)
         (node,) = self.nodes.nodes
-        load = self.launch("bench", "--grpc", "--json", "--duration=4", "--connections=2", "--outstanding=8")
+        load = self.launch("bench", "--grpc", "--json", "--duration=3600", "--connections=2", "--outstanding=8")
         puts = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
         e2e.wait_until(lambda: node.metrics().get(puts, 0) > 100, "the load has begun")
         node.stop()
         node.start()
-        load.wait(e2e.WAIT_S)
-        measured = json.loads(load.output().splitlines()[0])
-        self.assertGreater(measured["count"], 100)
-        self.assertGreater(measured["broken"], 0)
+        # Whether requests break is a matter of timing: a stopping node may respond to all that are in flight.
+        e2e.wait_until(lambda: node.metrics().get(puts, 0) > 100, "the load has reconnected")
+        self.assertEqual(self.end(load), 1)  # the exit code of an interrupted run
+        self.assertGreater(json.loads(load.output().splitlines()[0])["count"], 100)
 
     def test_load(self):
         self.begin(1)

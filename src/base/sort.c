@@ -23,7 +23,7 @@ void sort_pointers(const void **array, size_t count, sort_compare compare, const
     qsort_r(array, count, sizeof array[0], compare_elements, &context);
 }
 
-static int compare_int64(const void *a, const void *b)
+static int compare_int64_elements(const void *a, const void *b)
 {
     int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
     return left < right ? -1 : left > right;
@@ -31,7 +31,7 @@ static int compare_int64(const void *a, const void *b)
 
 void sort_numbers(int64_t *array, size_t count)
 {
-    if (count > 1) qsort(array, count, sizeof array[0], compare_int64);
+    if (count > 1) qsort(array, count, sizeof array[0], compare_int64_elements);
 }
 
 /* ---- incremental bottom-up merge sort ---- */

@@ -67,7 +67,7 @@ static bool range_filter_accepts(const struct range_request *request, const stru
 
 /* ---- sorting ---- */
 
-static int compare_int64(int64_t a, int64_t b)
+static int compare_field_values(int64_t a, int64_t b)
 {
     return a < b ? -1 : a > b;
 }
@@ -76,11 +76,11 @@ static int range_compare_by(enum range_target target, const struct store_record 
 {
     switch (target) {
     case RANGE_BY_VERSION:
-        return compare_int64(store_record_version(a), store_record_version(b));
+        return compare_field_values(store_record_version(a), store_record_version(b));
     case RANGE_BY_CREATE:
-        return compare_int64(store_record_create_revision(a), store_record_create_revision(b));
+        return compare_field_values(store_record_create_revision(a), store_record_create_revision(b));
     case RANGE_BY_MOD:
-        return compare_int64(a->mod_revision, b->mod_revision);
+        return compare_field_values(a->mod_revision, b->mod_revision);
     case RANGE_BY_VALUE:
         return bytes_compare(store_record_value(a), store_record_value(b));
     case RANGE_BY_KEY:

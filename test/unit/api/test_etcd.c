@@ -180,7 +180,7 @@ static void test_responses_too_large(void **state)
     end();
 }
 
-/* The limit is 1.5 MiB forevery request. gRPC lets slightly larger ones through. */
+/* The limit is 1.5 MiB for every request. gRPC lets slightly larger ones through. */
 static void test_requests_too_large(void **state)
 {
     (void)state;

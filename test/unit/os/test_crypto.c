@@ -36,7 +36,7 @@ static void signatures_match_rfc_8032(void **state)
     assert_false(os_keys.verify(&pair.public, bytes_of_string("s"), signature));
 }
 
-/* With R = the identity and S = 0, a signature is valid for one message in four if y = p, and forevery message if y =
+/* With R = the identity and S = 0, a signature is valid for one message in four if y = p, and for every message if y =
    p + 1. */
 static void unreduced_encodings_of_small_order_points_are_rejected(void **state)
 {

@@ -300,7 +300,7 @@ public class Tour {
         for (int i = 0; i < count; i++) {
             for (boolean done = false; !done;) {
                 try {
-                    get(create(String.format("dies/%03d", i), i)); // if the key exists, an earlier attempt without an reply created it
+                    get(create(String.format("dies/%03d", i), i)); // if the key exists, an earlier attempt without a response created it
                     done = true;
                 } catch (ExecutionException error) {
                     System.out.println("  again after " + error.getCause());

@@ -18,7 +18,7 @@ import (
 	"coracle/test/etcd/reference"
 )
 
-// patience is the timeout forevery wait. Only a hang takes this long.
+// patience is the timeout for every wait. Only a hang takes this long.
 const patience = time.Minute
 
 // cluster has three members, and a way to kill the leader.

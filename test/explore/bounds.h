@@ -31,8 +31,8 @@ struct bounds {
     X(LOG_MATCHING, "log-matching", "two logs have an entry of the same index and term, and differ up to there")       \
     X(LEADER_COMPLETENESS, "leader-completeness", "a leader lacks an entry that was committed in an earlier term")     \
     X(STATE_MACHINE_SAFETY, "state-machine-safety", "two different entries were committed at the same index")          \
-    X(DURABLE_VOTE, "durable-vote", "a message revealed a term or a vote that isn't on the disk (contract rule 1)")    \
-    X(DURABLE_ACK, "durable-ack", "a member acknowledged an entry that isn't on its disk (contract rule 2)")           \
+    X(DURABLE_VOTE, "durable-vote", "a message revealed a term or a vote that isn't on the disk (durability rule 1)")  \
+    X(DURABLE_ACK, "durable-ack", "a member acknowledged an entry that isn't on its disk (durability rule 2)")         \
     X(DURABLE_COMMIT, "durable-commit", "a leader committed an entry that isn't on a quorum of disks (rule 3)")        \
     X(RECOVERING, "recovering", "a recovering member campaigned, voted wrongly or was counted toward a quorum")        \
     X(FRESH_READ, "fresh-read", "a read was allowed to miss an entry that was committed before the read began")        \

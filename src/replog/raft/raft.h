@@ -9,7 +9,7 @@
  *
  * ---- Persist before you send ----
  *
- * Code and tests cite these rules by number, as "durability rule N" or "contract rule N":
+ * Code and tests cite these rules by number, as "durability rule N":
  *
  * 1. A vote or a new term is durable before any message that reveals it is sent.
  * 2. A follower acknowledges index i only after all entries up to i are durable.

@@ -408,7 +408,7 @@ static bool read_snapshot_metadata(const struct sim_checker *checker, const stru
     return true;
 }
 
-/* Checks contract rule 5 for the snapshot that the metadata on the device names. */
+/* Checks durability rule 5 for the snapshot that the metadata on the device names. */
 static void check_snapshot(struct sim_checker *checker, unsigned node, raft_index index)
 {
     if (checker->view.disk == NULL || checker->nodes[node].corrupt || index == 0) return;

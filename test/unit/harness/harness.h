@@ -8,7 +8,7 @@
  * stores and the clients' history at the end (sim_contents.h, sim_history.h). `violation` records the first violation.
  * The harness also checks that
  *
- * - no message reveals state that isn't durable (contract rules 1 and 2);
+ * - no message reveals state that isn't durable (durability rules 1 and 2);
  * - a request has at most one result, and the member has applied the index that the result names (rule 4);
  * - no lease expires before its TTL has passed since it was granted, or since its last acknowledged renewal was
  *   requested;

@@ -75,13 +75,13 @@ void harness_check_message(struct harness *harness, const struct harness_member 
     if (message->type == PEER_FORWARD || message->type == PEER_MACHINE_REQUEST)
         return; /* the reply has the leader's term */
     if (message->term > disk->term) {
-        harness_breach(harness, "contract rule 1: %" PRIu64 " reveals term %" PRIu64 " before it is durable",
+        harness_breach(harness, "durability rule 1: %" PRIu64 " reveals term %" PRIu64 " before it is durable",
                        member->id, message->term);
     }
     if (message->term != disk->term) return;
     bool grants = message->type == PEER_VOTE_REPLY && !message->rejected;
     if ((grants && disk->vote != message->to) || (message->type == PEER_VOTE && disk->vote != member->id)) {
-        harness_breach(harness, "contract rule 1: %" PRIu64 " reveals a vote before it is durable", member->id);
+        harness_breach(harness, "durability rule 1: %" PRIu64 " reveals a vote before it is durable", member->id);
     }
     if (message->type != PEER_APPEND_REPLY || message->rejected) return;
     const struct harness_member *leader = &harness->members[message->to];
@@ -89,13 +89,13 @@ void harness_check_message(struct harness *harness, const struct harness_member 
     raft_term term;
     uint32_t chain;
     if (message->index > disk->last_index) {
-        harness_breach(harness, "contract rule 2: %" PRIu64 " acknowledges %" PRIu64 ", and has only %" PRIu64,
+        harness_breach(harness, "durability rule 2: %" PRIu64 " acknowledges %" PRIu64 ", and has only %" PRIu64,
                        member->id, message->index, disk->last_index);
     } else if (message->index >= disk->base_index && leader->replog != NULL && theirs->role == RAFT_LEADER &&
                theirs->term == message->term && replog_entry_at(leader->replog, message->index, &term, &chain) &&
                chain != log_disk_chain_at(disk, message->index)) {
         harness_breach(harness,
-                       "contract rule 2: %" PRIu64 " acknowledges %" PRIu64 ", which differs from the leader's entry",
+                       "durability rule 2: %" PRIu64 " acknowledges %" PRIu64 ", which differs from the leader's entry",
                        member->id, message->index);
     }
 }
@@ -205,7 +205,7 @@ static enum sim_operation_outcome outcome_of(const struct harness *harness, enum
     return error == ERR_TIMEOUT || harness->options.duplicates ? SIM_UNKNOWN : SIM_REJECTED;
 }
 
-/* Records the response in the history. A successful request must be applied on this member (contract rule 4). */
+/* Records the response in the history. A successful request must be applied on this member (durability rule 4). */
 static void record_response(struct harness *harness, const struct harness_member *member,
                             struct harness_request *request)
 {

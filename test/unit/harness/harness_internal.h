@@ -40,7 +40,7 @@ void harness_drop_receive(struct harness_member *member);
 /* ---- checks ---- */
 
 extern const struct sim_checker_view harness_checker_view;
-/* Checks contract rules 1 and 2 for a message that is about to leave. */
+/* Checks durability rules 1 and 2 for a message that is about to leave. */
 void harness_check_message(struct harness *harness, const struct harness_member *member,
                            const struct peer_message *message);
 

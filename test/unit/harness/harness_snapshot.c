@@ -76,7 +76,7 @@ enum error harness_snapshot_begin(struct harness *harness, member_id id)
     making->active = true;
     making->writer = (struct snapshot_writer){.snapshot_id = snapshot_id};
     snapshot_write_header(&making->writer, &making->header, &making->bytes);
-    /* Contract rule 5: the snapshot's index must be durable on this member. */
+    /* Durability rule 5: the snapshot's index must be durable on this member. */
     if (making->header.index > member->disk.last_index) {
         harness_breach(harness, "%" PRIu64 " creates a snapshot of entries that aren't durable", id);
     }

@@ -16,7 +16,7 @@ static struct harness *new_harness(uint32_t count)
     return harness_new(&options);
 }
 
-/* ---- contract rule 4 ---- */
+/* ---- durability rule 4 ---- */
 
 static void test_alone(void **state)
 {
@@ -79,7 +79,7 @@ static void test_leader_counts_itself_last(void **state)
         harness_flush(harness, leader);
     }
     requests_assert_done(harness, put, ERR_OK);
-    /* The entry is committed and applied, but no snapshot may include it on this member yet (contract rule 5). */
+    /* The entry is committed and applied, but no snapshot may include it on this member yet (durability rule 5). */
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_NOT_READY);
     harness_run(harness, 300 * MS);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);

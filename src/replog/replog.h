@@ -242,32 +242,32 @@ struct replog_config {
     time_ns steady_time;
 };
 
-/* If an event uses a field of the union in struct replog_event, the event's comment begins with that field's name. */
+/* An event's payload, if it has one, is a field of the union in struct replog_event. */
 enum replog_event_type {
     REPLOG_TICK,
     REPLOG_FLUSH,
-    REPLOG_MESSAGE, /* message: of any type except PEER_GOODBYE */
-    /* raft: an event for Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
+    REPLOG_MESSAGE, /* A peer sent `message`, which may have any type except PEER_GOODBYE. */
+    /* Passes `raft` to Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
        RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST, RAFT_TRANSFER and RAFT_SAVE_STATE.
        The replicated log generates all others itself. */
     REPLOG_RAFT,
-    REPLOG_PROPOSE,         /* request: a command or a membership change */
-    REPLOG_READ,            /* request: a linearizable read */
-    REPLOG_MACHINE_REQUEST, /* request: passed to the state machine's requests.submit */
-    /* request: asks for a local snapshot that includes every write acknowledged so far, and succeeds once that snapshot
-       is durable. Fails with ERR_NOT_READY if the snapshot is aborted or this member is recovering. */
+    REPLOG_PROPOSE,         /* Proposes `request`, which is a command or a membership change. */
+    REPLOG_READ,            /* Starts `request`, which is a linearizable read. */
+    REPLOG_MACHINE_REQUEST, /* Passes `request` to the state machine's requests.submit. */
+    /* Asks for a local snapshot that includes every write acknowledged so far. `request` succeeds once that snapshot is
+       durable. It fails with ERR_NOT_READY if the snapshot is aborted or this member is recovering. */
     REPLOG_WANT_SNAPSHOT,
-    /* request: transfers leadership, and succeeds once the target leads. Errors: ERR_NO_LEADER if this member isn't the
+    /* Transfers leadership. `request` succeeds once the target leads. Errors: ERR_NO_LEADER if this member isn't the
        leader; ERR_NOT_READY if the target is disconnected, can't lead, or is too far behind; ERR_OVERLOADED if another
        transfer is in progress; ERR_TIMEOUT. */
     REPLOG_MOVE_LEADER,
-    /* snapshot_index: the snapshot that this member created is durable and verified (durability rule 5 in
-       raft/raft.h) */
+    /* The snapshot that this member created at `snapshot_index` is durable and verified (durability rule 5 in
+       raft/raft.h). */
     REPLOG_SNAPSHOT_SAVED,
-    REPLOG_SNAPSHOT_FAILED, /* the snapshot in progress was aborted */
-    /* restart: switch to a new incarnation number, because peers have seen one that this member's files don't record */
+    REPLOG_SNAPSHOT_FAILED, /* The snapshot in progress was aborted. */
+    /* Switches to `restart.incarnation`, because peers have seen an incarnation that this member's files lack. */
     REPLOG_NEW_INCARNATION,
-    REPLOG_DISK_FULL, /* full: commands are rejected while this is true */
+    REPLOG_DISK_FULL, /* Reports in `full` whether the disk is full. While it is, commands are rejected. */
     /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
        a command's outcome is unknown. */
     REPLOG_STOP,

@@ -568,8 +568,8 @@ static bool check_source(struct mirror_run_state *mirror)
         return stop_mirror(mirror, MIRROR_OTHER_HISTORY, "");
 
     logger_warn(mirror->options->logger,
-                "overwriting the destination from a source with a different history, as requested", "source=%" PRIx64,
-                mirror->status.source_id);
+                "the source's history has changed; overwriting the destination because of --accept-source",
+                "source=%" PRIx64, mirror->status.source_id);
     buffer_clear(&outcome->text);
     begin_first_copy(&mirror->status);
     mirror->discards_other_writes = true;

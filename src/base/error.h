@@ -108,7 +108,7 @@
     X(ERR_UNTRUSTED,              "untrusted",               "the peer's certificate doesn't match its address",                    403,  7, false, SCOPE_CONNECTION) \
     X(ERR_PEER_UNAUTHENTICATED,   "unproven",                "the node failed to authenticate as a cluster member",                 403,  7, false, SCOPE_CONNECTION) \
     /* budgets */ \
-    X(ERR_TOO_MANY_LEASES,        "too_many_leases",         "this client has exceeded its share of the cluster's leases; revoke some", 507,  8, false, SCOPE_REQUEST) \
+    X(ERR_TOO_MANY_LEASES,        "too_many_leases",         "this client has reached its limit of leases; revoke some",            507,  8, false, SCOPE_REQUEST) \
     /* witnesses */ \
     X(ERR_WITNESS,                "is_a_witness",            "a witness stores no data and serves no clients; use another member",  409,  9, true,  SCOPE_REQUEST) \
     X(ERR_TOO_MANY_WITNESSES,     "too_many_witnesses",      "the cluster already has a witness; replace or remove it",             409,  9, false, SCOPE_REQUEST) \

@@ -153,10 +153,10 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
         buffer_append_string(out, "users or roles have changed since the auth token was issued; request a new one");
         return true;
     case ERR_USER_NOT_FOUND:
-        buffer_append_format(out, "there is no user \"%s\"; `coracle user list` shows them", user);
+        buffer_append_format(out, "user \"%s\" not found; see `coracle user list`", user);
         return true;
     case ERR_ROLE_NOT_FOUND:
-        buffer_append_format(out, "there is no role \"%s\"; `coracle role list` shows them", role);
+        buffer_append_format(out, "role \"%s\" not found; see `coracle role list`", role);
         return true;
     case ERR_USER_EXISTS:
         buffer_append_format(out, "user \"%s\" already exists; `coracle user passwd` changes the password", user);

@@ -107,9 +107,9 @@ write      keys from "x" onward
         self.run_ok("user", "revoke-role", "alice", "app")
         self.run_failing(3, 'user "alice" doesn\'t have the role "app"', "user", "revoke-role", "alice", "app")
         self.run_ok("role", "delete", "app")
-        self.run_failing(3, 'there is no role "app"', "role", "get", "app")
+        self.run_failing(3, 'role "app" not found', "role", "get", "app")
         self.run_ok("user", "delete", "alice")
-        self.run_failing(3, 'there is no user "alice"', "user", "get", "alice")
+        self.run_failing(3, 'user "alice" not found', "user", "get", "alice")
         self.assertIn('"users":["machine"]', self.run_ok("user", "list", "--json"))
 
     def test_a_user_may_do_what_its_roles_permit(self):

@@ -81,9 +81,9 @@ static void users_and_roles_are_named(void **state)
     grant.user = (char *)"alice";
     grant.role = (char *)"reader";
     expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_USER_NOT_FOUND,
-           "there is no user \"alice\"; `coracle user list` shows them");
+           "user \"alice\" not found; see `coracle user list`");
     expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_ROLE_NOT_FOUND,
-           "there is no role \"reader\"; `coracle role list` shows them");
+           "role \"reader\" not found; see `coracle role list`");
     /* For a request about a single object, the message contains its name. */
     Etcdserverpb__AuthRoleAddRequest add = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     add.name = (char *)"reader";

@@ -479,7 +479,7 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
     enum error error;
     const char *kind;
     if (magic == WAL_METADATA_MAGIC) {
-        kind = "log metadata";
+        kind = "WAL metadata";
         error = wal_metadata_decode(slot, &content.log_metadata, &generation, corruption);
     } else if (magic == SNAPSHOT_METADATA_MAGIC) {
         kind = "snapshot metadata";

@@ -280,7 +280,7 @@ static void state_files_as_json(void **state)
     wal_metadata_encode(&log_metadata, 1, file);
     snapshot_metadata_encode(&snapshot_metadata, 2, file + SLOT_BYTES);
     expect(&options, bytes_of(file, sizeof file), true,
-           "slot offset=0 kind=\"log metadata\" state=\"good\" generation=1 log_id=000000000000000a first_segment=11 "
+           "slot offset=0 kind=\"WAL metadata\" state=\"good\" generation=1 log_id=000000000000000a first_segment=11 "
            "last_segment=12\n"
            "slot offset=8192 kind=\"snapshot metadata\" state=\"good\" generation=2 epoch=13 index=14 term=15 size=16 "
            "snapshot_id=0000000000000011\n");
@@ -297,7 +297,7 @@ static void state_files_as_json(void **state)
     raft_state_encode(&named, 2, file + SLOT_BYTES);
     expect(
         &options, bytes_of(file, sizeof file), true,
-        "slot offset=0 kind=\"log metadata\" state=\"good\" generation=1 log_id=000000000000000a first_segment=11 "
+        "slot offset=0 kind=\"WAL metadata\" state=\"good\" generation=1 log_id=000000000000000a first_segment=11 "
         "last_segment=12 node_id=\"node-1\" cluster_id=0000000000000001 members=\"node-1@10.0.0.1:6666,node-2@two:7\"\n"
         "slot offset=8192 kind=\"raft state\" state=\"good\" generation=2 node_id=\"node-1\" member=0000000000000002 "
         "cluster_id=0000000000000001 founding_nonce=0000000000000003 log_id=0000000000000004 term=5 "
@@ -305,7 +305,7 @@ static void state_files_as_json(void **state)
         "members=\"node-1@10.0.0.1:6666,node-2@two:7\"\n");
     file[100] ^= 1;
     expect(&options, bytes_of(file, SLOT_BYTES + 7), false,
-           "slot offset=0 kind=\"log metadata\" state=\"damaged\"\n"
+           "slot offset=0 kind=\"WAL metadata\" state=\"damaged\"\n"
            "slot offset=8192 kind=\"unknown\" state=\"damaged\"\n");
     expect(
         &options, bytes_of(NULL, 0), false,

@@ -331,7 +331,8 @@ static int archive_list_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle archive list [flags]",
         .description =
-            "Lists the archives that the cluster has recorded, with their restore drills, and its last backup.\n",
+            "Lists the archives of this cluster, each with its state and the result of its last restore drill.\n"
+            "Also shows the last `coracle backup`. This information comes from the cluster; no archive is read.\n",
         .examples = "  coracle archive list\n",
         OPTION_ROWS(rows),
         .environment = REMOTE_FLAGS_TEXT,
@@ -498,11 +499,11 @@ int archive_command(int argument_count, char **arguments)
     struct remote_options remote = remote_options_default();
     const char *keep = "7d,4w", *copy_every = "1d", *interval = "1s";
     const struct option_row rows[] = {
-        OPT_TEXT("keep", &keep, "TIME,…",
-                 "Retention, as a list of periods. Every point in time is kept for the first period in the list. "
-                 "Each further period keeps one base backup per unit: 4w keeps one for each of four weeks. The units "
-                 "are s, m, h, d and w. Only time during which an archiver runs counts, and the newest base backup is "
-                 "always kept."),
+        OPT_TEXT(
+            "keep", &keep, "TIME,…",
+            "Retention, as a list of periods. Within the first period, any point in time can be restored. Each further "
+            "period keeps one base backup per unit: 4w keeps one per week for four weeks. The units are s, m, h, d and "
+            "w. Time without a running archiver doesn't count. The newest base backup is always kept."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Take a base backup this often. A restore replays all changes since the last one."),
         OPT_TEXT("interval", &interval, "TIME",

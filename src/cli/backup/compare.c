@@ -517,7 +517,8 @@ const struct call compare_calls[] = {
          "no TLS. Each cluster expires leases independently, so a key that was deleted with its lease isn't\n"
          "a difference.\n"
          "If `coracle mirror` copies the first cluster to the second, both may change meanwhile. Then only\n"
-         "keys and values are compared, once the mirror has caught up. It must not stall for --timeout.\n"
+         "keys and values are compared, once the mirror has caught up. The comparison fails if the mirror\n"
+         "makes no progress within --timeout.\n"
          "Exit code 0: they are equal; 1: they differ, or one can't be read.\n",
      .examples = "  coracle compare 10.0.0.4:7777 --endpoints=10.0.0.1:2379\n",
      .flags = CALL_FLAGS(compare_flags),

@@ -415,7 +415,7 @@ int bench_command(int argument_count, char **arguments)
         OPT_NUMBER("connections", &options.connections, "N", "Number of connections.", .low = 1, .high = 20000),
         OPT_NUMBER("outstanding", &options.outstanding, "N",
                    "Requests in flight per connection. More than one needs --grpc.", .low = 1, .high = 100000),
-        OPT_NUMBER("keys", &options.keys, "N", "Number of keys, which have 16 bytes each.", .low = 1,
+        OPT_NUMBER("keys", &options.keys, "N", "Number of keys. Each key is 16 bytes long.", .low = 1,
                    .high = 1000000000),
         OPT_SIZE("value-size", &options.value_bytes, "BYTES",
                  "Size of each value. Values are random printable characters.", .low = BENCH_VALUE_BYTES_MIN,
@@ -427,12 +427,11 @@ int bench_command(int argument_count, char **arguments)
                    "Requests per second, evenly spaced. 0 means unlimited. With a rate, latency is measured from when "
                    "a request was due.",
                    .high = 1000000000),
-        OPT_NUMBER(
-            "watchers", &options.watchers, "N",
-            "Number of watchers for --op=watch. They are assigned to the --keys round-robin, so with --keys=1 all see "
-            "each put. Latency is measured from the start of a put to each of its events. With --fill, the "
-            "watchers first receive the fill's events.",
-            .low = 1, .high = 10000000),
+        OPT_NUMBER("watchers", &options.watchers, "N",
+                   "Number of watchers for --op=watch. They are assigned to the --keys round-robin, so with --keys=1 "
+                   "every watcher sees every put. Latency is measured from the start of a put to each of its events. "
+                   "With --fill, the watchers first receive the fill's events.",
+                   .low = 1, .high = 10000000),
         OPT_NUMBER("read-percent", &options.read_percent, "PERCENT", "Percentage of gets for --op=mixed.", .low = 0,
                    .high = 100),
         OPT_TEXT("target", &options.target, "leader|first|all",

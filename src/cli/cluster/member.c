@@ -384,7 +384,7 @@ static const struct option_row add_flags[] = {
                "Add a learner, which doesn't vote until `coracle member promote`. By default, a new member is promoted "
                "once it has caught up."),
     OPT_SWITCH("witness", &witness, "Add a witness, which votes, but has no data and serves no clients."),
-    FORCE_ROW("Add the member even if a majority hasn't been connected for the last 5 s."),
+    FORCE_ROW("Skip the check that a majority of the members has been connected for the last 5 s."),
 };
 static const struct option_row remove_flags[] = {
     FORCE_ROW("Remove the member even if the cluster would lose its quorum."),

@@ -105,8 +105,8 @@ const struct call usage_calls[] = {
      .summary = "show storage usage by prefix: keys, bytes and changes, largest first",
      .description =
          "Shows the prefixes and keys directly under PREFIX, largest first: their key count, the size of keys\n"
-         "and values without and with history, and the number of recent changes. Each version takes about\n"
-         "100 more bytes in memory. A deleted prefix is listed while it has history.\n"
+         "and values without and with history, and the number of recent changes. Sizes exclude about 100 bytes\n"
+         "of memory overhead per version. A deleted prefix is listed while it has history.\n"
          "The scan doesn't block other clients. It needs read permission for PREFIX. --json prints the\n"
          "response of GET /v1/usage.\n",
      .examples = "  coracle usage\n"

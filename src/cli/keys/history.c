@@ -706,12 +706,13 @@ const struct call history_calls[] = {
      .summary = "show when keys were changed, and by whom",
      .description =
          "Prints the versions of a key, or with --prefix the changes under a prefix, newest first. Times come from\n"
-         "the leader's clock and are shown in the local time zone; they are \"unknown\" where that clock was wrong.\n"
+         "the leader's clock and are shown in the local time zone; a time is \"unknown\" if that clock was wrong.\n"
          "`coracle get KEY --rev=N` prints a version, and `coracle undo` reverts changes. --json prints one line\n"
          "per change.\n"
          "\n"
-         "If the nodes have an audit log, root also sees who made each change. A node keeps this in memory for up\n"
-         "to 65536 changes since it started. For older changes, use --audit-log.\n",
+         "If the nodes run with an audit log, the output also shows who made each change. With authentication,\n"
+         "this needs the root role. Each node remembers the authors of up to 65536 recent changes, until it\n"
+         "restarts. For older changes, pass the nodes' audit log files as --audit-log.\n",
      .examples = "  coracle history app/color\n"
                  "  coracle history app/ --prefix\n"
                  "  coracle history \"\" --prefix --at=14:03 --limit=10\n",

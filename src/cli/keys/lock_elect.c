@@ -492,8 +492,8 @@ static int run_elect(struct call_run *run)
 
 #define TTL_ROW                                                                                                        \
     OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
-               "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2.", .low = 1,         \
-               .high = 86400)
+               "Lease TTL: how long others wait if this client fails. By default, etcd uses at least 2 seconds.",      \
+               .low = 1, .high = 86400)
 #define WAIT_ROW                                                                                                       \
     OPT_NUMBER("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",        \
                .high = 1000000000)
@@ -530,9 +530,10 @@ const struct call lock_calls[] = {
      .child = "[COMMAND [ARGUMENT]...]",
      .summary = "campaign in a leader election, or observe one",
      .description =
-         "Campaigns in an election, and waits until it wins. VALUE identifies the leader to others, for\n"
-         "example by its address. Then runs COMMAND, as `coracle lock` does. Without a COMMAND, prints its key\n"
-         "and VALUE, and stays leader until Ctrl-C.\n",
+         "Waits until this client is the leader of the election NAME, and then runs COMMAND, as `coracle lock`\n"
+         "does. Without a COMMAND, prints the leader's key and VALUE, and stays leader until Ctrl-C.\n"
+         "\n"
+         "VALUE tells other clients who the leader is; an address is typical. They read it with --listen.\n",
      .examples = "  coracle elect scheduler 10.0.0.5:9000 ./scheduler\n"
                  "  coracle elect scheduler --listen\n",
      .flags = CALL_FLAGS(elect_flags),

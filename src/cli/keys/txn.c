@@ -487,13 +487,15 @@ const struct call txn_calls[] = {
      .description =
          "Runs a transaction, read from FILE or stdin. It has three sections, each followed by an empty line:\n"
          "conditions, operations to run if all conditions hold, and operations to run otherwise. Any section\n"
-         "may be empty.\n\n"
-         "  mod(\"config\") = \"17\"         also version, create, value, lease; and != < >\n"
+         "may be empty.\n"
+         "\n"
+         "  mod(\"config\") = \"17\"         or version, create, value, lease; with =, !=, < or >\n"
          "  \n"
          "  put config \"new text\"        put, get and del, with their usual flags\n"
          "  del drafts/ --prefix\n"
          "  \n"
-         "  get config\n\n"
+         "  get config\n"
+         "\n"
          "The JSON format of etcd's gateway also works: {\"compare\": […], \"success\": […], \"failure\": […]}.\n"
          "Prints SUCCESS if all conditions hold, otherwise FAILURE, and then the result of each operation.\n"
          "The exit code is 0 in both cases.\n",

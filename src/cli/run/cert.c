@@ -525,8 +525,9 @@ static int cert_client_command(int argument_count, char **arguments)
     const struct option_row rows[] = {CERT_ROWS(&options)};
     const struct option_table table = {
         .usage = "coracle cert client NAME [flags]",
-        .description = "Issues a certificate and a key for a client, signed by the CA from `coracle cert init`.\n"
-                       "If authentication is enabled, it authenticates the user NAME: see `coracle user add --help`.\n",
+        .description =
+            "Issues a certificate and a key for a client, signed by the CA from `coracle cert init`.\n"
+            "If authentication is enabled, the client acts as the user NAME: see `coracle user add --help`.\n",
         .examples = "  coracle cert client alice\n"
                     "  coracle cert client backup --days=30\n",
         OPTION_ROWS(rows),

@@ -35,10 +35,10 @@
 
 #define PORTS_ROWS(api, rpc, least, default_text)                                                                      \
     OPT_NUMBER("api-port-start", (api), "PORT",                                                                        \
-               "The first node's client port; the others are consecutive." default_text, .low = (least),               \
+               "The first node's client port. Each further node uses the next port." default_text, .low = (least),     \
                .high = 65535),                                                                                         \
         OPT_NUMBER("rpc-port-start", (rpc), "PORT",                                                                    \
-                   "The first node's peer port; the others are consecutive." default_text, .low = (least),             \
+                   "The first node's peer port. Each further node uses the next port." default_text, .low = (least),   \
                    .high = 65535)
 
 /* Assigns consecutive ports to the members, starting at `api` and `rpc`; 0 keeps the current ports. On failure, prints

@@ -123,8 +123,8 @@ function facts(cluster) {
   const list = [
     ["Alarms", cluster.alarms.join(", ") || "none"],
     ["Quota used", quota > 0 ? `${((100 * used) / quota).toFixed(1)} % of ${bytes(quota)}` : "–"],
-    ["Open without TLS", cluster.unencrypted_ports?.length > 0 ? "the port for clients" : "none"],
-    ["Certificates end", days.length > 0 ? `in ${duration(86400 * Math.max(0, Math.min(...days)))}` : "there are none"],
+    ["Ports without TLS", cluster.unencrypted_ports?.length > 0 ? "client port" : "none"],
+    ["Certificate expiry", days.length > 0 ? `in ${duration(86400 * Math.max(0, Math.min(...days)))}` : "no certificates"],
   ];
   return h("dl", { class: "frame" }, list.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
 }
@@ -140,7 +140,7 @@ export async function show(page, _, signal) {
   page.append(sentence, under, toDo, h("h2", {}, "Members"), h("div", { class: "frame" }, members), state, h("h2", {}, "The last 15 minutes"), curves);
 
   const heading = row(
-    ["Name", "Role", ["wide", "Address"], ["n", "Round trip"], ["n", "Behind"], ["n wide", "Log sync"], ["n wide", "Data"], ["wide", "Version"]],
+    ["Name", "Role", ["wide", "Address"], ["n", "Round trip"], ["n", "Behind"], ["n wide", "WAL fsync"], ["n wide", "Data"], ["wide", "Version"]],
     {},
     "th",
   );
@@ -157,8 +157,8 @@ export async function show(page, _, signal) {
       last = cluster;
       say(health.sentence, health.level);
       const leader = cluster.leader ? `${cluster.leader} leads term ${number(cluster.term)}` : `no leader in term ${number(cluster.term)}`;
-      under.textContent = `${leader} · revision ${number(cluster.revision)} · seen by ${cluster.node_id}`;
-      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Good to know" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))] : []));
+      under.textContent = `${leader} · revision ${number(cluster.revision)} · reported by ${cluster.node_id}`;
+      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Notes" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))] : []));
       members.replaceChildren(heading, ...cluster.members.map((member) => memberRow(member, cluster)));
       state.replaceChildren(facts(cluster));
     } catch (error) {
@@ -166,7 +166,7 @@ export async function show(page, _, signal) {
       say(error.status === 0 ? `${last?.node_id ?? "This node"} isn't responding.` : `The cluster's state can't be shown: ${error.message}.`, "bad");
       const others = last?.members.filter((member) => member.member_id !== last.member_id && !member.witness) ?? [];
       const links = others.flatMap((member) => [" ", h("a", { href: consoleOf(member) }, member.node_id)]);
-      under.replaceChildren(...(error.status === 0 && links.length > 0 ? ["This page asks again each second. Other members have it, too:", ...links] : []));
+      under.replaceChildren(...(error.status === 0 && links.length > 0 ? ["Retrying every second. The console is also available on:", ...links] : []));
     }
   }
 
@@ -178,8 +178,8 @@ export async function show(page, _, signal) {
     }
     curves.replaceChildren(
       curve("requests/s", "rate", (value) => number(Math.round(value))),
-      curve("99th percentile", "latency", milliseconds),
-      curve("log sync", "sync", milliseconds),
+      curve("p99 latency", "latency", milliseconds),
+      curve("WAL fsync", "sync", milliseconds),
     );
   }
 

@@ -78,7 +78,7 @@ function difference(before, after) {
 }
 
 /** Returns a function for a button that does `action`, and shows why if it fails. */
-const tell = (action) => () => action().catch((error) => ask("That didn't work", h("p", {}, error.message), [["Close", () => {}]]));
+const tell = (action) => () => action().catch((error) => ask("The request failed", h("p", {}, error.message), [["Close", () => {}]]));
 
 async function read(key, revision, signal) {
   const { kvs } = await call("kv/range", { key: toBase64(key), revision: revision ?? 0 }, { signal });
@@ -93,7 +93,7 @@ async function write(key, data, { mod_revision = 0, lease = 0 } = {}) {
     success: [{ request_put: { key: name, value: toBase64(data), lease } }],
   });
   if (succeeded) return;
-  throw new Error(mod_revision === 0 ? "This key exists already." : "Somebody else has changed this key meanwhile. Nothing was saved. Close this, look at the new value, and edit again.");
+  throw new Error(mod_revision === 0 ? "This key already exists." : "Another client has modified this key. Nothing was saved. Reload the page to see the current value, and try again.");
 }
 
 /** A text field normalizes line endings, so the original ones are restored. Returns null if the value can't be edited as a text. */
@@ -142,7 +142,7 @@ function remove(key, now, done) {
         compare: [{ key: name, target: "MOD", result: "EQUAL", mod_revision: now.mod_revision }],
         success: [{ request_delete_range: { key: name } }],
       });
-      if (!succeeded) throw new Error("Somebody else has changed this key meanwhile. Nothing was deleted.");
+      if (!succeeded) throw new Error("Another client has modified this key. Nothing was deleted.");
       done();
     }],
     ["Cancel", () => {}],
@@ -153,9 +153,9 @@ async function removeFolder(folder, done) {
   const range = { key: toBase64(folder), range_end: toBase64(prefixEnd(folder)) };
   const { count = 0 } = await call("kv/range", { ...range, count_only: true });
   const name = h("input", { spellcheck: "false", autocomplete: "off" });
-  ask(`Delete ${plural(count, "key")}?`, [h("p", {}, "All keys that begin with ", h("code", {}, keyText(folder)), " will be gone."), h("label", {}, "Type this name to confirm", name)], [
+  ask(`Delete ${plural(count, "key")}?`, [h("p", {}, "All keys that begin with ", h("code", {}, keyText(folder)), " will be deleted."), h("label", {}, "Type this prefix to confirm", name)], [
     [`Delete ${plural(count, "key")}`, async () => {
-      if (name.value !== keyText(folder)) throw new Error("The name doesn't match.");
+      if (name.value !== keyText(folder)) throw new Error("The prefix doesn't match.");
       await call("kv/deleterange", range);
       done();
     }],
@@ -174,14 +174,15 @@ function historyLine(key, now, change, oldest, reload) {
   const compare = async () => {
     const data = await load();
     const texts = [decode(data), now ? decode(now.data) : null];
-    ask(`Revision ${number(change.revision)}${now ? " and now" : ""}`, texts.includes(null) ? valueView(data) : difference(...texts), [["Close", () => {}]]);
+    ask(`Revision ${number(change.revision)}${now ? " and the current value" : ""}`, texts.includes(null) ? valueView(data) : difference(...texts), [["Close", () => {}]]);
   };
-  const back = async () => {
+  const verb = now ? "Revert" : "Recreate";
+  const revert = async () => {
     const data = await load();
-    const note = !now && change.lease && h("p", { class: "small" }, "The key comes back without its lease, and never expires.");
-    ask("Put this value back?", [valueView(data), note || null], [["Put back", () => write(key, data, now).then(reload)], ["Cancel", () => {}]]);
+    const note = !now && change.lease && h("p", { class: "small" }, "The key is recreated without its lease, so it never expires.");
+    ask(now ? "Revert to this value?" : "Recreate the key with this value?", [valueView(data), note || null], [[verb, () => write(key, data, now).then(reload)], ["Cancel", () => {}]]);
   };
-  return h("li", {}, when, revision, preview, button(now ? "Compare" : "Show", tell(compare), { class: "link" }), button("Put back", tell(back), { class: "link" }));
+  return h("li", {}, when, revision, preview, button(now ? "Compare" : "Show", tell(compare), { class: "link" }), button(verb, tell(revert), { class: "link" }));
 }
 
 /** Adds a page of older versions, newest first. */
@@ -198,7 +199,7 @@ function addHistory(list, key, now, page, reload) {
     }), { class: "link" }));
     list.append(more);
   } else if (page.oldest_revision > 1) {
-    list.append(h("li", {}, h("span", {}, `The history reaches back to ${formatTime(page.oldest_time) ?? `revision ${number(page.oldest_revision)}`}.`)));
+    list.append(h("li", {}, h("span", {}, `The history goes back to ${formatTime(page.oldest_time) ?? `revision ${number(page.oldest_revision)}`}.`)));
   } else if (last) {
     list.append(h("li", {}, h("span", {}, `First written at ${formatTime(last.time) ?? `revision ${number(last.revision)}`}.`)));
   }
@@ -209,7 +210,7 @@ async function showKey(pane, folder, key, signal, refresh) {
   const history = h("ul", { class: "history", "aria-label": "Older versions" });
   addHistory(history, key, now, page, refresh);
   if (!now) {
-    pane.replaceChildren(h("p", { class: "line" }, `There is no key ${keyText(key)}.`), history);
+    pane.replaceChildren(h("p", { class: "line" }, `Key ${keyText(key)} not found.`), history);
     return;
   }
   let expires = "never";
@@ -237,14 +238,14 @@ function usageView(usage, link) {
   const top = usage.largest.slice(0, LARGEST_ROWS);
   const stats = (item) => [["n", number(item.keys)], ["n", bytes(item.bytes)], ["n wide", bytes(item.bytes_with_history)], ["n wide", number(item.changes)]];
   const share = (item) => h("meter", { max: usage.bytes_with_history, value: item.bytes_with_history, "aria-label": "Share, with history" });
-  const more = usage.items > top.length ? `, with ${number(usage.items - top.length)} more` : "";
+  const more = usage.items > top.length ? `, including ${number(usage.items - top.length)} not shown` : "";
   return [
     h("table", { class: "usage" },
       row(["Largest", ["n", "Keys"], ["n", "Size"], ["n wide", "With history"], ["n wide", "Changes"]], {}, "th"),
       top.map((item) => row([h("div", {}, link(item), share(item)), ...stats(item)])),
-      row([`In all${more}`, ...stats(usage)], { class: "total" }),
+      row([`Total${more}`, ...stats(usage)], { class: "total" }),
     ),
-    h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are those of the last ${duration(usage.changes_seconds)}.`),
+    h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are counted over the last ${duration(usage.changes_seconds)}.`),
   ];
 }
 
@@ -262,7 +263,7 @@ function path(folder) {
   for (let at = 0, next; (next = folder.indexOf(47, at)) >= 0; at = next + 1) {
     parts.push(h("i", {}, "/"), h("a", { href: folderAddress(folder.slice(0, next + 1)) }, keyText(folder.slice(at, next)) || "(empty)"));
   }
-  return h("nav", { class: "path", "aria-label": "Folders above" }, parts);
+  return h("nav", { class: "path", "aria-label": "Parent folders" }, parts);
 }
 
 async function countFolders(folders, signal) {
@@ -324,8 +325,8 @@ export async function show(page, address, signal) {
     const counts = await countFolders(items.filter((item) => item.folder).map((item) => item.key), signal);
     const abouts = items.map((item) => h("span", {}, item.folder ? plural(counts.shift(), "key") : bytes(item.v_bytes)));
     list.append(...items.map((item, i) => line(item, abouts[i])));
-    addUsage(items, abouts).catch((error) => foot.before(h("p", { class: "line small" }, `The sizes are missing: ${error.message}`)));
-    if (items.length === 0) list.append(h("li", { class: "empty" }, folder.length > 0 ? "Nothing is here any more." : "There are no keys yet."));
+    addUsage(items, abouts).catch((error) => foot.before(h("p", { class: "line small" }, `Can't load the sizes: ${error.message}`)));
+    if (items.length === 0) list.append(h("li", { class: "empty" }, folder.length > 0 ? "This folder is empty." : "There are no keys yet."));
     foot.append(
       button("New key", () => create(folder, open)),
       folder.length > 0 && items.length > 0 ? button("Delete folder", tell(() => removeFolder(folder, refresh))) : "",

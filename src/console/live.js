@@ -46,7 +46,7 @@ export async function show(page, address, signal) {
   const count = () => {
     const rate = total - before;
     before = total;
-    about.textContent = problem || `${number(rate)} changes a second · ${number(total)} so far${paused ? " · paused" : ""}`;
+    about.textContent = problem || `${number(rate)} changes per second · ${number(total)} so far${paused ? " · paused" : ""}`;
   };
   const counting = setInterval(count, 1000);
   const drawing = setInterval(() => !paused && arrived.length > 0 && draw(), 200);

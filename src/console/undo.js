@@ -16,12 +16,12 @@ const SEARCHED_PAGES = 30;
 
 // For each action: the color, and the words before and after it was done.
 const ACTIONS = {
-  back: ["put", "put back", "put back"],
+  recreate: ["put", "recreate", "recreated"],
   overwrite: ["", "overwrite", "overwritten"],
   delete: ["del", "delete", "deleted"],
-  ended: ["left", "lease ended", "left alone because their lease has ended"],
-  leased: ["left", "has a lease", "left alone because they have a lease"],
-  conflict: ["left", "changed meanwhile", "left alone because somebody changed them meanwhile"],
+  expired: ["left", "lease expired", "skipped (lease expired or revoked)"],
+  leased: ["left", "has a lease", "skipped (has a lease)"],
+  conflict: ["left", "modified concurrently", "skipped (modified concurrently)"],
 };
 
 const nameOf = (change) => formatTime(change.time) ?? `revision ${number(change.revision)}`;
@@ -80,7 +80,7 @@ async function makePlan(folder, revision, onlyDeleted) {
     const { value, lease } = old ?? {};
     if (lease && !leases.has(lease)) leases.set(lease, (await call("lease/timetolive", { ID: lease })).TTL !== "-1");
     // A key with a lease may be a lock, which must be neither revived nor taken from its holder.
-    const action = present?.lease || leases.get(lease) ? "leased" : lease ? "ended" : !present ? "back" : old ? "overwrite" : "delete";
+    const action = present?.lease || leases.get(lease) ? "leased" : lease ? "expired" : !present ? "recreate" : old ? "overwrite" : "delete";
     steps.push({ action, key, value, revision: present?.mod_revision ?? 0 });
   }
   return { steps, unchanged: keys.size - steps.length, revision: counts[0].header.revision };
@@ -114,10 +114,10 @@ function nextSteps(steps) {
 
 /** Lists the steps. Destructive ones come first. */
 function listOf(steps) {
-  const groups = ["conflict", "leased", "ended", "delete", "overwrite", "back"].map((action) => {
+  const groups = ["conflict", "leased", "expired", "delete", "overwrite", "recreate"].map((action) => {
     const [kind, word] = ACTIONS[action];
     const names = steps.filter((step) => step.action === action).map((step) => keyText(fromBase64(step.key)).slice(0, 300).replaceAll("\n", "␊"));
-    return h("div", { class: kind }, names.map((name) => `${word.padEnd(11)}  ${name}`).join("\n"));
+    return h("div", { class: kind }, names.map((name) => `${word.padEnd(13)}  ${name}`).join("\n"));
   });
   return steps.length > 0 ? h("pre", { tabindex: 0, "aria-label": "Keys" }, groups) : "";
 }
@@ -133,7 +133,7 @@ function showOutcome(folder, plan, refresh) {
   const parts = Object.keys(ACTIONS).filter((action) => countOf(done, action) > 0).map((action) => `${number(countOf(done, action))} ${ACTIONS[action][2]}`);
   const left = plan.steps.length - done.length;
   if (left > 0) parts.push(`${number(left)} not done`);
-  const fields = [h("p", {}, parts.join(", ") + "."), listOf(plan.steps.filter((step) => !isToDo(step))), h("p", { class: "small" }, "To take this back:"), commandFor(folder, plan.revision)];
+  const fields = [h("p", {}, parts.join(", ") + "."), listOf(plan.steps.filter((step) => !isToDo(step))), h("p", { class: "small" }, "To revert this undo:"), commandFor(folder, plan.revision)];
   ask(left > 0 ? "Stopped" : "Done", fields, [["Close", () => {}]]);
   refresh();
 }
@@ -141,10 +141,10 @@ function showOutcome(folder, plan, refresh) {
 function confirmPlan(folder, plan, when, chooser, refresh) {
   const { steps } = plan;
   const total = steps.filter(isToDo).length;
-  const stats = [["Put back", "back"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease ended", "ended"]].map(([name, action]) => [name, countOf(steps, action)]);
+  const stats = [["Recreate", "recreate"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease expired", "expired"]].map(([name, action]) => [name, countOf(steps, action)]);
   const facts = h("dl", {}, [...stats, ["Unchanged", plan.unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
-  const note = countOf(steps, "ended") > 0 && h("p", { class: "small" }, "Keys whose lease has ended are left alone. The command puts them back with --drop-leases.");
-  const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, and are left alone. The command changes them with --include-leased.");
+  const note = countOf(steps, "expired") > 0 && h("p", { class: "small" }, "Keys whose lease has expired or was revoked are skipped. To recreate them, run coracle undo with --drop-leases.");
+  const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, so they are skipped. To revert them, run coracle undo with --include-leased.");
   const progress = h("progress", { max: total, value: 0, hidden: true, "aria-label": "Keys done" });
   let running;
   const run = async () => {
@@ -157,7 +157,7 @@ function confirmPlan(folder, plan, when, chooser, refresh) {
     }
   };
   const actions = [...(total > 0 ? [[`Change ${plural(total, "key")}`, () => (running = run())]] : []), ["Back", () => {}]];
-  const dialog = ask(total > 0 ? `Go back to ${when}?` : "There is nothing to undo", [facts, listOf(steps), note, leasedNote, progress], actions);
+  const dialog = ask(total > 0 ? `Revert to ${when}?` : "There is nothing to undo", [facts, listOf(steps), note, leasedNote, progress], actions);
   dialog.addEventListener("close", () => running?.catch(() => {}).then(() => showOutcome(folder, plan, refresh)));
 }
 
@@ -174,13 +174,13 @@ export async function undo(folder, refresh) {
   const choice = (...parts) => h("label", { class: "choice" }, parts);
   const choices = found.map((change, i) => choice(radio(i, i === 0), `before ${nameOf(change)}`, h("span", {}, change.what)));
   const fields = [
-    h("fieldset", {}, h("legend", {}, "Make this folder as it was"), choices, choice(other, "at", time, which)),
-    choice(onlyDeleted, "Only put back deleted keys"),
-    oldest && h("p", { class: "small" }, `The history reaches back to ${formatTime(oldest)}. The settings --auto-compaction-retention and --history-bytes keep more.`),
+    h("fieldset", {}, h("legend", {}, "Revert this folder to its state"), choices, choice(other, "at", time, which)),
+    choice(onlyDeleted, "Only recreate deleted keys"),
+    oldest && h("p", { class: "small" }, `The history goes back to ${formatTime(oldest)}. To keep more, raise --auto-compaction-retention and --history-bytes.`),
   ];
   const chosenTime = () => {
     const dates = datesOfLocal(time.value);
-    if (dates.length === 0) throw new Error("This time doesn't exist in your time zone, whose clocks were set forward then.");
+    if (dates.length === 0) throw new Error("This time doesn't exist in your time zone, because the clocks were set forward.");
     if (dates.length > 1 && which.hidden) {
       which.replaceChildren(h("option", { value: "" }, "Choose…"), ...dates.map((date, i) => h("option", { value: String(i) }, formatTime(date))));
       which.hidden = false;
@@ -197,7 +197,7 @@ export async function undo(folder, refresh) {
     const plan = await makePlan(folder, revision, onlyDeleted.checked);
     if (!chooser.open) return false;
     if (plan) confirmPlan(folder, plan, change ? `before ${nameOf(change)}` : formatTime(at), chooser, refresh);
-    else ask("This folder is too large for the page", [h("p", {}, "This command shows what would change, and asks before it does it:"), commandFor(folder, revision, onlyDeleted.checked)], [["Close", () => {}]]);
+    else ask("This folder is too large to undo in the console", [h("p", {}, "Run this command instead. It shows the changes, and asks for confirmation:"), commandFor(folder, revision, onlyDeleted.checked)], [["Close", () => {}]]);
     return false;
   };
   const chooser = ask(`Undo changes in ${keyText(folder)}`, fields, [["Show what would change", review], ["Cancel", () => {}]]);

@@ -119,6 +119,9 @@ func dialSecurely(t testing.TB, name string, endpoints []string, security *tls.C
 		memberIDs:   map[int]uint64{},
 		toReference: map[int64]int64{}, fromReference: map[int64]int64{}, tokens: map[string]string{},
 	}
+	// etcd doesn't finish closing while a connection is open that has sent nothing. The HTTP client has such a connection if
+	// another one became free while it was dialing.
+	t.Cleanup(target.http.CloseIdleConnections)
 	for _, endpoint := range endpoints {
 		conn, err := grpc.NewClient("passthrough:///"+endpoint, grpc.WithTransportCredentials(transport),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30), grpc.MaxCallSendMsgSize(1<<30)))

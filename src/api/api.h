@@ -107,8 +107,8 @@ struct api_snapshot_kind {
 };
 struct snapshot_download; /* defined by the server */
 /* Receives one chunk of a snapshot download. `left_bytes` is the number of bytes that follow the chunk, excluding the
-   SHA-256. It may be an overestimate until the server has read the user accounts in the snapshot. It is 0 only at the
-   end of the data. */
+   SHA-256. That number might be an overestimate until the server has read the user accounts in the snapshot. It is 0
+   only at the end of the data. */
 typedef void (*api_snapshot_reader)(void *user, enum error error, struct bytes data, uint64_t left_bytes);
 struct api_snapshots {
     /* `open` starts a download, and keeps the snapshot file from being deleted until `close`. Each call of `next`
@@ -203,7 +203,7 @@ enum api_wait {
     API_MOVE_LEADER,    /* a leadership transfer */
     API_HASH_PASSWORD,  /* a password hash, returned in outcome->text */
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
-    API_YIELD,          /* only the scheduler: the call yields, so that other clients run first */
+    API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
     API_STREAM,         /* nothing: the response is streamed through call->carrier */
 };
 
@@ -345,8 +345,8 @@ void api_stream_close(struct api_call *call);
 /* Generates the ID of a new member. */
 member_id api_new_member_id(struct api *api);
 
-/* Returns a message that says why this member's vote doesn't count yet. A member that replaces another one also gets a
-   message until the old member has left. Otherwise returns NULL. /readyz includes this check, so that a rolling
+/* Returns a message that says why this member isn't a full voter yet, or NULL if it is one. A member that replaces
+   another one isn't a full voter until the old member has left. /readyz includes this check, so that a rolling
    replacement waits before it removes the next host. */
 const char *api_vote_problem(const struct replog_status *log);
 

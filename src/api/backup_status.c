@@ -52,8 +52,9 @@ struct backup_event backup_event_of(const struct backup_registry *registry, cons
     bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
     if (is_drill || report->kind == BACKUP_REPORT_BACKUP_SAVED || report->is_writer) return event;
 
-    /* This report is from a standby archiver. Archivers on two hosts may have different names for one shared directory,
-       so there may be no active archiver under this archive name. In that case, the standby's SAFE report counts. */
+    /* This report is from a standby archiver. Archivers on two hosts can have different names for one shared directory,
+       so the registry might have no active archiver under the name that the standby uses. In that case, the standby's
+       SAFE report is treated as if it came from the active archiver. */
     const struct archive_record *record = backup_registry_find(registry, event.target);
     bool has_writer = record != NULL && record->version != 0 &&
                       backup_seconds_between(event.time_s, record->reported_s) < WRITER_SILENCE_S;

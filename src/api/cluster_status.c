@@ -73,8 +73,8 @@ struct disk_headroom api_disk_headroom(const struct api *api)
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }
 
-/* On the leader, reports how many entries each member is behind. It reports the lag rather than the member's index. A
-   receiver would compare an old index with a newer commit index, and overestimate the lag. */
+/* On the leader, reports how many entries each member is behind. If the report had the member's index instead, a
+   receiver would compare that old index with its own, newer commit index, and overestimate the lag. */
 static void cluster_report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
 {
     const struct raft_status *raft = &host->log.raft;
@@ -239,8 +239,8 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
         *out = (struct member_state){.member = member,
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
-        /* A reachable peer that sends no report may have no log yet. Assume that only if there is no leader, because a
-           node that has a log also sends no report just after it starts. */
+        /* A reachable peer that sends no report might have no log yet. But a node that has a log also sends no report
+           just after it starts. So count the peer as empty only if the cluster has no leader. */
         out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];

@@ -217,7 +217,7 @@ static void write_disk(struct buffer *out, const struct api *api)
                      "Free bytes on the WAL disk or the snapshot disk, whichever has less headroom.",
                      headroom.free_bytes);
         metric_gauge(out, "coracle_disk_needed_bytes",
-                     "Free bytes that the WAL and two snapshots need on the disk of coracle_disk_free_bytes.",
+                     "Free bytes needed for the WAL and two snapshots. Compare with coracle_disk_free_bytes.",
                      headroom.needed_bytes);
     }
     metric_counter(out, "coracle_snapshots_made_total", "Snapshots that this member created.",
@@ -241,7 +241,9 @@ static void write_corruption(struct buffer *out, const struct api_host *host)
                    host->member.corruption.repaired);
     metric_counter(out, "coracle_scrub_passes_total", "Completed scrub passes over all files.",
                    host->member.scrub_passes);
-    metric_counter(out, "coracle_scrub_bytes_total", "Bytes that the scrub read.", host->member.scrub_bytes);
+    metric_counter(out, "coracle_scrub_bytes_total",
+                   "Bytes read by the scrub, which verifies this member's files in the background.",
+                   host->member.scrub_bytes);
     metric_header(out, "coracle_scrub_last_pass_timestamp_seconds", "gauge",
                   "Unix time in seconds when the last scrub pass finished. 0 if none has finished since startup.");
     buffer_append_format(out, "coracle_scrub_last_pass_timestamp_seconds %.3f\n",
@@ -465,7 +467,7 @@ static void write_archives(struct buffer *out, const struct backup_status *statu
         {"coracle_archive_target_restorable", "1 if the archiver's latest check found the archive restorable."},
         {"coracle_archive_target_behind",
          "1 if the archive lags by more than its interval plus a minute, or its first base backup is overdue."},
-        {"coracle_archive_target_problem", "1 if an archiver reports a problem, or that a restore would fail."},
+        {"coracle_archive_target_problem", "1 if an archiver reports a problem, or reports that a restore would fail."},
         {"coracle_archive_target_safe_age_seconds", "Age of the newest point in time that can be restored."},
         {"coracle_archive_target_safe_timestamp_seconds", "The newest point in time that can be restored."},
         {"coracle_archive_drill_passed", "1 if the last restore drill has passed, 0 if it has failed."},
@@ -511,7 +513,8 @@ static void write_backups(struct buffer *out, const struct api *api)
     api_backup_status(api, &status);
     write_archives(out, &status, (uint64_t)(api->host->wall_clock / TIME_NS_PER_S));
     metric_gauge(out, "coracle_archive_targets_overflowed",
-                 "1 if an archive isn't monitored, since there are too many.", status.registry->has_overflowed);
+                 "1 if the cluster has more archives than it can track, so that some aren't monitored.",
+                 status.registry->has_overflowed);
     if (status.registry->backup_s == 0) return;
 
     metric_gauge(out, "coracle_backup_timestamp_seconds", "When a client last fetched a complete snapshot.",
@@ -546,7 +549,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     } else {
         write_has_leader(&body, false);
     }
-    metric_gauge(&body, "coracle_is_witness", "1 if this member is a witness, which has no metrics of data.",
+    metric_gauge(&body, "coracle_is_witness", "1 if this member is a witness. A witness exports no metrics about keys.",
                  api->host->is_witness);
     if (api->audit != NULL) write_audit(&body, api->audit);
     write_disk(&body, api);

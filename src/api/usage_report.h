@@ -20,7 +20,7 @@
 /* The state of the background scan that finds the largest key prefixes for /metrics. Starts zero-initialized. */
 struct largest_prefixes {
     struct usage_scan shown; /* the last complete result */
-    struct usage_scan above; /* the finished scan of the parent level of the prefixes that `running` scans */
+    struct usage_scan above; /* the finished scan of the level above the one that `running` scans */
     struct usage_scan running;
     unsigned depth; /* the level that `running` scans, starting at 1; 0 if no scan is in progress */
     uint64_t work;  /* the cost of the current scan, or else of the last one */

@@ -227,8 +227,8 @@ static void log_suppressed_count(struct audit *audit)
     audit->left_out_logged = audit->left_out;
 }
 
-/* The state of writing continuation lines. If a key list didn't fit into its audit line, they follow with the complete
-   list. */
+/* The state of writing continuation lines. These lines follow an audit line whose key list didn't fit, and contain the
+   complete list. */
 struct continuation {
     struct audit *audit;
     struct bytes who;
@@ -592,8 +592,9 @@ static void write_all_changes(struct audit *audit, struct bytes who, const struc
     write_ok(audit, false);
 }
 
-/* Completes and writes the audit line of an applied command. The line's first `who_end` bytes describe the caller.
-   Continuation lines, if any, describe the caller with `who` instead, which must not point into audit->line. */
+/* Completes and writes the audit line of an applied command. The line's first `who_end` bytes describe the caller. If
+   continuation lines are needed, they take their description of the caller from `who`. `who` must not point into
+   audit->line. */
 static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end, struct bytes who)
 {
     if (applied->change_count == 0) {

@@ -33,7 +33,7 @@ struct audit;
 struct audit *audit_new(struct audit_sink *sink, struct kv *kv, bool logs_reads, struct logger *logger);
 /* Logs the outstanding proposals as "unknown". All calls must be freed first, and the replog must not be stepped
    afterwards. */
-void audit_free(struct audit *audit); /* may be NULL */
+void audit_free(struct audit *audit); /* `audit` may be NULL */
 /* Call this at the end of each loop iteration. Once a second, it does the audit log's periodic work and returns true;
    otherwise it returns false. `log` is NULL while the node has no replog. */
 bool audit_iteration_end(struct audit *audit, const struct replog *log, time_ns now);

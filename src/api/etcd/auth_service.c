@@ -197,7 +197,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         return;
     }
     const struct user *user = users_find_id(kv_users(api->kv), (uint64_t)call->number);
-    if (user == NULL) { /* the user's ID changed: the password was replaced during the check, so start over */
+    if (user == NULL) { /* the password changed during the check, which gave the user a new ID; start over */
         call->next = API_READ;
         return;
     }

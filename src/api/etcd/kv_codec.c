@@ -414,8 +414,8 @@ static void replace_unknown(struct txn_compare *compare)
     bool result_known = (unsigned)compare->result <= COMPARE_NOT_EQUAL;
     if (target_known && result_known) return;
     bool holds = !result_known || compare->result == COMPARE_EQUAL;
-    /* A compare of a value is always false if the key is missing, even with an unknown operator. So in that case, the
-       replacement tests that the key exists (version > 0). */
+    /* A compare of a value is false if the key is missing, even if the operator is unknown. So a compare of a value
+       with an unknown operator is replaced by a test that the key exists (version > 0). */
     bool exists = !result_known && compare->target == COMPARE_VALUE;
     compare->target = COMPARE_VERSION;
     compare->result = holds ? COMPARE_GREATER : COMPARE_LESS;

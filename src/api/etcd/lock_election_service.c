@@ -215,7 +215,7 @@ static bool waiter_validate(struct waiter *waiter)
     }
     const struct api *api = waiter->stream.api;
     struct caller caller = waiter->stream.caller;
-    /* Skip the check for an outdated auth token, which applies only at the start of a call. */
+    /* Don't check whether the auth token is outdated. That is checked only at the start of a call. */
     caller.token_revision = 0;
     enum error rejected = wait_queue_check(api, &caller, buffer_bytes(&waiter->prefix));
     if (rejected == ERR_OK) rejected = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
@@ -384,9 +384,9 @@ static void queue_on_open(struct etcd_stream *stream)
     waiter->owner.deliver = queue_on_event;
 }
 
-/* Returns the command that removes this call's key from the queue, or NULL if none is needed. If the outcome of the
-   call's put is unknown, the key may belong to another call. The command then deletes the key only if it was created
-   after the put was proposed, and was written exactly once. */
+/* Returns the command that removes this call's key from the queue, or NULL if none is needed. If the outcome of this
+   call's put is unknown, the key might belong to another call with the same lease. The command then deletes the key
+   only if the key was created after the put was proposed, and was written exactly once. */
 static struct entry *command_to_leave(const struct waiter *waiter)
 {
     if (waiter->step == DONE) return NULL;

@@ -345,9 +345,9 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     etcd_stream_sent(&call->stream);
 }
 
-/* Proposes to record the backup in the backup registry. This is for etcd's tools, which send no backup report. The
-   download doesn't wait for the proposal's result, because a backup must succeed even if the cluster can't accept
-   writes. */
+/* Proposes a command that records this download as a backup in the backup registry. That is needed for etcd's tools,
+   which send no backup report. The download doesn't wait for the proposal's result, because a backup must succeed even
+   if the cluster can't accept writes. */
 static void record_backup(struct etcd_stream *stream)
 {
     if (!api_has_backup_registry(stream->api)) return;

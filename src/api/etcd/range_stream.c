@@ -118,8 +118,8 @@ static void range_call_finish(struct range_call *call, enum grpc_status status, 
     etcd_stream_finish(&call->stream, status, text);
 }
 
-/* Checks that the caller may still read the call's keys. Skips the check for an auth token with an outdated auth
-   revision, which applies only at the start of a call. */
+/* Checks that the caller still has permission to read the call's keys. Doesn't check whether the auth token's auth
+   revision is outdated, because that is checked only at the start of a call. */
 static enum error reauthorize_range(const struct range_call *call)
 {
     const struct kv *kv = call->stream.api->kv;
@@ -273,7 +273,8 @@ static void range_call_write(struct range_call *call, const struct store *store)
         if (bytes == 0 && !last) continue;
         if (range_call_is_stream(call)) {
             send_chunk(call, first, bytes, last);
-            /* Skip an empty last part: the message is complete, so it would start a new one. */
+            /* Skip an empty last part. The gRPC message is already complete, so another part would start a new
+               message. */
         } else if (bytes > 0 || tail_size(call) > 0) {
             send_part(call, first, bytes, last);
         }

@@ -478,9 +478,9 @@ static const struct etcd_stream_kind etcd_watch = {.bytes = sizeof(struct watch_
 
 /* ---- events ---- */
 
-/* Returns the size limit for the events of one watch response. A response that exceeded the memory limit for all
-   connections would get its connection evicted on every retry. Events grow by up to three times when they are converted
-   to JSON, so allow a quarter of that memory limit. */
+/* Returns the size limit for the events of one watch response: a quarter of the memory limit for all connections. A
+   response above that memory limit would get its connection evicted on every retry. The quarter leaves headroom for the
+   conversion to JSON, which can triple the size of the events. */
 static uint64_t events_bytes_max(const struct api_host *host)
 {
     uint64_t memory = host->watch_memory_max / 4;

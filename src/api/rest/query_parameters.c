@@ -171,8 +171,8 @@ static void keep_newest_etag(struct bytes text, struct api_etag *tag)
 
 /*
  * Parses the ETag list of a GET request. An ETag that this server didn't issue matches nothing (RFC 9110 §13.1.2).
- * Keeps only the highest revision in the list. No client can have an ETag above the key's current revision, so a lower
- * one can't be the match.
+ * Keeps only the highest revision in the list. That is enough: no client can have an ETag above the key's current
+ * revision, so if any ETag in the list matches, the highest one does.
  */
 static void parse_etag_list(struct bytes text, struct api_etag *tag)
 {

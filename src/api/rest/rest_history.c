@@ -65,9 +65,9 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     struct timeline timeline;
     read_timeline(api, &timeline);
     int64_t reach = timeline_oldest_second(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
-    /* Reject a time in the future, with some slack for clock skew. Allow only one second of slack if the recorded
-       timestamps show that a clock was set back. That clock may still be behind, so a time that seems to be in the near
-       future may really be in the past. */
+    /* Reject a requested time that is in the future, with some slack for clock skew. Allow only one second of slack if
+       the recorded timestamps show that a clock was set back. That clock might still be behind, so a time that seems to
+       be in the near future might really be in the past. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
         return rest_reject(why, ERR_FUTURE_REVISION,
                            "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
@@ -91,9 +91,9 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
                            calendar_format(reach, text));
     }
 
-    /* Reject the result if the revision after it is dated in the future, because that revision's real time is then
-       unknown. Release 0.4 could write such timestamps: once a leader's clock had jumped forward, all later changes got
-       that future time. */
+    /* Fail if the revision after the one that was found has a timestamp in the future. Its real time is then unknown,
+       and might be before the requested time. Release 0.4 could write such timestamps: once a leader's clock had jumped
+       forward, all later changes got that future time. */
     *out = range.first;
     int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
     if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;

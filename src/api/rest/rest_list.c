@@ -109,9 +109,9 @@ static void append_folder(struct bytes folder, struct buffer *body)
     buffer_append_string(body, ",\"folder\":true}");
 }
 
-/* Makes the next page start at `key`, or at the folder (common prefix) that contains it. The next page starts after
-   page->stop, so this function sets page->stop to a string that sorts before that start. No key is skipped, because all
-   earlier keys were already read. */
+/* Makes the next page start at `key`, or at the folder (common prefix) that contains `key`. A page starts with the
+   first item after page->stop, so this function sets page->stop to a string that sorts before that key or folder. No
+   key is skipped, because all earlier keys were already read. */
 static void stop_before(struct list_page *page, const struct list_query *list, struct bytes key)
 {
     struct bytes folder = folder_of(list, key), next = folder.size > 0 ? folder : key;

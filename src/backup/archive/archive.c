@@ -9,14 +9,14 @@
 #define MARKER_BYTES_MAX 1024u
 #define READ_AHEAD_COUNT 64u
 #define READ_AHEAD_BYTES (32u << 20)
-/* A download may exceed the object's listed size by this much. If an object was replaced by a slightly larger one, the
-   error then reports its wrong content instead of its size. */
+/* A download may exceed the object's listed size by this much. With this slack, an object that was replaced by a
+   slightly larger one is still downloaded, and the error reports its wrong content instead of its size. */
 #define LISTED_SIZE_SLACK_BYTES (1u << 20)
 /* Maximum attempts to scan or read the archive. An attempt can fail because an archiver is modifying the archive at the
    same time. */
 #define ATTEMPTS_MAX 4u
 /* An end marker (end-N) records that change file N exists. Release 0.4 wrote empty markers, which can't be
-   authenticated, so one is trusted only if N exceeds the newest change file's number by at most this much. */
+   authenticated. Such a marker is trusted only if N exceeds the newest change file's number by at most this much. */
 #define END_MARKER_DISTANCE_MAX_0_4 1000u
 
 struct archive_cache {
@@ -319,8 +319,8 @@ static enum error load_change_file(struct archive *archive, uint64_t number, boo
     if (error != ERR_CORRUPT_FILE || (has_tried && !is_listed)) return error;
 
     error = load_object(archive, archive_object_of(OBJECT_CHANGES, number), archive->read_ahead_to);
-    /* Even a file that was never listed may mean a stale listing. A listing isn't atomic, so during a merge it may show
-       neither the individual file nor the merged object. */
+    /* If the file is missing, the listing might be stale, even if it never showed the file. A listing isn't atomic, so
+       during a merge it can omit both the individual file and the merged object. */
     *is_stale |= archive->missing.kind != OBJECT_UNKNOWN && (is_listed || !archive->has_changed);
     return error;
 }
@@ -564,8 +564,8 @@ static enum error follow_listing(struct archive *archive, const struct target_li
 
     for (size_t i = 0; i < listing->count; i++) {
         struct archive_object object = archive_object_parse(listing->files[i].name);
-        /* A change file that was missing during the scan has appeared. It may belong to another history, so request a
-           full scan. */
+        /* A change file that was missing during the scan has appeared. It might not continue the files that the scan
+           has read, so request a full scan. */
         if (object.first > known && object.first <= archive->last_number &&
             find_unmerged_file(archive, object.first) == NULL) {
             return ERR_PRECONDITION;

@@ -100,11 +100,11 @@ static bool is_clock_far_after_head(const struct archiver *archiver)
 
 /*
  * Returns true if a newly started archiver should write immediately instead of standing by. Usually it should, because
- * the previous archiver may have crashed.
+ * the previous archiver might have crashed.
  *
- * The exception is a local clock that disagrees with the newest change file. This clock may be wrong, so this archiver
- * must not displace an active one. The exception doesn't apply if the previous archiver has stopped, or if its
- * --interval is so long that a takeover would be slow.
+ * It stands by if its local clock disagrees with the timestamps of the newest change file. The local clock might be the
+ * wrong one, so this archiver must not displace an active archiver. Even then, it writes immediately if the previous
+ * archiver has stopped, or if that archiver's --interval is so long that waiting for an overdue file would be slow.
  */
 static bool takes_over_at_once(const struct archiver *archiver)
 {
@@ -259,9 +259,10 @@ static bool is_revision_bump(const struct archiver *archiver, const struct feed_
     return feed->log_start_revision > position->revision || missed >= REVISION_BUMP_MIN;
 }
 
-/* Handles a cluster whose changes can't be appended to the archive, because its history differs or was compacted. Even
-   an apparent compaction may mean that the archive belongs to another running cluster with the same id. Therefore this
-   archiver starts a new chain of change files only if no other archiver is writing. */
+/* Handles a cluster whose changes can't be appended to the archive, because its history differs from the archived one
+   or was compacted. In both cases, the archive might really belong to another running cluster with the same id, which
+   has an archiver of its own. To avoid displacing that archiver, this one starts a new chain of change files only if no
+   other archiver is writing. */
 static void step_diverged(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -515,8 +516,8 @@ static void write_change_file(struct archiver *archiver)
         return;
     }
     if (error != ERR_OK && error != ERR_EXISTS) {
-        /* If the storage error differs from the previous one, run the maintenance job now: it may free space, and it
-           checks that the archive is still readable. */
+        /* If the storage error differs from the previous one, run the maintenance job now. That job might free space,
+           and it checks that the archive is still readable. */
         if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
         archiver_record_target_failure(archiver, "can't write a change file; retrying", error);
         return;

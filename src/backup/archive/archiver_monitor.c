@@ -13,8 +13,8 @@
 #define REOPENS_MAX 4u
 /* If the wall clock shifts by more than this relative to the monotonic clock, it was stepped. */
 #define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
-/* If two consecutive clock readings are further apart than this, both the wall clock and the monotonic clock may have
-   jumped, so the gap isn't counted as uptime. */
+/* If two consecutive clock readings are further apart than this, the gap isn't counted as uptime, because the wall
+   clock and the monotonic clock might both have jumped. */
 #define UPTIME_STEP_MS_MAX 60000u
 /* Audits (which list the archive) become less frequent as the number of objects grows. Scrubs (which read the objects)
    become less frequent as their size grows. This keeps the storage traffic constant. */
@@ -286,9 +286,9 @@ void archiver_start_due_jobs(struct archiver *archiver)
         backup != NULL && (backup->first_file != archiver->intact_backup || now_ms >= archiver->scrub_at_ms);
     maintenance_slot->job.maintenance.frees_space = frees_space;
     maintenance_slot->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
-    /* Tell the job which uploaded base backups can never enter the catalog, and so may be removed. An archiver adds a
-       backup only if it has written every change file since that backup started. So if this archiver wrote the newest
-       file, no other archiver can still add a backup that started earlier. */
+    /* Tell the job which uploaded base backups can never enter the catalog; it may remove those. An archiver adds a
+       backup to the catalog only if it has written every change file since that backup started. So if this archiver
+       wrote the newest change file, no other archiver can still add a backup that started before that file. */
     bool has_pending_backup = backup_slot->is_running || archiver->has_backup;
     maintenance_slot->job.maintenance.first_pending_backup =
         !archiver_wrote_head(archiver)
@@ -382,8 +382,9 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
         break;
     }
 
-    /* On the archiver that writes, a successful audit counts as the periodic read-back of the newest change file. On a
-       standby it doesn't, because an audit doesn't advance to the files that another archiver has added. */
+    /* On the writing archiver, a successful audit counts as the periodic read-back of the newest change file. On a
+       standby archiver it doesn't: there, the read-back must also pick up the files that the writing archiver has
+       added, and an audit doesn't do that. */
     if (job->maintenance.is_writer)
         archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintenance_slot.started_ms);
     archiver->status.size_bytes = job->maintenance.size_bytes;

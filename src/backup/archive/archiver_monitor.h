@@ -135,16 +135,16 @@ void archiver_record_target_failure(struct archiver *archiver, const char *event
 
 void archiver_reset_retry(struct retry *retry);
 
-/* Records a successful storage request. If this ends an outage, the maintenance job may retry immediately, since no
-   revision may be reported as restorable until its audit succeeds. */
+/* Records a successful storage request. If this ends an outage, cancels the maintenance job's backoff. That job is
+   urgent then, because no revision is reported as restorable until the job has audited the archive. */
 void archiver_record_target_success(struct archiver *archiver);
 
 /* Returns true if `position` is at or after `revision`, and its version of the users and roles equals `users`. If
    `users` is 0 (unknown), only the revision is compared. */
 bool archive_position_covers(const struct archive_position *position, uint64_t revision, uint64_t users);
 
-/* Remembers the result of the latest probe, which is a periodic read of the cluster's revision. A new revision is
-   skipped if its probe was sent less than `spacing_ms` after the previous remembered one. */
+/* Remembers the result of the latest probe, which is a periodic read of the cluster's revision. If the probe found a
+   new revision, but was sent less than `spacing_ms` after the last remembered probe, its result is dropped. */
 void archiver_record_probe(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms);
 
 /* Records that the newest change file matches the cluster's history, and computes the time up to which the archive is

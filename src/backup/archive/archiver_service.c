@@ -769,7 +769,7 @@ static void write_archive_metrics(struct archiver_service *service, const struct
          (double)status->backup_ms / 1000},
         {"size_bytes", "Total size of the archive's files.", (double)status->size_bytes},
         {"writing", "1 if this archiver is the writer, 0 if it is a standby.", status->is_writer},
-        {"errors_total", "Failed calls to the cluster and the target.", (double)status->error_count},
+        {"errors_total", "Failed requests to the cluster and to the archive's storage.", (double)status->error_count},
     };
     const char *path = service->options->metrics_file;
     char unfinished[4096];

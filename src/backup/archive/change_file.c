@@ -14,9 +14,10 @@
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
 #define VERSION_0_4 1u
-/* Release 0.4 didn't record the archivers' uptime, by which retention measures age. So the age of its base backups is
-   the lower of two estimates: the difference of the timestamps, and the number of later change files times
-   FILE_MS_MIN_0_4. The latter is conservative, since release 0.4 rarely wrote files less than 900 ms apart. */
+/* Retention measures a base backup's age by the archivers' uptime, which release 0.4 didn't record. So for a base
+   backup of that release, the age is the lower of two estimates: the difference of the timestamps, and the number of
+   later change files times FILE_MS_MIN_0_4. The second estimate is conservative, since release 0.4 rarely wrote files
+   less than 900 ms apart. UPTIME_MS_0_4 is the uptime that is assumed for a change file of release 0.4. */
 #define UPTIME_MS_0_4 (UINT64_C(1) << 40)
 #define FILE_MS_MIN_0_4 500u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)

@@ -194,8 +194,9 @@ static bool is_known_corrupt(const struct archive_job *job, const struct base_ba
 
 static enum error find_verified_boundary(struct archive_job *job)
 {
-    /* job->maintenance.boundary is the base backup before which change files may expire. An earlier run verified it,
-       possibly long ago if no change file could be written since. Check that the backup still exists. */
+    /* Change files that precede the base backup job->maintenance.boundary are allowed to expire. An earlier run of this
+       job verified that backup. That might be long ago, if no change file could be written since then. So check that
+       the backup still exists. */
     const struct base_backup *backup = catalog_find(&job->catalog, job->maintenance.boundary);
     if (backup != NULL && !is_backup_listed(job->archive, backup)) job->maintenance.boundary = 0;
 

@@ -20,7 +20,8 @@ struct key_pages {
     const Etcdserverpb__RangeResponse *page;
     size_t at;
     size_t limit; /* the maximum number of keys in the next page */
-    /* After a page timed out or was too large, how many of its keys remain to be read in small pages. */
+    /* A page that timed out or was too large is read again in smaller pages. This counts its keys that are still
+       unread. */
     size_t suspect_count;
 };
 

@@ -25,7 +25,7 @@ struct shares {
 };
 
 void shares_free(struct shares *shares);
-/* Returns true if the owner may increase its usage by `amount`, given a total budget of `max`. */
+/* Returns true if the owner is allowed to increase its usage by `amount`, given a total budget of `max`. */
 bool shares_allow(const struct shares *shares, uint64_t owner, uint64_t amount, uint64_t max);
 /* Adds `amount` to the owner's usage, without checking shares_allow. */
 void shares_charge(struct shares *shares, uint64_t owner, uint64_t amount);

@@ -31,9 +31,10 @@
 /* nghttp2's cost per frame, and its worst-case cost per byte of a header block. */
 #define WORK_HTTP2_FRAME 100u
 #define WORK_HPACK_BYTE 16u
-/* The cost of each HTTP/2 frame per open stream of its connection. nghttp2 finds a frame's stream in a hash table with
-   a fixed hash function, so a client can slow that lookup down by choosing stream ids that collide. Such a client costs
-   several times this amount. The charge is kept lower because well-behaved clients pay it too. */
+/* An extra cost of each HTTP/2 frame, charged once for every open stream of the connection. nghttp2 finds a frame's
+   stream in a hash table with a fixed hash function, so a client can slow that lookup down by choosing stream ids that
+   collide. The real cost of such a client is several times this amount. The charge is kept lower because well-behaved
+   clients pay it too. */
 #define WORK_HTTP2_STREAM 4u
 /* The cost of parsing JSON into a jansson tree and freeing the tree: per input byte, and per JSON value. */
 #define WORK_JSON_PARSE_BYTE 25u

@@ -79,7 +79,8 @@ struct archive_job {
 
         /* These fields persist across runs of the job, until the archiver clears them. They identify base backups by
            first_file. */
-        /* The verified base backup before which change files may expire (retention.h); 0 if there is none. */
+        /* The retention boundary (retention.h): a verified base backup. Change files that precede it are allowed to
+           expire. 0 if there is none. */
         uint64_t boundary;
         uint64_t corrupt_backups[JOB_CORRUPT_BACKUPS_MAX];
         uint32_t corrupt_backup_count;

@@ -114,7 +114,7 @@ struct base_backup {
     uint64_t kept_from, kept_to;
     /* Where the backup's chain of change files ends; both 0 while the chain is still being written. */
     uint64_t until_ms, until_revision;
-    uint64_t ends_with_clock_step; /* if set, the chain's timestamps may be wrong */
+    uint64_t ends_with_clock_step; /* if set, the timestamps of the backup's chain might be wrong */
 
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* SHA-256 of the stored object */
 };
@@ -150,8 +150,8 @@ uint64_t catalog_previous_kept(const struct catalog *catalog, uint64_t number);
  * Returns true if no reader needs the object. The catalog must come from a change file that has been written.
  *
  * An obsolete object stays obsolete, so an archiver that resumes with an old catalog deletes nothing that is needed. A
- * base backup that isn't in the catalog may still be added to it, so it becomes obsolete only once the catalog has a
- * later backup.
+ * base backup that isn't in the catalog might still be added later, so such a backup becomes obsolete only once the
+ * catalog has a newer one.
  */
 bool catalog_is_obsolete(const struct catalog *catalog, struct archive_object object);
 

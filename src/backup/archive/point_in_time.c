@@ -29,7 +29,7 @@ struct archive_state {
     struct buffer others; /* the snapshot chunks between the leases and the keys, each as u8 type, u32 size, payload */
     bool lacks_users;
     bool has_old_users;           /* users or roles changed after the base backup */
-    uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
+    uint64_t guessed_lease_count; /* leases that have keys, and whose TTL is unknown */
     uint64_t complete_until_ms;   /* the store has all changes from before this time */
     struct arena response;        /* holds the last range response */
 };
@@ -37,7 +37,7 @@ struct archive_state {
 /* Why the replay after a base backup stopped. */
 enum replay_end {
     REPLAY_REACHED,
-    REPLAY_GAP, /* the chain ends, or its change files have expired */
+    REPLAY_GAP, /* the chain of change files ends, or has expired */
     REPLAY_TIMELINE_END,
     REPLAY_ARCHIVE_END, /* there is no newer file */
     REPLAY_CORRUPTION,
@@ -266,13 +266,13 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
 /* ---- choosing the timeline, the chain and the base backup ---- */
 
 /*
- * Returns true if the replay may start from this base backup.
+ * Returns true if the replay is allowed to start from this base backup.
  *
- * Normally, the backup must have entered the catalog before the point to restore. Otherwise, an upload that finishes
- * between two restores could change their result.
+ * Normally, the backup must have entered the catalog before the point to restore. Without that rule, two restores to
+ * the same point could use different backups, and so differ, if an upload finished between them.
  *
- * If no older backup can be used, it is enough that the backup's snapshot was taken before that point. This applies to
- * the first backup of a chain, and if the older backups are expired or corrupt.
+ * If no older backup can be used, it is enough that this backup's snapshot was taken before that point. That is the
+ * case for the first backup of a chain (layout.h), and when the older backups are expired or corrupt.
  */
 static bool can_start_from_backup(const struct replay *replay, size_t index)
 {

@@ -41,7 +41,7 @@ struct archive_point {
     uint64_t time_ms; /* the state includes every change from before this Unix time */
 };
 struct archive_point archive_state_point(const struct archive_state *state);
-/* Warns if the state's users or leases may differ from those at the recovery target. */
+/* Warns if the state's users or leases might differ from those at the recovery target. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
 /* Serves a range request from the restored state, ignoring the request's revision. The response is valid until the next
    archive_state_range. */

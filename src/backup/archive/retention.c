@@ -101,9 +101,9 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
     return boundary;
 }
 
-/* Returns true if the second or a later duration of --keep retains this base backup. Such a duration retains the first
-   backup of each of its units: 4w retains the first of each week. Release 0.4 had already thinned out its backups, so
-   each of those counts as a first one. */
+/* Returns true if the second or a later duration of --keep retains this base backup. Such a duration retains one backup
+   per unit of time: 4w retains the first backup of each week. Every backup written by release 0.4 counts as the first
+   of its unit, because that release had already thinned out its backups. */
 static bool represents_unit(const struct retention *retention, const struct base_backup *backup,
                             const struct base_backup *previous, uint64_t uptime_ms)
 {

@@ -48,8 +48,8 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
                                              uint64_t uptime_ms, uint64_t below_file);
 
 /* Applies the retention policy to the catalog. `boundary` is the first_file of a base backup, or 0; the change files
-   before it expire. Base backups expire if no duration of --keep retains them, except for the newest one. Returns true
-   if the catalog changed. */
+   before that backup expire. A base backup expires if no duration of --keep retains it, but the newest backup never
+   expires. Returns true if the catalog changed. */
 bool retention_apply(const struct retention *retention, uint64_t uptime_ms, uint64_t boundary, struct catalog *catalog);
 
 /* Returns the minimum time between optional base backups, which keeps the catalog from filling up. It is 0 unless the

@@ -30,8 +30,8 @@
  * Step 4 fails closed: it also rejects a source that really deleted the newest key, and compacted the deletion.
  */
 
-/* How long to wait for the events of a revision. If it has none, like the first revision of a restored cluster, the
-   watch sends nothing. */
+/* How long to wait for a watch to send the events of a revision. The timeout is needed because the watch sends nothing
+   if the revision has no events, like the first revision of a restored cluster. */
 #define LAST_CHANGE_WAIT (2 * TIME_NS_PER_S)
 
 static bool is_source_plausible(const struct mirror_status *status, struct buffer *reason)
@@ -213,8 +213,8 @@ struct mirror_run_state {
     struct mirror_status status; /* status.position already includes the changes in `batch` */
     bool must_copy;
     bool discards_other_writes; /* the operator has requested a full sync, which hasn't started yet */
-    /* The token with which the operator allows mirroring from a source with a different history. NULL if none was
-       given, or after the mirror's first write. */
+    /* The value of --accept-source, with which the operator allows mirroring from a source whose history differs from
+       what was mirrored. NULL if none was given, or after the mirror's first write. */
     const char *accept_token;
     /* The session_connection_number of the source connection on which the source's history was verified; 0 for none. */
     uint64_t proven_connection;
@@ -296,9 +296,10 @@ static bool check_other_writes(struct mirror_run_state *mirror)
         if (!is_range || result->response_range->n_kvs == 0) continue;
         const Mvccpb__KeyValue *kv = result->response_range->kvs[0];
         if (mirror_owns_key(kv)) {
-            /* If the stored position has changed, a delayed request of this mirror may have written the batch's keys,
-               so skip the check. That is safe: the batch's conditional write will fail, and the next attempt checks
-               again. */
+            /* Skip the check for other clients' writes if the stored position has changed. A delayed request of this
+               mirror might have written the position and the batch's keys, which would look like another client's
+               write. Skipping is safe: the batch is written only if the position is unchanged, so it will fail, and the
+               next attempt checks again. */
             if (kv->mod_revision != mirror->status.written_at) return true;
             continue;
         }
@@ -470,7 +471,7 @@ static const Etcdserverpb__WatchResponse *copy_stream(struct mirror_run_state *m
     store_revision written = mirror->status.position.from;
     time_ns check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
     for (bool ok = true; ok;) {
-        /* Changes that arrived during the last write are batched into one transaction. */
+        /* Poll without waiting, so that all changes that arrived during the last write go into one transaction. */
         const Etcdserverpb__WatchResponse *message = session_stream_poll(stream);
         if (message != NULL) {
             if (message->canceled) return message;
@@ -496,12 +497,14 @@ static void follow_changes(struct mirror_run_state *mirror)
     store_revision copied = mirror->status.position.from;
     logger_info(mirror->options->logger, "mirroring changes", "after_revision=%" PRId64, copied);
 
-    /* Start at the revision that was already copied, not at the next one. If the source was compacted at exactly a
-       watch's start revision, older etcd versions silently omit that revision's deletions. */
+    /* Start the watch at the revision that was already copied, not at the next one. If the source was compacted at
+       exactly a watch's start revision, older etcd versions silently omit that revision's deletions. That is harmless
+       only for a revision that was already copied. */
     struct session_stream *stream = mirror_history_watch(mirror->source, copied);
     const Etcdserverpb__WatchResponse *end = copy_stream(mirror, stream);
     /* If a revision is too large to send, Coracle cancels the watch as if that revision were compacted, and sets
-       cancel_reason. If this happens for `copied`, which the mirror doesn't need, restart the watch after it. */
+       cancel_reason. If the oversized revision is `copied`, the mirror already has it, so restart the watch at the next
+       revision. */
     if (end != NULL && end->compact_revision == copied + 1 && end->cancel_reason[0] != '\0') {
         session_stream_free(stream);
         stream = mirror_history_watch(mirror->source, copied + 1);

@@ -26,7 +26,8 @@
 /* All pointers are borrowed. The sessions must not handle signals. */
 struct mirror_options {
     struct session *source, *destination;
-    /* Start with a full sync, overwriting other clients' keys; the source's history is still verified. */
+    /* Start with a full sync, which overwrites keys that other clients wrote to the destination. The source's history
+       is still verified. */
     bool copies_again;
     const char *accept_token; /* mirror_outcome.token of an earlier run, or NULL */
     const struct observer *observer;

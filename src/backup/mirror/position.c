@@ -62,8 +62,8 @@ void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__
     if (newest->count == 0) keys[newest->count++] = (struct mirror_newest_key){0};
     index = 0;
     while (index < newest->count && keys[index].created > kv->create_revision) index++;
-    /* Don't append a key that is older than every listed key. The list must hold the newest keys without gaps, and keys
-       newer than this one may already have been dropped from it. */
+    /* Don't append a key that is older than every listed key. That could leave a gap in the list, because keys newer
+       than this one might already have been dropped from the list's end. */
     if (index == newest->count) return;
     if (newest->count < MIRROR_NEWEST_KEYS_MAX) newest->count++;
     memmove(&keys[index + 1], &keys[index], (newest->count - 1 - index) * sizeof keys[0]);

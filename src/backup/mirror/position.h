@@ -23,15 +23,15 @@
 
 /* These values are part of the stored position. */
 enum mirror_phase {
-    MIRROR_FIRST_COPY = 0, /* the first full sync is in progress, so any key may still be missing */
+    MIRROR_FIRST_COPY = 0, /* the first full sync is in progress, so any key might still be missing */
     MIRROR_LATER_COPY = 1,
     MIRROR_FOLLOWING = 2,
 };
 
 /*
  * The destination's most recently created keys, newest first. Keys with a lease are excluded, since they are expected
- * to disappear. Every key that isn't listed was created no later than the last entry. An entry with hash 0 represents
- * no key, and only provides that upper bound.
+ * to disappear. The create revision of the list's last entry is an upper bound for the create revisions of all other
+ * keys without a lease. An entry with hash 0 is a sentinel: it represents no key, and only provides that upper bound.
  */
 struct mirror_newest_keys {
     struct mirror_newest_key {
@@ -63,7 +63,7 @@ struct mirror_status {
 
     /* The destination's revision at which the position was written; 0 if there is no position. */
     store_revision written_at;
-    /* The position stored in the destination, possibly for another source; zero if there is none. */
+    /* The position stored in the destination; zeroed if there is none. It might refer to a different source cluster. */
     struct mirror_position position;
 };
 

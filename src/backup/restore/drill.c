@@ -226,8 +226,9 @@ static bool compare_lease(struct drill_comparison *comparison, const struct snap
     const struct lease *restored = store_lease_find(comparison->leases, item->lease);
     if (restored != NULL && restored->ttl_s == live->grantedttl) return true;
 
-    /* The TTLs differ. That may be legitimate: since the snapshot, the lease may have been revoked and granted again
-       with the same id. Revoking it would have deleted the key, so report a difference only if the key is unchanged. */
+    /* The TTLs differ. That is legitimate if, since the snapshot, the lease was revoked and granted again with the same
+       id. But revoking the lease would have deleted the key. So report a difference only if the cluster still has the
+       key unchanged. */
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(item->key);
     range.keys_only = true;
@@ -316,8 +317,8 @@ static bool drill_comparison_feed(struct drill_comparison *comparison, const str
 
 /* How often the parent process checks the host's free resources, and the worker process reports its progress. */
 #define TICK_MS 50
-/* If the cluster has compacted the archive's revision, most keys may be unverifiable. The drill then tries again, since
-   the archive may have advanced past the compacted revision in the meantime. */
+/* If the cluster has compacted the archive's revision, most keys might be unverifiable. The drill then tries again,
+   since the archive might have advanced past the compacted revision in the meantime. */
 #define ATTEMPTS_MAX 2u
 
 /* Returns false, so that a step can `return drill_stop(…)`. */

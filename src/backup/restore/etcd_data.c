@@ -234,8 +234,9 @@ static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes
 {
     enum error error = etcd_db_read(database, load_etcd_chunk, reading, reading->error_text);
     if (error != ERR_OK) return error;
-    /* Detect a missing consistent index (the last Raft entry that the database has applied), which is reported as 1.
-       etcd's first entry always adds a member, so a database with keys must have applied more than one entry. */
+    /* Detect a database that lacks its consistent index (the last Raft entry that it has applied). etcd_db_read reports
+       a missing index as 1. A real index can't be 1 if the database has keys, because etcd's first entry always adds a
+       member, not a key. */
     if (reading->header->index == 1 && reading->header->position > 1) {
         return error_format(reading->error_text, ERR_CORRUPT_FILE,
                             "the database is corrupt: it has no consistent index");

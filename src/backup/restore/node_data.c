@@ -117,9 +117,9 @@ static bool chunks_next(struct chunk_scanner *chunks, struct snapshot_chunk *out
     return false;
 }
 
-/* Prepares to scan the chunks after the header. The scan restarts at offset 0, because the search for a corrupt header
-   may have consumed the entire file. It won't return the header chunk: that chunk's checksum is computed with snapshot
-   id 0, not `snapshot_id`. */
+/* Prepares to scan the chunks after the header. The scan restarts at offset 0, because the search for the header reads
+   the entire file if the header is corrupt. The scan won't return the header chunk: that chunk's checksum is computed
+   with snapshot id 0, not `snapshot_id`. */
 static void begin_after_header(struct chunk_scanner *chunks, uint64_t snapshot_id)
 {
     chunks->offset = 0;
@@ -257,7 +257,7 @@ struct snapshot_salvage {
     struct buffer users; /* the encoded user chunks that were recovered */
     bool has_sessions;
     bool lost;       /* chunks were lost after `last_key` */
-    bool users_lost; /* chunks were lost before the first key; they may have contained users */
+    bool users_lost; /* chunks were lost before the first key; they might have held users */
 };
 
 static void report_key_gap(struct snapshot_salvage *salvage, const struct snapshot_item *item)
@@ -287,7 +287,8 @@ static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes pa
         if (item.key.size > 0) report_key_gap(salvage, &item);
         if (!snapshot_item_exists(&item)) continue;
         /* If the key's lease was lost, detach the key from it. Otherwise members could diverge when a lease with the
-           same id is granted later: that lease would own the key only on members that then load a snapshot. */
+           same id is granted later. A member that loads a snapshot after that grant would attach the key to the new
+           lease, and the other members wouldn't. */
         if (store_lease_find(salvage->leases, item.lease) == NULL) item.lease = 0;
         snapshot_item_append(&salvage->kept, &item);
         if (item.mod_revision != salvage->revision) continue;
@@ -304,7 +305,7 @@ static enum error load_placeholders(struct snapshot_salvage *salvage)
     if (salvage->subs.size == 0) buffer_append_byte(&salvage->subs, 0);
     for (size_t sub = 0; sub < salvage->subs.size; sub++) {
         if (salvage->subs.data[sub] != 0) continue;
-        buffer_append_byte(&salvage->last_key, 0); /* a key after all others */
+        buffer_append_byte(&salvage->last_key, 0); /* this key sorts after all the others */
         struct snapshot_item placeholder = {.is_deletion = true,
                                             .key = buffer_bytes(&salvage->last_key),
                                             .mod_revision = salvage->revision,
@@ -326,7 +327,8 @@ static enum error load_empty_sessions(struct replog *replog)
     return error;
 }
 
-/* Users are loaded only if all of them were recovered. Otherwise the new cluster starts without users. */
+/* Loads the salvaged users, but only if none of them was lost. If any was lost, the new cluster starts without
+   users. */
 static enum error load_salvaged_users(struct snapshot_salvage *salvage)
 {
     struct users *users = NULL;

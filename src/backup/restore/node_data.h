@@ -23,7 +23,7 @@ struct node_data_report {
     raft_index first_index;    /* first WAL entry after the snapshot; above last_index if there is none */
     raft_index last_index;
     raft_term last_term;        /* the term of the last log entry, or of the snapshot if the log is empty */
-    raft_index commit_index;    /* entries after this one may never have been acknowledged */
+    raft_index commit_index;    /* entries after this one might never have been acknowledged */
     int64_t revision;           /* the store's revision after the last entry */
     struct raft_state identity; /* as stored in the files; all zero if it can't be read */
     bool lacks_state;           /* these are the files of a witness that has dropped entries since its snapshot */

@@ -38,10 +38,10 @@
 
 #define EPOCH 1u
 
-/* How far a restore advances the revision. It must exceed the number of revisions that the old cluster created after
-   its last backup; reaching it would take 116 days at 100,000 changes per second. It is a power of ten, so the old
-   revision stays recognizable. Even after 9,000 successive restores, revisions stay below 2^53, and so are exact in
-   every JSON parser. */
+/* How far a restore advances the revision. This must exceed the number of revisions that the old cluster created after
+   its last backup. Creating this many revisions would take 116 days at 100,000 changes per second. The value is a power
+   of ten, so the old revision stays recognizable in the low digits. Even after 9,000 successive restores, revisions
+   stay below 2^53, and so are exact in every JSON parser. */
 #define REVISION_BUMP 1000000000000
 
 struct restore {
@@ -92,8 +92,8 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     derive_ids(restore, from->snapshot_id);
     header->cluster_id = restore->cluster_id;
     header->snapshot_id = restore->snapshot_id;
-    /* Record the newer of this release and the release that wrote the backup. An older binary may not understand all of
-       the data, so it must fail to start. */
+    /* Record this binary's release or the release that wrote the backup, whichever is newer. A binary older than the
+       recorded release might not understand all of the data, so it must fail to start. */
     uint32_t own = release_of(version_string()), written = from->members.release;
     restore->cluster.release = written > own ? written : own;
     if ((restore->request->what & RESTORE_HISTORY) == 0)
@@ -269,8 +269,8 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
-        /* Derive the incarnation number from the clock. If this member is restored a second time, the number must
-           exceed all those that it used before in the new cluster (raft_state.h). */
+        /* Derive the incarnation number from the clock. If this member is restored a second time, its new incarnation
+           number must exceed every one that it has already used in the restored cluster (raft_state.h). */
         .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
     snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));

@@ -123,7 +123,8 @@ enum error credential_process_run(const char *command, unsigned timeout_ms, stru
 #define REQUEST_TIMEOUT_S 10L
 #define REQUEST_ATTEMPTS_MAX 3u
 #define RETRY_PAUSE_MS 100u
-/* No retry starts this long after the first attempt began, so a request that timed out isn't retried. */
+/* A request is retried only within this time after its first attempt began. This is shorter than the request timeout,
+   so a request that timed out isn't retried. */
 #define RETRY_WINDOW_MS 2000
 #define RESPONSE_BYTES_MAX 65536u
 #define REDACTED_PART_BYTES 12u /* a message is redacted if it contains this many consecutive bytes of a secret */
@@ -607,7 +608,8 @@ static void cache_fetch(const struct aws_config *config, int64_t now_ms)
     if (cache.error == ERR_OK) cache.error = aws_provider_fetch(&provider, config, &fresh, cache.text);
     if (cache.error != ERR_OK) return;
 
-    /* Keep even credentials that appear expired: the local clock may be wrong, and the server decides. */
+    /* Keep the credentials even if they appear to have expired, since the local clock might be wrong. The server
+       decides whether they are valid. */
     int64_t half_life_ms = fresh.expires_ms / 2 - now_ms / 2;
     cache.refresh_ms = fresh.expires_ms - (half_life_ms > 0 ? MIN(half_life_ms, REFRESH_AHEAD_MS) : REFRESH_AHEAD_MS);
     pthread_mutex_lock(&cache.lock);

@@ -118,7 +118,8 @@ static void aws_sign(const struct aws_request *request, const char *region, cons
 #define SLOWEST_BYTES_PER_S 1024L
 #define CONTINUE_TIMEOUT_MS 250L /* for servers that ignore "Expect: 100-continue" */
 #define RESPONSE_BYTES_MAX (8u << 20)
-/* A larger difference from the server's clock counts as skew, as in AWS's SDKs; servers accept 5 to 15 minutes. */
+/* If the local clock differs from the server's by more than this, it counts as skewed, as in AWS's SDKs. Servers
+   tolerate a difference of 5 to 15 minutes. */
 #define CLOCK_SKEW_MS_MAX (4 * 60 * 1000)
 #define MARKER_HEADER "x-amz-meta-coracle-upload"
 
@@ -491,8 +492,8 @@ static struct s3_error_class classify_s3_error(const struct s3_request *request,
     if (is_head && status == 404) return (struct s3_error_class){.error = ERR_NO_FILE};
     if (is_head && status == 400) return (struct s3_error_class){.error = ERR_NO_PERMISSION};
 
-    /* Report ERR_NO_SPACE only for a storage quota, because it makes callers remove files. If the request isn't an
-       upload, or the status is 429, the exceeded quota is on requests or traffic instead. */
+    /* ERR_NO_SPACE makes callers remove files, so report it only if a storage quota was exceeded. If the request isn't
+       an upload, or the status is 429, the exceeded quota limits requests or traffic, not storage. */
     struct s3_error_class rejection = look_up_s3_error(status, code, message);
     if (rejection.error == ERR_NO_SPACE && (!is_upload(request) || status == 429)) {
         return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the account's quotas"};

@@ -99,10 +99,11 @@ void target_read_all(struct target *target, struct target_read *reads, size_t co
  * Creates a file, or returns ERR_EXISTS if the name is in use. Creation is atomic: at most one of several racing
  * callers succeeds, and readers never see a partial file. The file is durable when the call returns ERR_OK.
  *
- * After any other error, the file may still exist, or appear later. A retry then returns ERR_EXISTS, and the caller can
- * read the file to find out who created it.
+ * After any other error, the file might have been created anyway, or might appear later. A retry then returns
+ * ERR_EXISTS, and the caller can read the file to find out who created it.
  *
- * Don't rely on reusing the name of a removed file: in a versioned bucket, versitygw still returns ERR_EXISTS for it.
+ * Don't rely on reusing the name of a removed file: in a versioned bucket, the S3 server versitygw still returns
+ * ERR_EXISTS for that name.
  */
 enum error target_create(struct target *target, const char *name, struct bytes content,
                          char text[static ERROR_TEXT_BYTES]);

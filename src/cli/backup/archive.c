@@ -508,15 +508,18 @@ int archive_command(int argument_count, char **arguments)
                  "Take a base backup this often. A restore replays all changes since the last one."),
         OPT_TEXT("interval", &interval, "TIME",
                  "Write changes this often, from 1s to 1h. This bounds the data loss. A longer interval proportionally "
-                 "reduces the requests to the target."),
+                 "reduces the number of requests to the archive's storage."),
         OPT_NUMBER(
             "new-timeline", &archiver->new_timeline, "N",
             "Let a restored cluster continue the archive of the cluster that it replaces, as timeline N. The archiver "
             "prints N when it rejects the cluster.",
             .low = 2, .high = ARCHIVE_NUMBER_MAX),
-        OPT_NUMBER("expire-timeline", &archiver->retention.released_timeline, "N",
-                   "Apply --keep to timelines up to N. Otherwise earlier timelines are kept forever.", .low = 1,
-                   .high = ARCHIVE_NUMBER_MAX),
+        OPT_NUMBER(
+            "expire-timeline", &archiver->retention.released_timeline, "N",
+            "Let --keep also expire the backups of timelines 1 to N. A timeline is the part of the archive that one "
+            "cluster wrote; a restored cluster starts a new one. Without this flag, only the newest timeline's backups "
+            "expire.",
+            .low = 1, .high = ARCHIVE_NUMBER_MAX),
         ARCHIVE_KEY_ROW(&options.key_file),
         OPT_TEXT("metrics-file", &options.metrics_file, "PATH",
                  "Write metrics to this file each second, for the textfile collector of Prometheus's node exporter."),

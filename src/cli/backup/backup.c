@@ -344,10 +344,10 @@ static const struct option_row backup_flags[] = {
     OPT_TEXT("raft-state-path", &given.paths[RAFT_STATE], "PATH", NULL),
     OPT_TEXT("snapshot-path", &given.paths[SNAPSHOTS], "DIR", NULL),
     OPT_SWITCH("damaged", &given.is_corrupt,
-               "Save what is still readable from corrupt files, and list what is missing. The node must be stopped. In "
-               "a cluster, a node repairs itself from its peers."),
+               "Save what is still readable from corrupt files, and list what is missing. The node must be stopped. A "
+               "node with healthy peers doesn't need this, since it repairs itself from them."),
     OPT_TEXT("format", &given.format, "coracle|etcd",
-             "etcd: write an etcd snapshot, which `etcdutl snapshot restore` accepts."),
+             "The format of FILE. With etcd, FILE is an etcd snapshot, which `etcdutl snapshot restore` accepts."),
     OPT_SWITCH("check", &given.only_check, "Only verify FILE, which may be an etcd snapshot, and print a summary."),
 };
 

@@ -591,7 +591,7 @@ int debug_command(int argument_count, char **arguments)
                    "sizes."),
         OPT_TEXT(
             "log-id", &log_id, "HEX",
-            "For a segment with a corrupt header: the WAL's ID, which is also in the Raft state and the metadata."),
+            "The WAL's ID, for reading a segment whose header is corrupt. `coracle debug state` prints it as log_id."),
         OPT_SWITCH("json", &options.json, "Print a JSON object for each line."),
     };
     const struct option_table table = {

@@ -350,9 +350,9 @@ static enum verdict assess_recovery(struct recover_run *recovery)
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
-    /* If the member with the newest data is running and recovering, print no plan until its files have been read. Its
-       log may be corrupt. In that case it reports only the entries before the first corruption, and it can't be
-       restarted as a single-member cluster. */
+    /* If the member with the newest data is running and recovering, print no plan until its files have been read,
+       because its log might be corrupt. A member with a corrupt log reports only the entries before the first
+       corruption, and can't be restarted as a single-member cluster. */
     const struct sighting *newest = survey_member(survey, source);
     if (newest->responded && newest->recovering) {
         EXPLAIN(recovery,
@@ -500,8 +500,8 @@ static int run_steps(struct recovery_plan *steps, bool json)
         if (run_step(step, json)) continue;
         if (i < steps->first_move) {
             return cli_fail(CLI_FAILED,
-                            "step %u failed. The old data wasn't moved, and `coracle cluster up` starts the nodes "
-                            "with it. Or fix the cause, and run this command again. Directories named "
+                            "step %u failed. The old data wasn't moved. Either start the nodes on the old data with "
+                            "`coracle cluster up`, or fix the cause and run this command again. Directories named "
                             "restored-%s can be deleted",
                             i + 1, steps->stamp);
         }
@@ -641,17 +641,17 @@ static const struct option_row recover_flags[] = {
     OPT_TEXT("gone", &given.gone, "NODE,…",
              "These members are permanently lost, and will never run with their data again."),
     OPT_TEXT("config-file", &given.config_file, "PATH",
-             "The config file of the local node, whose files are read. The default is " PACKAGE_SETTINGS "."),
+             "The local node's config file, used to find that node's data. The default is " PACKAGE_SETTINGS "."),
     OPT_TEXT("data-dir", &given.data_dirs, "DIR,…",
              "Read these data directories: the local node's, or those on disks from other hosts."),
     OPT_TEXT("from", &given.from, "FILE|TARGET", "Restore from this backup or archive instead of a member."),
     ARCHIVE_KEY_ROW(&given.key_file),
     OPT_NUMBER("revision", &given.revision, "N", "Restore this revision of the archive instead of the newest one.",
                .high = INT64_MAX),
-    OPT_TEXT("cluster-dir", &given.cluster_dir, "DIR",
-             "Recover this local cluster from `coracle cluster`. Without other flags, CORACLE_CLUSTER_DIR or "
-             "local-cluster is "
-             "used if it exists."),
+    OPT_TEXT(
+        "cluster-dir", &given.cluster_dir, "DIR",
+        "Recover the local cluster that `coracle cluster` created in DIR. If no flag selects any nodes, the default "
+        "is $CORACLE_CLUSTER_DIR or ./local-cluster, if it exists."),
     OPT_SWITCH("run", &given.run, "Also run the commands. Only for a local cluster from `coracle cluster`."),
 };
 

@@ -537,8 +537,8 @@ static void join_seed_member(struct recovery_plan *steps, uint32_t first, uint32
     if (member->witness) append_shell(steps, " --witness");
     if (member->role == MEMBER_LEARNER) append_shell(steps, " --learner");
     append_connection_flags(steps, &steps->survey->members.items[first]);
-    /* Tell the operator the seed member's address. If the seed member was added after bootstrap, the joining node's
-       cluster.json may not list it. */
+    /* Tell the operator the address of the seed member, which was restarted as a single-member cluster. If that member
+       was added after bootstrap, the joining node's cluster.json might not list it. */
     url = &steps->survey->members.items[first].peer_urls.items[0];
     address_format(address, sizeof address, url->host, url->port);
     add_step(steps, member->node_id,

@@ -84,8 +84,8 @@ struct call {
     struct call_flags own_flags, ctl_flags; /* flags that only `coracle` has, and flags that only etcdctl has */
     bool own_json;                          /* --json prints the command's own JSON format instead of etcd's */
 
-    /* For a command that uses the REST API, the default of --timeout. 0 for a command that uses gRPC. A REST command
-       has no -w flag. */
+    /* The default of --timeout if the command uses the REST API, or 0 if it uses gRPC. A REST command has no -w
+       flag. */
     uint64_t rest_timeout_ms;
 
     /* The following fields are for commands that send a single request. */

@@ -20,10 +20,10 @@
 static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);
 
+static const char rarely_needed[] = "Rarely needed";
 /* The top-level commands. An entry with an empty name is a group heading in the help. The last group is shown only by
    `coracle help --all`. An entry that has only a name is a client command, such as `put`, which is looked up in
    cli/call_table.c. */
-static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},
     {"serve", serve_command, "run one node (the default if there are only flags)"},
@@ -166,7 +166,7 @@ static int help_command(int argument_count, char **arguments)
 }
 
 /* Returns the command's name if the user put it after flags, as etcdctl allows; otherwise NULL. A word that follows a
-   flag without "=" isn't considered, since it may be that flag's value. */
+   flag without "=" isn't considered, since it might be that flag's value. */
 static const char *find_late_command(int argument_count, char **arguments)
 {
     for (int i = 2; i < argument_count && strcmp(arguments[i], "--") != 0; i++) {

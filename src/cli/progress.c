@@ -114,7 +114,7 @@ static void append_bar(double fraction, size_t cell_count, struct buffer *out)
 
 void progress_render(const struct observer_progress *progress, double rate, size_t columns, struct buffer *out)
 {
-    /* The total may be an estimate that turns out too low, so raise it to at least the amount done. */
+    /* The total might be an estimate that turns out too low, so raise it to at least the amount done. */
     double done = (double)progress->done, total = progress->total == 0 ? 0 : MAX((double)progress->total, done);
     struct progress_fields fields = format_fields(progress->unit, done, total, rate);
     size_t start = out->size, phase_columns = strlen(progress->phase);

@@ -10,8 +10,8 @@
 #include "codec/base64.h"
 #include "http/http2_client.h"
 
-/* The maximum number of times that a call is retried with a new auth token. One retry may not suffice: servers' clocks
-   differ, so a token that is valid on one server may have expired on the next. */
+/* The maximum number of times that a call is retried with a new auth token. One retry might not suffice: servers'
+   clocks differ, so a token that is valid on one server might have expired on the next. */
 #define NEW_TOKENS_MAX 5u
 
 /* After a server rejects the password, the client waits this long before it reloads the password and logs in again.
@@ -57,7 +57,7 @@ struct client_call {
     bool idempotent, has_leader;
     bool ended;
     bool responded;        /* a response message has arrived */
-    bool in_doubt;         /* an earlier attempt may have been executed */
+    bool in_doubt;         /* an earlier attempt might have been executed */
     uint32_t token_number; /* client->token_number at the time when the call was sent */
     unsigned new_tokens;   /* number of retries with a new auth token */
 
@@ -175,7 +175,7 @@ static void inherit_login_error(struct client_call *call)
     buffer_append(&call->text, login->text.data, login->text.size);
 }
 
-/* Returns true if the request was sent, so that a server may have received it. */
+/* Returns true if the request was sent, so that a server might have received it. */
 static bool is_call_in_flight(const struct client_call *call)
 {
     return call->http2 != NULL && call->connection->got_preface;
@@ -283,7 +283,7 @@ static void fail_waiting_calls(struct client *client, const struct client_outcom
     struct client_call *call;
     TAILQ_FOREACH (call, &client->waiting, in_waiting) {
         if (at_once) expire_call_soon(call);
-        /* An earlier attempt may have been executed, so keep reporting an unknown outcome. */
+        /* An earlier attempt might have been executed, so keep reporting an unknown outcome. */
         if (call->in_doubt) continue;
         call->error = outcome->error;
         call->status = outcome->status;
@@ -307,8 +307,8 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
         return;
     }
 
-    /* Keep retrying a rejected password if it may be in the middle of a rotation: the cluster and the credential source
-       then briefly have different passwords. */
+    /* Keep retrying if the password might have been rejected because it is being rotated. During a rotation, the
+       cluster and the credential source briefly have different passwords. */
     bool may_be_rotating = outcome->error == ERR_BAD_PASSWORD && client->has_logged_in && client->password_can_change &&
                            !grace_is_over(client, &client->login_until);
     if (may_be_rotating) client->resume_at = loop_now(client->loop) + LOGIN_PAUSE;
@@ -334,7 +334,7 @@ static void request_auth_token(struct client *client)
     client_end(client->token_call);
 }
 
-/* Returns true if a rejected call may succeed with a new auth token, and schedules the renewal. */
+/* Returns true if a rejected call might succeed with a new auth token, and schedules the renewal. */
 static bool needs_new_token(struct client_call *call, struct bytes text)
 {
     struct client *client = call->client;
@@ -383,7 +383,8 @@ static void unlink_connection(struct endpoint_connection *connection)
 }
 
 /* Closes a connection. Its calls are retried on another connection, or fail. If it was the current connection, the
-   endpoint counts as failed, unless the connection was established (the server's HTTP/2 preface arrived) and idle. */
+   client also fails over to the next endpoint. The exception is an idle connection that had received the server's
+   HTTP/2 preface: closing that isn't a failure of the endpoint. */
 static void client_close_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
@@ -412,7 +413,7 @@ static void client_call_message(void *user, struct http2_stream *http2_call, str
 }
 
 /* Records the result of this attempt, to be reported if the call times out before it is retried. If an earlier
-   attempt's outcome is unknown, keeps that result instead, since the server may have executed the call. */
+   attempt's outcome is unknown, keeps that result instead, since the server might have executed the call. */
 static void record_attempt(struct client_call *call, enum error error, enum grpc_status status, struct bytes text)
 {
     if (call->in_doubt) return;
@@ -630,8 +631,8 @@ static time_ns connection_deadline(const struct endpoint_connection *connection)
     const struct client *client = connection->client;
     if (client->paused) return TIME_NS_NEVER;
     if (!connection->got_preface) {
-        /* Even with no other endpoint to try, time out eventually: the server may have lost power since it accepted the
-           connection. */
+        /* Even with no other endpoint to try, time out eventually: the server might have lost power since it accepted
+           the connection. */
         time_ns timeout = CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT;
         return connection->last_received_at + (client->endpoints.count > 1 ? CLIENT_CONNECT_TIMEOUT : timeout);
     }

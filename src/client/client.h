@@ -14,9 +14,9 @@
  *     where     On the next endpoint. After all endpoints have failed, the client backs off, with growing delays.
  *     how long  Until the timeout; with `once`, until each endpoint has failed once. If a certificate or the
  *               password is rejected, the request fails: immediately if the credentials have never worked,
- *               otherwise after CLIENT_CREDENTIALS_GRACE, since a rotation may be in progress.
+ *               otherwise after CLIENT_CREDENTIALS_GRACE, since a rotation might be in progress.
  *
- * The owner receives the result and endpoint of the last attempt. If an earlier attempt may have been executed, the
+ * The owner receives the result and endpoint of the last attempt. If an earlier attempt might have been executed, the
  * outcome is reported as unknown.
  *
  * An endpoint that sends GOAWAY or reports that it is unavailable gets no new calls, but its open calls continue. A
@@ -24,7 +24,7 @@
  * silent connections are pinged.
  *
  * If a user is set, the client obtains an auth token before its first call. If a server rejects the token, the client
- * obtains a new one and retries, up to five times. Plain requests carry the password instead, since a node without a
+ * obtains a new one and retries, up to five times. REST requests carry the password instead, since a node without a
  * leader can't issue tokens.
  */
 #ifndef CORACLE_CLIENT_CLIENT_H

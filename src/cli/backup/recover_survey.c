@@ -16,9 +16,12 @@
 #define METRICS_PATH "/metrics"
 #define TOO_OLD "its version doesn't report its log position; use --data-dir"
 
-/* Finds or adds the member's sighting. Returns NULL if adding would exceed `count_max` sightings. survey_member passes
-   the array's size. All other callers pass MEMBERS_MAX, which is half of that, so that survey_member always finds a
-   free slot. */
+/*
+ * Finds or adds the member's sighting. Returns NULL if adding would exceed `count_max` sightings.
+ *
+ * The array has 2 * MEMBERS_MAX slots. Only survey_member passes that size as `count_max`; the other callers pass
+ * MEMBERS_MAX. So enough slots remain for survey_member, which must not fail.
+ */
 static struct sighting *sighting_of(struct survey *survey, member_id member, uint32_t count_max)
 {
     for (uint32_t i = 0; i < survey->sighting_count; i++) {
@@ -94,7 +97,7 @@ void survey_read_files(struct survey *survey, const struct config *config)
     buffer_free(&report.missing);
     if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
         buffer_append_format(&survey->problems, "%s contains no member data\n", directory);
-        /* Record the node as empty only if its files are missing. Unreadable files may still contain data. */
+        /* Record the node as empty only if its files are missing. Unreadable files might still contain data. */
         if (error == ERR_NO_FILE && identity->node_id[0] != '\0')
             survey_record_node(survey, identity->node_id, 0, true);
         return;
@@ -141,7 +144,7 @@ static member_set survey_parse_members(const json_t *root, struct configuration 
     return reached;
 }
 
-/* Records a running node's response. The response overrides what was read from the node's files, since the node may
+/* Records a running node's response. The response overrides what was read from the node's files, since the node might
    have been changing them. The exception is `lacks_state`: only the files show exactly where a witness's log begins. */
 static void survey_record_response(struct survey *survey, uint64_t cluster_id, struct sighting found,
                                    const struct configuration *members, bool has_quorum)
@@ -176,8 +179,8 @@ static const char *survey_parse_status(struct survey *survey, const json_t *root
     found.lacks_state =
         (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
     bool has_quorum = survey_parse_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
-    /* Revision 1 shows that the store is empty only if the node has applied its log. A node without a leader may not
-       have done so, and a witness never does. */
+    /* A new store is at revision 1, but so is the store of a node that hasn't applied its log yet. So revision 1 proves
+       nothing for a node without a quorum, or for a witness, which never applies its log. */
     found.is_empty = found.revision == 1 && has_quorum && !configuration_is_witness(&members, found.member);
     const struct configured_member *self = configuration_find(&members, found.member);
     survey_record_node(survey, self != NULL ? self->node_id : "", survey_parse_id(root, "cluster_id"), found.is_empty);
@@ -264,7 +267,7 @@ static bool survey_query_endpoints(struct survey *survey, const struct remote_op
 }
 
 /* Fills in the members' missing client addresses from `listed`, or guesses them. A node's files contain no client
-   addresses, and a running node may not know the addresses of members that it has never connected to. */
+   addresses, and a running node might not know the addresses of members that it has never connected to. */
 static void add_client_urls(struct configuration *members, const struct configuration *listed)
 {
     for (uint32_t i = 0; i < members->count; i++) {

@@ -6,11 +6,11 @@
  * has every committed entry that any of the others has (Raft dissertation §3.6.1). The member list is taken from the
  * newest log.
  *
- * Reading a node's status can require a password, and a node without a leader may not know the latest one. So if the
+ * Reading a node's status can require a password, and a node without a leader might expect an outdated one. So if the
  * status can't be read, the survey falls back to the node's metrics, which need no credentials. The metrics give the
  * position of the node's log, but not the member list.
  *
- * A member is wiped if its node has restarted without data. That node may be waiting for the others, have an identity
+ * A member is wiped if its node has restarted without data. That node might be waiting for the others, have an identity
  * but no log, or have bootstrapped a new cluster. In the last case the survey finds several clusters, and the caller
  * must choose one and survey again.
  */
@@ -42,7 +42,7 @@ struct sighting {
     char note[SURVEY_NOTE_BYTES]; /* why the node didn't respond; may be empty */
 };
 
-/* A node that the survey found. It may belong to another cluster, or to none. */
+/* A node that the survey found. It might belong to another cluster, or to none. */
 struct found_node {
     char name[NODE_ID_BYTES_MAX + 1];
     uint64_t cluster_id; /* 0 if it has no data */
@@ -66,8 +66,8 @@ struct survey {
 
 /* Reads the data files of the node with these settings, and adds the result to the survey. */
 void survey_read_files(struct survey *survey, const struct config *config);
-/* Queries the endpoints, and then the other members. `listed`, which may be empty, supplies missing client addresses.
-   If the connection flags are invalid, prints the error and returns false. */
+/* Queries the endpoints, and then the other members. If a member's client address is unknown, it is taken from the
+   member list `listed`, which may be empty. If the connection flags are invalid, prints the error and returns false. */
 bool survey_query(struct survey *survey, const struct remote_options *options, const struct configuration *listed);
 /* Sets is_wiped for each member whose data wasn't found, and whose node is now empty or in another cluster. Call it
    after all reads and queries. */

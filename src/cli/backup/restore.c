@@ -189,7 +189,8 @@ int restore_command(int argument_count, char **arguments)
     flags.key_file = extract_flag_value("--archive-key-file", &argument_count, arguments);
     bool is_archive = flags.at != NULL || flags.revision != NULL || flags.timeline != NULL || flags.key_file != NULL ||
                       (argument_count > 0 && archive_exists_at(arguments[0]));
-    /* With --cert-file, --key-file names the node's TLS key instead of the archive's encryption key. */
+    /* --key-file normally names the archive's encryption key. If --cert-file is given too, it names the node's TLS key
+       instead. */
     bool has_certificate = false;
     for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;
     if (is_archive && flags.key_file == NULL && !has_certificate) {

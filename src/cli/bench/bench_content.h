@@ -43,8 +43,8 @@ void bench_content_next_value(struct bench_content *content, uint64_t number, ch
 void bench_content_shared_value(struct bench_content *content, uint64_t number, uint32_t generation, char *out);
 /* Returns the generation number at the start of the value, or 0 if this benchmark run didn't write the value. */
 uint32_t bench_content_generation(const struct bench_content *content, struct bytes value);
-/* Records that the outcome of the key's last write is unknown: it may have been applied, may be applied later, or
-   never. */
+/* Records that the outcome of the key's last write is unknown: the write might have been applied, might be applied
+   later, or might never be. */
 void bench_content_unknown(struct bench_content *content, uint64_t number);
 
 enum bench_verdict {

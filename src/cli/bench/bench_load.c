@@ -90,7 +90,7 @@ static uint64_t random_key(struct bench_load *load, const struct lane *lane)
     return lane->number + random_below(&load->random, own) * stride;
 }
 
-/* Prepares the lane's next put for BENCH_WATCH, with a random key. Other lanes may have puts of the same key in
+/* Prepares the lane's next put for BENCH_WATCH, with a random key. Other lanes might have puts of the same key in
    flight. */
 static void choose_watched(struct bench_load *load, struct lane *lane)
 {
@@ -205,8 +205,8 @@ static void put_seen(struct bench_load *load, struct lane *lane)
     load->last_good = load->now;
     if (--lane->unseen > 0) return;
     load->result->puts++;
-    /* Leave the lane's next put to start_due_requests. If it started now, it might stay unsent: this event may have
-       arrived on another connection, and only that connection is flushed after the event. */
+    /* Leave the lane's next put to start_due_requests. A put that is queued here might stay unsent: only the connection
+       that received this event is flushed next, and that might not be the lane's connection. */
     lane_set_free(load, lane);
 }
 
@@ -325,7 +325,7 @@ static void send_requests(struct bench_load *load, struct bench_connection *conn
     if (connection->link.fd < 0 || connection->connecting) return;
     bool partial = false;
     for (;;) {
-        /* One call of `gather` may yield only part of the pending output. */
+        /* One call of `gather` might yield only part of the pending output. */
         if (load->options->protocol->gather != NULL) load->options->protocol->gather(connection);
         size_t left = connection->out.size - connection->sent;
         if (left == 0) break;
@@ -473,7 +473,7 @@ static bool resolve_endpoints(struct bench_load *load)
         snprintf(port, sizeof port, "%u", endpoint->port);
         int failure = getaddrinfo(endpoint->host, port, &hints, &found);
         if (failure != 0) return cli_error("%s: %s", endpoint->host, gai_strerror(failure));
-        /* Prefer IPv4: "localhost" often resolves to ::1 first, where the node may not be listening. */
+        /* Prefer IPv4: "localhost" often resolves to ::1 first, where the node might not be listening. */
         const struct addrinfo *chosen = found;
         for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
             if (at->ai_family != AF_INET) continue;

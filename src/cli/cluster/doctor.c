@@ -141,7 +141,7 @@ static bool bundle_append_versions(struct new_file *tar)
 }
 
 /* Adds the node's non-default settings, from config.given, which contains no secrets. Validation errors are omitted,
-   since they quote the config file, which may contain secrets. */
+   since they quote the config file, which might contain secrets. */
 static bool bundle_append_settings(struct new_file *tar, const char *path)
 {
     struct config config;
@@ -244,8 +244,9 @@ static void print_wrapped(const char *text)
     }
 }
 
-/* Prints the shell command that a node suggests. The node is untrusted, so a command with shell syntax other than
-   single quotes is printed as one quoted word. That is readable, but harmless to paste. */
+/* Prints the shell command that a node suggests. The node is untrusted, so a command that has any shell syntax besides
+   single quotes is quoted as a whole. The operator can still read it, but a shell treats it as a single word, so
+   pasting it is harmless. */
 static void print_suggested_command(const char *command)
 {
     struct buffer text = {0};
@@ -307,8 +308,8 @@ static int diagnose(struct call_run *run)
         exit_code = remote_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
             fputs("Start a node, or try others with --endpoints. On a node's host, `systemctl status coracle` shows "
-                  "whether\nit is running, and `journalctl -u coracle` shows why not. Without a quorum, a node accepts "
-                  "only\nthe last password that it knows of: see `coracle recover`.\n",
+                  "whether\nit is running, and `journalctl -u coracle` shows why not. If the password was changed "
+                  "recently, a node\nwithout a quorum might still expect the old one; see `coracle recover`.\n",
                   stderr);
         }
     } else {

@@ -17,9 +17,9 @@ struct node_hash {
     int64_t revision, compacted;
 };
 
-/* Queries and prints the hash of the session's node. Returns an exit code. `follow` means that the requested revision
-   is the latest one of another node. The queried node may lag behind, so the query is then retried until it has that
-   revision, or until the timeout. */
+/* Queries and prints the hash of the session's node. Returns an exit code. Set `follow` if the requested revision is
+   another node's latest one. The session's node might not have reached that revision yet, so the query is then retried
+   until the node has reached it, or until the timeout. */
 static int query_node_hash(struct call_run *run, struct node_hash *node, bool follow, bool has_others)
 {
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;

@@ -364,7 +364,7 @@ static int run_member_replace(struct call_run *run)
 
 static int run_upgrade_finish(struct call_run *run)
 {
-    /* Name this binary's release as the target of the upgrade, since the node that receives the request may still run
+    /* Name this binary's release as the target of the upgrade, since the node that receives the request might still run
        the old release. */
     char release[RELEASE_TEXT_BYTES];
     struct buffer body = {0};
@@ -408,7 +408,7 @@ const struct call member_calls[] = {
          "Adds a member before its node is started. HOST:PORT is its peer address (rpc_port). Then start the\n"
          "node with the flags that this command prints. They include a join token, which is valid for one node\n"
          "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
-         "join token: it adds itself with --join=HOST:PORT of any member.\n",
+         "join token: it adds itself if you set its --join flag to the peer address of any member.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
      .flags = CALL_FLAGS(add_flags),

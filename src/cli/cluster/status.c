@@ -11,7 +11,7 @@
 #include "cli/cluster/node_view.h"
 #include "cli/remote.h"
 
-/* A short timeout, since the members' advertised addresses may be unreachable from this host. */
+/* A short timeout, since the members' advertised addresses might be unreachable from this host. */
 #define MEMBERS_TIMEOUT_MS 1000u
 
 /*
@@ -41,7 +41,7 @@ static void query_member_views(const struct remote_options *options, const struc
         struct node_view *member = &out[members[i]];
         bool good = responses[i].error == ERR_OK && node_view_read(responses[i].text, member);
         /* Check that the expected member responded. If this command reaches the cluster through a tunnel, a member's
-           advertised address may lead to a node of another cluster. */
+           advertised address might lead to a node of another cluster. */
         good = good && strcmp(member->cluster_id, view->cluster_id) == 0 &&
                strcmp(member->node_id, view->members[members[i]].node_id) == 0;
         if (!good) *member = (struct node_view){0};

@@ -104,9 +104,10 @@ const struct call usage_calls[] = {
     {.usage = "usage [PREFIX]",
      .summary = "show storage usage by prefix: keys, bytes and changes, largest first",
      .description =
-         "Shows the prefixes and keys directly under PREFIX, largest first: their key count, the size of keys\n"
-         "and values without and with history, and the number of recent changes. Sizes exclude about 100 bytes\n"
-         "of memory overhead per version. A deleted prefix is listed while it has history.\n"
+         "Shows the prefixes and keys directly under PREFIX, largest first: their key count, their current\n"
+         "size, their size including older versions, and the number of recent changes. Sizes count keys and\n"
+         "values, but not the memory overhead of about 100 bytes per version. A deleted prefix is listed as\n"
+         "long as its older versions are retained.\n"
          "The scan doesn't block other clients. It needs read permission for PREFIX. --json prints the\n"
          "response of GET /v1/usage.\n",
      .examples = "  coracle usage\n"

@@ -429,7 +429,7 @@ static void etcd_cluster_read(struct etcd_given *given, struct configuration *me
         if (given->values[FLAG_SRV] != NULL)
             etcd_add_problem(given, FLAG_SRV, "can't be used with --initial-cluster", "use only one of them");
         /* As in etcd, --initial-cluster has no effect on a node that has data. So accept a list that lacks this node's
-           name, which may have changed since bootstrap. */
+           name, which might have changed since bootstrap. */
         if (known && name_is_valid && configuration_find_name(members, name) == NULL)
             assume_single_member(given, name, members);
     } else if (given->values[FLAG_SRV] != NULL && !known) {
@@ -464,9 +464,9 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
                      "to join a cluster without data, list the other members in --initial-cluster");
 }
 
-/* Checks that each https listener has a certificate. Also checks that this node listens for peers with https if any
-   member has an https peer URL, because the node's own settings determine whether it uses TLS for all its peer
-   connections. */
+/* Checks that each https listener has a certificate. If any member has an https peer URL, also checks that this node
+   has an https peer listener. Without one, the node wouldn't use TLS for its outgoing peer connections either, and
+   couldn't connect to that member. */
 static void check_https_flags(struct etcd_given *given, const struct config *config,
                               const struct configuration *members, const struct join_listen *listen)
 {
@@ -511,7 +511,7 @@ static void forward_flag(struct serve_arguments *arguments, const char *flag, co
     arguments->items[arguments->count++] = mem_format("--%s=%s", flag, value);
 }
 
-/* Translates the few values whose syntax or meaning differs between etcd and Coracle. The result may point to
+/* Translates the few values whose syntax or meaning differs between etcd and Coracle. The result might point to
    `scratch`. Returns NULL to use the default. */
 static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag_number flag, const char *value,
                                         char scratch[static 24])

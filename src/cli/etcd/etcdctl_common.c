@@ -36,8 +36,8 @@ static const struct option_row rows[] = {
     OPT_TEXT("discovery-srv", &given.domain, "DOMAIN",
              "Discover the endpoints from this domain's SRV records, _etcd-client-ssl._tcp and _etcd-client._tcp.",
              .is_common = true),
-    OPT_TEXT("discovery-srv-name", &given.service, "NAME", "Use the SRV records with -NAME after etcd-client.",
-             .is_common = true),
+    OPT_TEXT("discovery-srv-name", &given.service, "NAME",
+             "Append -NAME to the service name in SRV queries, as in _etcd-client-NAME._tcp.", .is_common = true),
     OPT_SWITCH("insecure-discovery", &given.plain_services,
                "--insecure-discovery=false uses only discovered endpoints with TLS.", .is_common = true),
     /* Accepted and ignored: settings of etcd's Go client that Coracle's client doesn't have. */
@@ -144,8 +144,8 @@ int ctl_apply_flags(struct call_run *run)
     }
     if (given.domain != NULL && !ctl_discover_endpoints(&run->arena)) {
         return cli_fail(CTL_FAILED,
-                        "--discovery-srv: no usable SRV records in the domain %s; `host -t SRV "
-                        "_etcd-client-ssl._tcp.%s` shows those with TLS, and _etcd-client the others",
+                        "--discovery-srv: no usable SRV records in the domain %s; list the TLS records with "
+                        "`host -t SRV _etcd-client-ssl._tcp.%s` (omit -ssl for the plaintext records)",
                         given.domain, given.domain);
     }
     run->hex = given.hex;

@@ -154,7 +154,7 @@ static void check_endpoint_health(struct call_run *run, struct buffer *out)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("health"));
-    /* "Permission denied" counts as healthy, since the node needed a quorum to give that response too. */
+    /* "Permission denied" counts as healthy: like a successful read, that response shows that the node has a quorum. */
     if (call_try_request(run, ETCD_RANGE, &range.base) == NULL && session_error(run->session) != ERR_DENIED) {
         buffer_append_string(out, call_ctl_error(run));
         return;
@@ -354,7 +354,7 @@ static const struct option_row hashkv_flags[] = {
 
 const struct call ctl_node_calls[] = {
     {.usage = "endpoint health",
-     .summary = "check whether the nodes can serve",
+     .summary = "check whether the nodes can serve requests",
      .run = endpoint_health,
      .ignores_more = true,
      .ctl_flags = CALL_FLAGS(cluster_flags)},

@@ -158,7 +158,8 @@ static void print_downgrade(struct call_run *run, const void *message, struct bu
     buffer_append_format(out, "Downgrade %s success, cluster version %s\n", run->call->ctl_done, response->version);
 }
 
-/* The timeout applies only to finding a node that can serve. The download has no time limit. */
+/* Implements `snapshot save`. The timeout applies only to finding a node that can serve requests. The download has no
+   time limit. */
 static int ctl_snapshot_save(struct call_run *run)
 {
     const char *path = run->arguments[0];

@@ -39,7 +39,7 @@ static void history_append_path(struct call_run *run, struct bytes key, bool is_
         call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; use a prefix of it with --prefix");
     }
     if (at == NULL || run->problem.size > 0 || !timestamp_parse(at, time(NULL), &second, &run->problem)) return;
-    /* Send a relative time such as -10m as it is, so that the cluster resolves it by its own clock, which may differ
+    /* Send a relative time such as -10m as it is, so that the cluster resolves it by its own clock, which might differ
        from the local one. */
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
@@ -184,8 +184,8 @@ static bool archived_changes_open(struct call_run *run, struct archived_changes 
     if (query->archive == NULL) run->exit_code = CLI_FAILED;
     if (query->archive == NULL) return false;
 
-    /* Find the newest change file of the selected timeline (an archive starts a new timeline when a restored cluster
-       continues it). That file directly precedes the first change file of the next timeline. */
+    /* Find the newest change file of the selected timeline: it is the one just before the first change file of the next
+       timeline. An archive starts a new timeline when a restored cluster begins to write to it. */
     const struct catalog *catalog = &query->archive->catalog;
     uint64_t timeline = query->from->timeline;
     if (timeline > query->archive->newest.timeline) {
@@ -223,8 +223,9 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
         }
         if (error != ERR_OK) continue;
 
-        /* Skip the files of timelines after the selected one. Each timeline is the history of one cluster, and a
-           restored cluster can reuse revision numbers. */
+        /* Skip the files of timelines after the selected one. A timeline holds the changes of one cluster, and a
+           restored cluster can reuse revision numbers, so the changes of a later timeline could be mistaken for those
+           of the selected one. */
         const struct change_header *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
         found = append_changes_of_file(query, &out);
@@ -423,7 +424,7 @@ static void writers_handle_response(struct writers *writers, uint32_t member, co
     struct arena arena = {0};
     const json_t *response = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
     const json_t *changes = json_object_get(response, "changes");
-    /* Check the cluster ID. If the cluster is reached through a tunnel, a member's advertised address may lead to
+    /* Check the cluster ID. If the cluster is reached through a tunnel, a member's advertised address might lead to
        another cluster. */
     if (changes == NULL || strcmp(json_get_text(response, "cluster_id"), writers->view.cluster_id) != 0) {
         writers_skip_member(writers, member, &writers->unreachable);
@@ -442,7 +443,8 @@ static void writers_handle_response(struct writers *writers, uint32_t member, co
     arena_free(&arena);
 }
 
-/* Queries each member once. Returns the revision at which the next round must start, or INT64_MAX if none is needed. */
+/* Queries each member once for audit records. If a member has more records than its response holds, returns the
+   revision at which the next round of queries must start. Otherwise returns INT64_MAX. */
 static store_revision writers_query_members_once(struct writers *writers, const char *path)
 {
     struct session *session = writers->run->session;
@@ -655,7 +657,7 @@ static bool print_history_page(const json_t *page, bool json, struct writers *wr
 static int run_history(struct call_run *run)
 {
     struct bytes key = bytes_of_string(run->arguments[0]);
-    /* With --archive, don't ask the members who made the changes: the cluster may be gone, or may have reused those
+    /* With --archive, don't ask the members who made the changes: the cluster might be gone, or might have reused those
        revision numbers. */
     struct writers *writers = writers_new(run, audit_files, archive.location == NULL);
     if (writers == NULL) return run->exit_code;

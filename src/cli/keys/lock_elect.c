@@ -460,8 +460,9 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
 static bool listens;
 static uint64_t ttl_s = 10, wait_s;
 
-/* When running as etcdctl without a child process, converts every failure to CTL_FAILED, as etcdctl does. That includes
-   an exit code above 128, which means that a signal interrupted the wait. Otherwise returns `exit_code` unchanged. */
+/* Returns the exit code of `lock` or `elect`, which is normally `exit_code`. When running as etcdctl without a child
+   process, every failure becomes CTL_FAILED instead, as in etcdctl. An interruption by a signal (an exit code above
+   128) counts as a failure. */
 static int lock_exit_code(const struct call_run *run, int exit_code)
 {
     if (!run->as_etcdctl || run->child != NULL || exit_code == CLI_OK) return exit_code;
@@ -492,7 +493,7 @@ static int run_elect(struct call_run *run)
 
 #define TTL_ROW                                                                                                        \
     OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
-               "Lease TTL: how long others wait if this client fails. By default, etcd uses at least 2 seconds.",      \
+               "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.",           \
                .low = 1, .high = 86400)
 #define WAIT_ROW                                                                                                       \
     OPT_NUMBER("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",        \

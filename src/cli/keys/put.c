@@ -52,7 +52,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     request->lease = lease->id;
     const Etcdserverpb__PutResponse *response = call_request_text(run, ETCD_PUT, &request->base);
     /* If the put failed, revoke the new lease, but only if the put was definitely rejected. After a failure with an
-       unknown outcome the key may exist, and revoking the lease would delete it. */
+       unknown outcome the key might exist, and revoking the lease would delete it. */
     enum error error = session_error(run->session);
     if (error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500)) {
         Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;

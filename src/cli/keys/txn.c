@@ -376,8 +376,8 @@ static bool read_txn_as_etcdctl(struct buffer *out)
         if (begins && interactive) puts(prompts[list]);
         if (begins && interactive) fflush(stdout);
         if (getline(&line, &capacity, stdin) < 0) break;
-        /* Remove --range from a `del` line. In etcdctl it is a boolean flag, but in this parser it takes a value. It
-           isn't needed, since two keys already mean a range. */
+        /* Remove --range from a `del` line. Input written for etcdctl uses it as a boolean flag, but this parser would
+           expect a value after it. Removing it changes nothing, since two keys already mean a range. */
         char *range = strncmp(line, "del ", 4) == 0 ? strstr(line, " --range") : NULL;
         if (range != NULL && strchr(" \r\n", range[8]) != NULL) memset(range, ' ', 8);
         begins = line[strspn(line, " \t\r\n")] == '\0';

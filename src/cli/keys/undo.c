@@ -39,7 +39,7 @@ enum undo_action {
     UNDO_DELETE,         /* the key was created after the target revision */
     UNDO_LEASE_EXPIRED,  /* skipped: the old version's lease has expired */
     UNDO_LEASE_HELD,     /* skipped: the current version has a lease */
-    UNDO_LEASE_RELEASED, /* skipped: the old version may be a released lock */
+    UNDO_LEASE_RELEASED, /* skipped: the old version might be a released lock */
     UNDO_CONFLICT,       /* skipped: the key was modified after planning */
     UNDO_TOO_LARGE,      /* skipped: the old value is too large for a conditional transaction */
     UNDO_ACTION_COUNT
@@ -579,8 +579,8 @@ static const struct option_row undo_flags[] = {
                "Also recreate, overwrite and delete keys with a lease. This can revive a released lock, or take a lock "
                "from its holder."),
     OPT_SWITCH("drop-leases", &drop_leases,
-               "Recreate keys whose lease is gone, without a lease. By default they are skipped. Lock keys "
-               "also need --include-leased."),
+               "Recreate keys whose lease is gone, and give them no lease. By default they are skipped. To recreate "
+               "the keys of locks, also add --include-leased."),
     HISTORY_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("dry-run", &dry_run, "Only print what would change."),
     OPT_SWITCH("yes", &yes, "Don't prompt for confirmation."),

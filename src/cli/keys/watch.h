@@ -18,7 +18,8 @@ struct resumable_watch {
     bool cancelled; /* the server has canceled the watch */
     bool compacted; /* the history that the watch needs is compacted */
     bool stopped;   /* a signal arrived while the child was running */
-    /* The auth token was renewed, and no response has succeeded since. Another cancellation then ends the watch. */
+    /* The server canceled the watch, the client retried with a new auth token, and no successful response has arrived
+       since. While this is set, another cancellation isn't retried. */
     bool renewed;
     bool again; /* the stream must be reopened */
 };

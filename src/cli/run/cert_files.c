@@ -359,7 +359,7 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
 }
 
 /* Checks that the CA can be renewed. The new CA certificate must have the same subject, and issue_ca_certificate can
-   only create a self-signed one whose subject is a common name. A CA from another tool may fail this check. */
+   only create a self-signed one whose subject is a common name. A CA from another tool might fail this check. */
 static int check_ca_renewable(const struct cert_files *files, const char *path)
 {
     char subject[ERROR_TEXT_BYTES];

@@ -232,8 +232,8 @@ static bool all_nodes_know_leader(const struct local_cluster *cluster, const str
         good = error_http_status(views[i].error) == 401
                    ? probes[i].error == ERR_OK
                    : read_view(cluster, i, &views[i], &view) && view.leader[0] != '\0';
-        /* A node that was just reconnected may still report the leader from before its partition, so it must also be
-           ready. */
+        /* A node that was just reconnected might still report the leader from before its partition. So for such a node,
+           also require that /readyz succeeds. */
         if (cluster->nodes[i].rejoins && probes[i].error != ERR_OK) good = false;
         if (good) snprintf(leader, capacity, "%s", view.leader);
     }
@@ -470,9 +470,9 @@ static void find_leader(const struct local_cluster *cluster, struct remote_optio
     node_responses_free(responses, count);
 }
 
-/* Waits until node i, which was just partitioned, reports no leader or can't be queried. The wait is needed because a
-   partitioned leader still accepts writes until it notices that it has lost its quorum. The outcome of such writes is
-   unknown. */
+/* Waits until node i, which was just partitioned, reports no leader or can't be queried. A partitioned leader still
+   accepts writes until it notices that it has lost its quorum. Without this wait, the user's next write could go to
+   that node, and end with an unknown outcome. */
 static void wait_until_leaderless(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
 {
     time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;

@@ -83,7 +83,7 @@ static bool write_and_free(const char *path, struct buffer *text)
 }
 
 /* Writes a new cluster secret, readable only by the file's owner. Replaces a file that an interrupted `cluster init`
-   may have left behind. */
+   might have left behind. */
 static bool create_secret(const char *directory)
 {
     char *path = local_cluster_path(directory, SECRET, NULL);
@@ -103,7 +103,8 @@ bool local_cluster_is_secure(const struct configuration *members)
     return members->items[0].client_urls.items[0].https;
 }
 
-/* A local cluster is for experiments, so its certificates are valid for as long as its CA. */
+/* Creates the CA and the certificates of a local cluster. The certificates last as long as the CA, since a short
+   lifetime isn't needed for experiments. */
 static bool create_certificates(const char *directory, const struct configuration *members)
 {
     char *certificates = local_cluster_path(directory, CERTIFICATES, NULL);
@@ -285,7 +286,7 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster)
                      "--api-port-start=17777 --rpc-port-start=16666");
 }
 
-/* Returns the absolute path of a directory that may not exist yet. */
+/* Returns the absolute path of a directory that might not exist yet. */
 static char *resolve_future_path(const char *path)
 {
     char *found = resolve_existing_path(path);
@@ -377,8 +378,8 @@ void local_cluster_close(struct local_cluster *cluster)
 
 /* ---- processes ---- */
 
-/* Returns true if the process is alive and was started with this config file. The PID alone isn't enough, since it may
-   have been reused. A zombie has an empty command line, so it doesn't match. */
+/* Returns true if the process is alive and was started with this config file. The PID alone isn't enough, since it
+   might have been reused. A zombie has an empty command line, so it doesn't match. */
 static bool is_node_process(pid_t pid, const char *config_file)
 {
     char path[64];

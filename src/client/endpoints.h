@@ -60,7 +60,7 @@ enum client_failure {
     CLIENT_PEER_PORT,          /* speaks the peer protocol */
     CLIENT_UNKNOWN_PROTOCOL,   /* some other service is listening */
     CLIENT_TLS_REQUIRED,       /* accepts only TLS */
-    /* TLS failed, and client_endpoints.untrusted has the reason: */
+    /* The next two are TLS failures, whose error message is in client_endpoints.untrusted. */
     CLIENT_UNSECURED, /* closed during the handshake, or doesn't support TLS */
     CLIENT_UNTRUSTED, /* one side rejected the other's certificate */
 };
@@ -91,7 +91,7 @@ void client_endpoints_next(struct client_endpoints *endpoints);
    once. The caller then backs off or aborts. */
 bool client_endpoints_count_failure(struct client_endpoints *endpoints);
 /* Returns true if retrying is useless: certificate verification failed at every endpoint, and none has ever responded.
-   A client that has connected before keeps retrying, since its certificate may be accepted again. */
+   A client that has connected before keeps retrying, since its certificate might be accepted again. */
 bool client_endpoints_never_trusted(const struct client_endpoints *endpoints);
 /* Returns true if certificate verification failed at more than half of the endpoints. It doesn't require all of them,
    so that an expired certificate is reported even while some member is down. */

@@ -19,7 +19,7 @@ static const struct {
     {"etcdserver: too many requests", ERR_OVERLOADED},
     {"etcdserver: no leader", ERR_NO_LEADER},
     {"etcdserver: not capable", ERR_OLD_MEMBERS},
-    {"etcdserver: not leader", ERR_NO_LEADER}, /* not executed; another member may be the leader */
+    {"etcdserver: not leader", ERR_NO_LEADER}, /* not executed; another member might be the leader */
     {"etcdserver: leader changed", ERR_LEADER_CHANGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: a witness serves no clients", ERR_WITNESS},
@@ -63,10 +63,10 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
     case GRPC_UNAUTHENTICATED:
         return ERR_NO_PERMISSION;
     case GRPC_RESOURCE_EXHAUSTED:
-        return ERR_TOO_LARGE; /* one message was too large; "too many requests" has its own text */
+        return ERR_TOO_LARGE; /* a message was too large; "too many requests" is matched by its text instead */
     case GRPC_UNIMPLEMENTED:
         return ERR_UNSUPPORTED;
-    case GRPC_UNAVAILABLE: /* outcome unknown: etcd may send 'server stopped' after it has proposed the request */
+    case GRPC_UNAVAILABLE: /* outcome unknown: etcd might send 'server stopped' after it has proposed the request */
     case GRPC_DEADLINE_EXCEEDED:
     case GRPC_CANCELLED:
         return ERR_TIMEOUT;

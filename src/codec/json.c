@@ -241,7 +241,7 @@ static bool to_integer(struct bytes number, bool *negative, uint64_t *magnitude)
     }
     *negative = number.data[0] == '-' && *magnitude != 0;
 
-    /* Reject exponents above 20, the most digits in a 64-bit number. Like protojson, reject even 0.00…1e25. */
+    /* A 64-bit number has at most 20 digits. Like protojson, reject any larger exponent, even in 0.00…1e25. */
     return *magnitude == 0 ||
            (exponent <= 20 && power + exponent >= 0 && multiply_by_power_of_ten(magnitude, power + exponent));
 }

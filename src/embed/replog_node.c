@@ -171,8 +171,8 @@ static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
 static void replog_node_on_response(void *machine, const struct replog_response *from)
 {
     struct replog_node *node = machine;
-    /* ERR_DIVERGED may mean that the leader's state has diverged, while this member's own state is correct. In that
-       case, report the request's outcome as unknown. */
+    /* If the error is ERR_DIVERGED but this member's own state hasn't diverged, the error is about the leader's state.
+       In that case, report the request's outcome as unknown. */
     bool is_others = from->error == ERR_DIVERGED && !replog_current(member_replog(node->member))->diverged;
     embed_complete_call(node, &node->submitted, (struct embed_call *)(uintptr_t)from->request,
                         is_others ? REPLOG_UNKNOWN : embed_result_of(from->error));
@@ -622,7 +622,7 @@ void replog_close(struct replog_node *node)
     if (node == NULL) return;
     node->phase = NODE_STOPPED;
     if (node->loop != NULL) {
-        /* Stop the writer thread first: disk jobs in flight point to the member, and may still complete requests. */
+        /* Stop the writer thread first: disk jobs in flight point to the member, and might still complete requests. */
         if (node->disk_queue != NULL) os_disk_queue_free(node->disk_queue);
         embed_fail_all_calls(node);
         member_free(node->member);

@@ -24,8 +24,8 @@
 /* The size of a key in the bucket "key": revision, '_', sub revision. A tombstone has an additional 't'. */
 #define REVISION_BYTES 17u
 
-/* The maximum number of changes (sub revisions) that etcd's compaction may have dropped from the compaction revision
-   itself. An import with more fails. See etcd_db_importer.gaps. */
+/* When etcd compacts at revision R, it can also drop tombstones that were written at R itself. Each leaves a gap in R's
+   sub revisions (see etcd_db_importer.gaps). An import fails if there are more gaps than this. */
 #define GAPS_MAX (1u << 20)
 
 /* One version of a key, reduced to the fields needed for sorting. The value stays in etcd's file until the version is
@@ -58,9 +58,9 @@ struct etcd_db_importer {
     size_t version_count, version_capacity;
     struct arena version_arena;
 
-    /* The sub revisions that are missing from the compaction revision, because etcd's compaction may drop that
-       revision's tombstones. Coracle's store requires contiguous sub revisions, so a placeholder key is emitted for
-       each gap. Sub revisions after the last one that etcd kept need no placeholder. */
+    /* The sub revisions that are missing from revision R, where R is the revision at which etcd last compacted. That
+       compaction can drop the tombstones written at R. Coracle's store requires contiguous sub revisions, so a
+       placeholder key is emitted for each gap. Sub revisions after the last one that etcd kept need no placeholder. */
     struct buffer gaps;
     struct reader gaps_left; /* the gaps that haven't been emitted yet */
     uint32_t next_at_floor;

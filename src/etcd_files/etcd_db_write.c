@@ -49,7 +49,7 @@ struct etcd_db_writer {
     /* The most recent version whose snapshot item included its key. A snapshot item with same_key set omits its key,
        and shares the key of this version. */
     const struct exported_version *last_key;
-    struct buffer key; /* a copy of the key of last_key */
+    struct buffer key; /* a copy of the key bytes of the version `last_key` */
     struct pointer_array {
         const void **items, **scratch;
         size_t count, capacity;

@@ -21,7 +21,7 @@ void grpc_frame_prefix(uint8_t prefix[GRPC_PREFIX_BYTES], uint32_t length)
     put_u32(prefix + 1, __builtin_bswap32(length));
 }
 
-/* Returns the size of the first message in `bytes`, prefix included. If the prefix is incomplete, returns its size. */
+/* Returns the size of the first message in `bytes`, prefix included, or GRPC_PREFIX_BYTES if the prefix is partial. */
 static size_t framed_bytes(struct bytes bytes)
 {
     return GRPC_PREFIX_BYTES +

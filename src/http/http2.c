@@ -290,7 +290,7 @@ void http2_to_nv(const struct http2_field *fields, size_t count, nghttp2_nv *out
 {
     CHECK(count <= HTTP2_FIELDS_MAX);
     for (size_t i = 0; i < count; i++) {
-        /* Index only constant fields in HPACK's table. Other values would evict them, and some are secrets. */
+        /* Add only constant fields to HPACK's table: varying fields would evict them, and might hold secrets. */
         uint8_t flags = fields[i].constant ? NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE
                                            : NGHTTP2_NV_FLAG_NO_INDEX;
         out[i] = (nghttp2_nv){(uint8_t *)fields[i].name.data, (uint8_t *)fields[i].value.data, fields[i].name.size,

@@ -41,7 +41,7 @@
 #define HTTP2_CONTINUATIONS_MAX 8u
 #define HTTP2_STREAMS_MAX_DEFAULT 1000u
 
-/* etcd's limit on a gRPC message: 1.5 MiB for the request, plus 512 KiB for overhead. */
+/* etcd allows a gRPC message this much overhead on top of the request size limit, which is 1.5 MiB by default. */
 #define GRPC_MESSAGE_BYTES_AROUND (512u * 1024)
 #define GRPC_MESSAGE_BYTES_MAX_DEFAULT (1536u * 1024 + GRPC_MESSAGE_BYTES_AROUND)
 

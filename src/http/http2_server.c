@@ -352,7 +352,7 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
 {
     (void)flags;
     struct http2 *http2 = user;
-    /* Always return connection credit; buffered_bytes_max bounds memory. */
+    /* Return the connection's flow-control credit at once, since buffered_bytes_max already bounds memory. */
     nghttp2_session_consume_connection(session, size);
     struct http2_stream *stream = http2_lookup(http2, id);
     if (stream == NULL || size == 0 || http2->state != HTTP2_OPEN) return 0;

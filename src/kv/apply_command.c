@@ -12,7 +12,7 @@ static uint64_t apply_hash_fold(uint64_t hash, uint32_t chain, const struct kv_r
 {
     hash = random_mix(hash ^ ((uint64_t)chain << 32) ^ (uint64_t)result->revision ^ (result->count << 63));
     if (result->count <= 1 && result->error == ERR_OK) return hash;
-    /* Hash only whether there was an error, because error codes may differ between releases. */
+    /* Hash only whether there was an error, because error codes might differ between releases. */
     return random_mix(hash ^ (result->count << 1) ^ (result->error != ERR_OK));
 }
 
@@ -33,7 +33,7 @@ static struct response_sink response_sink(bool wanted)
 }
 
 /* Moves the response into the result, or frees the response if the command failed. Takes references to the store
-   records in the response, because the store may drop those records before the response is sent. */
+   records in the response, because the store might drop those records before the response is sent. */
 static void response_sink_finish(struct response_sink *sink, struct kv_result *result)
 {
     if (sink->outcome == NULL) return;

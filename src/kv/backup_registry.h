@@ -75,7 +75,7 @@ struct archive_record {
        are unique across all archives. */
     uint32_t version;
     uint64_t first_s;    /* when an archiver first reported */
-    uint64_t reported_s; /* when the writing archiver last reported; equals first_s until then */
+    uint64_t reported_s; /* when the writing archiver last reported; first_s if it never has */
     uint64_t safe_s;     /* newest restorable time; like safe_revision, valid only in ARCHIVE_SAFE */
     uint64_t safe_revision, interval_s, size_bytes, error_count;
     uint64_t standby_s; /* when standby_problem was last reported */

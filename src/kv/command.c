@@ -599,7 +599,7 @@ enum error command_decode(const struct entry *entry, struct arena *arena, struct
     const uint8_t *at = payload.data;
     command->kind = (enum command_kind)at[KIND_OFFSET];
     if (command->kind == 0) return ERR_CORRUPT_FILE;
-    /* Stop before checking the other fields: a command of an unknown kind may have a different layout. */
+    /* Stop before checking the other fields: a command of an unknown kind might have a different layout. */
     if (command_kind_name(command->kind) == NULL) return ERR_BAD_VERSION;
     uint32_t key_bytes = get_u32(at + KEY_BYTES_OFFSET);
     size_t rest = payload.size - COMMAND_HEADER_BYTES;

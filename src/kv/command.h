@@ -97,7 +97,7 @@ struct command {
 /* Returns "put", "lease_grant" and so on, or NULL for an unknown kind. */
 const char *command_kind_name(enum command_kind kind);
 
-/* Returns true if the command may add keys or leases. */
+/* Returns true if the command might add keys or leases. */
 bool command_may_grow(const struct command *command);
 /* Returns the size of the encoded payload in bytes. command_encode requires that this size is at most
    ENTRY_PAYLOAD_BYTES_MAX. */

@@ -167,9 +167,9 @@ struct caller kv_caller_of(uint64_t requester);
 /* Returns true while the memory of compacted key versions is still being freed. Each loop iteration frees some of
    it. */
 bool kv_is_compacting(const struct kv *kv);
-/* Returns an ID for a new lease. The ID is positive, and practically unique for each combination of member, process
-   start and `count`. Every ID has 16 digits in hexadecimal and 19 in decimal, so its length shows which notation was
-   used. */
+/* kv_new_lease_id returns an ID for a new lease, which is at least KV_NEW_LEASE_ID_MIN. The ID is positive, and
+   practically unique for each combination of member, process start and `count`. Every ID has 16 digits in hexadecimal
+   and 19 in decimal, so the number of digits shows which notation was used. */
 #define KV_NEW_LEASE_ID_MIN (1ull << 62)
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count);
 

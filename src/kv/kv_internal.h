@@ -92,7 +92,7 @@ struct lessor {
 };
 
 /* The number of (time, revision) samples used to measure the age of history. Ages are only as precise as the samples,
-   so history may be kept longer than configured, by up to 1/(RETENTION_SAMPLES - 2) of the configured age. */
+   so history might be kept longer than configured, by up to 1/(RETENTION_SAMPLES - 2) of the configured age. */
 #define RETENTION_SAMPLES 64u
 
 /* `revision` was the current revision at the monotonic time `at`. */
@@ -225,7 +225,7 @@ void log_clock_flush(struct kv *kv, struct replog_effects *effects);
 /* Applies COMMAND_CLOCK. */
 void log_clock_apply(struct kv *kv, struct clock_reading reading);
 /* Discards this member's estimate of the leader's wall clock. Called after loading a snapshot, because the log entries
-   that the snapshot replaces may have recorded a jump of that clock. */
+   that the snapshot replaces might have recorded a jump of that clock. */
 void log_clock_reset(struct kv *kv);
 
 /* ---- lessor.c ---- */
@@ -274,7 +274,7 @@ void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool le
 void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */
 void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects);
-/* Resends pending lease requests to the leader, if one is known, because earlier messages may have been lost. */
+/* Resends pending lease requests to the leader, if one is known, because earlier messages might have been lost. */
 void lease_requests_resend(void *machine, struct replog_effects *effects);
 /* Starts or stops the lessor to match the Raft status. Must be called before anything that depends on lessor.leads. */
 void lease_requests_track_leadership(struct kv *kv, const struct raft_status *status, struct replog_effects *effects);

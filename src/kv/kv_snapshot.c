@@ -194,7 +194,7 @@ void kv_load_commit(void *machine)
     log_clock_reset(kv);
     kv->backups = kv->load_backups;
     watch_registry_store_replaced(kv->watch_registry, kv->store);
-    kv->compaction_pending = true; /* the snapshot may contain compacted versions */
+    kv->compaction_pending = true; /* the snapshot might contain compacted versions */
 }
 
 /* ---- backups ---- */

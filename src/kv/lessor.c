@@ -61,8 +61,8 @@ static int64_t steady_interval_s(const struct lease *lease)
 }
 
 /* Returns the lease's checkpoint interval. For a lease inherited from an earlier leader, the interval starts short and
-   grows with this leader's time in office. Otherwise, if leaders changed often, none would last long enough to write a
-   checkpoint. */
+   grows with the time that this member has been the leader. With a fixed interval and frequent leader changes, no
+   leader would last long enough to write a checkpoint. */
 static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *lease)
 {
     int64_t steady = steady_interval_s(lease);
@@ -104,7 +104,7 @@ int64_t lessor_left_s(const struct kv *kv, const struct lease *lease)
 /* ---- leadership ---- */
 
 /* Assigns deadlines to all leases. `is_restart` is true if the lessor has already run in this term, in which case
-   checkpoints that it proposed then may still be in flight. */
+   checkpoints that it proposed then might still be in flight. */
 static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
 {
     struct lessor *lessor = &kv->lessor;

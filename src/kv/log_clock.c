@@ -12,14 +12,14 @@
 
 /* The first release (base/release.h) that can decode CLOCK_STEPPED and CLOCK_RESTARTED. */
 #define CLOCK_CHANGES_RELEASE 5u
-/* If this member's event loop didn't run for longer than this, the process may have been paused. The log entries that
-   it receives next may then be old ones that waited in its socket buffers. */
+/* If this member's event loop didn't run for longer than this, the process might have been paused. The log entries that
+   it receives next might then be old ones that waited in its socket buffers. */
 #define CONTACT_GAP_MAX (2 * TIME_NS_PER_S)
 /* A COMMAND_CLOCK counts as newly proposed if it is applied at least this long after the previous one. Old entries
    don't qualify, because a member that catches up applies them in a burst. */
 #define QUIET_MIN (300 * TIME_NS_PER_MS)
-/* After first contact with a leader, this much time may pass before the old entries that this member is missing start
-   to arrive. */
+/* After this member first hears from a leader, it can take this long for the old entries that the member is missing to
+   start arriving. */
 #define BACKLOG_DELAY (700 * TIME_NS_PER_MS)
 /* The monotonic clocks of two hosts are assumed to drift apart by less than 1/DRIFT_DIVISOR. */
 #define DRIFT_DIVISOR 1000
@@ -55,8 +55,9 @@ static struct clock_reading log_clock_next_reading(const struct kv *kv)
         reading = log_clock_read(kv, clock->own_offset, true, clock->proposed_offset);
     } else {
         reading = log_clock_read(kv, clock->own_offset, clock->has_log_offset, clock->log_offset);
-        /* A leader of release 0.4 may have recorded a timestamp that is still in the future. Report such a clock as
-           restarted, or the new reading would be ignored. */
+        /* A leader that ran release 0.4 might have recorded a timestamp that is still in the future. In that case, mark
+           the new reading as CLOCK_RESTARTED, because a CLOCK_CONTINUES reading before the last timestamp would be
+           ignored. */
         bool is_behind = reading.second + TIMELINE_TOLERANCE_S <= revision_times_last_second(&kv->times);
         if (reading.change == CLOCK_CONTINUES && is_behind) reading.change = CLOCK_RESTARTED;
     }
@@ -102,7 +103,7 @@ void log_clock_flush(struct kv *kv, struct replog_effects *effects)
 {
     log_clock_track_contact(kv);
 
-    /* A new leader must first apply its predecessor's entries, which may contain a clock step. */
+    /* A new leader must first apply its predecessor's entries, which might contain a clock step. */
     struct raft_status status = replog_consensus(kv->replog);
     if (!status.may_serve || kv->time->applied_term != status.term || kv->clock.own_offset == 0) return;
     struct clock_reading reading = log_clock_next_reading(kv);

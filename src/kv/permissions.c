@@ -25,8 +25,8 @@ static int compare_bounds(const struct permissions_bound *a, const struct permis
     if (a->infinite || b->infinite) return (int)a->infinite - (int)b->infinite;
     size_t common = MIN(a->key.size, b->key.size);
     int order = common > 0 ? memcmp(a->key.data, b->key.data, common) : 0;
-    /* One key is a prefix of the other, unless `order` is set. The shorter bound has at most one more byte (the zero
-       byte of `after`), so this loop ends quickly. */
+    /* If `order` is still 0, one key is a prefix of the other. After that prefix, the shorter bound has at most one
+       more byte (the zero byte that `after` stands for), so this loop ends quickly. */
     for (size_t at = common; order == 0; at++) {
         if (at >= bound_size(a) || at >= bound_size(b)) return (int)(at < bound_size(a)) - (int)(at < bound_size(b));
         order = (int)bound_byte_at(a, at) - (int)bound_byte_at(b, at);

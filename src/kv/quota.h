@@ -20,8 +20,8 @@
 
 #include "kv/kv.h"
 
-/* Each constant N reserves 1/N of the storage quota for one purpose. History needs its own share, because a full store
-   would otherwise have to compact after every change. */
+/* Each of these constants is a divisor: a value of 16 assigns 1/16 of the storage quota to that purpose. Without a
+   share reserved for history, a full store would have to compact after every change. */
 #define QUOTA_SHARE_OF_HISTORY 16u
 #define QUOTA_SHARE_OF_LEASES 8u
 #define QUOTA_SHARE_OF_ROOT 16u

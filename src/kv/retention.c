@@ -38,8 +38,8 @@ static void retention_take_sample(struct kv *kv)
         retention->first = (retention->first + 1) % RETENTION_SAMPLES;
         retention->count--;
     }
-    /* Samples are at least `step` apart. By the time the ring is full, the loop above therefore drops the oldest sample
-       before another is due. */
+    /* The ring can't overflow. Samples are at least `step` apart, so a full ring spans more than `age`, and the loop
+       above drops the oldest sample before another is due. */
     time_ns step = age / (RETENTION_SAMPLES - 2) + 1;
     if (retention->count > 0 && now < retention_sample_at(retention, retention->count - 1)->at + step) return;
     CHECK(retention->count < RETENTION_SAMPLES);

@@ -22,8 +22,8 @@
 
 #include "base/types.h"
 
-/* How long history is kept by default. Clients are guaranteed ten minutes, but the default is 12: a watcher may wait up
-   to 11 minutes for a progress notification, and must be able to resume from the revision of the previous one. */
+/* How long history is kept by default. Clients are guaranteed ten minutes, but the default is 12: a watcher might wait
+   up to 11 minutes for a progress notification, and must be able to resume from the revision of the previous one. */
 #define RETENTION_AGE_DEFAULT (720 * TIME_NS_PER_S)
 #define RETENTION_BYTES_FREE (64ull * 1024 * 1024)
 /* How often revision-based compaction runs. etcd uses the same interval. */

@@ -260,8 +260,8 @@ static void timeline_add_spans(struct timeline *timeline, uint32_t segment, stru
     if (first_untrusted < end) {
         /* Clock steps are rounded to whole seconds, so widen each bound by one second. */
         struct timeline_span span = {first_untrusted, end, MIN(error.low_s - 1, 0), MAX(error.high_s + 1, 0), 0};
-        /* If the clock was set back and later forward again, it was slow in between. The revisions of this span were
-           therefore created later than their timestamps say, which gives a lower bound. */
+        /* If the clock was set back and later forward again, it was behind in between. The revisions of this span were
+           therefore created later than their timestamps say, which gives a lower bound on their true time. */
         if (error.low_s > 0 && times->segments[segment].step_s < 0) {
             span.not_before = revision_times_second(times, first_untrusted) + error.low_s - 1;
         }
@@ -336,7 +336,7 @@ struct revision_range timeline_revisions_at(const struct timeline *timeline, int
 {
     const struct revision_times *times = timeline->times;
     /* `certain` is the newest revision known to have been created before `second`. `possible` is the newest revision
-       that may have been. */
+       that might have been. */
     store_revision certain = timeline_revision_before(timeline, 0), possible = timeline->current;
     store_revision first_shown = INT64_MAX;
     for (uint32_t i = 0; i < timeline->span_count; i++) {
@@ -350,12 +350,12 @@ struct revision_range timeline_revisions_at(const struct timeline *timeline, int
             second <= span->not_before ? first : revision_times_find_second(times, first, end, second - span->low_s);
         if (later < end) possible = MIN(possible, timeline_revision_before(timeline, later));
 
-        /* If the clock was set back, it showed `second` twice, and either occurrence may have been the correct one.
+        /* If the clock was set back, it showed `second` twice, and either occurrence might have been the correct one.
            Include the revision of the first occurrence in the result, too. */
         size_t shown = revision_times_find_second(times, first, end, second);
         if (span->low_s < 0 && shown > first && shown < end) first_shown = timeline_revision_before(timeline, shown);
     }
-    /* If the recorded timestamps contradict each other, `certain` may be above `possible`. Every revision between the
+    /* If the recorded timestamps contradict each other, `certain` might be above `possible`. Every revision between the
        two is then a candidate. */
     return (struct revision_range){MIN(MIN(certain, possible), first_shown), MAX(certain, possible)};
 }

@@ -125,7 +125,7 @@ struct timeline {
     bool went_back; /* some timestamps came from a clock that was ahead of this member's */
 };
 
-/* The range of revisions that a point in time may correspond to. `first` equals `last` if the time is unambiguous. */
+/* The range of revisions that a point in time might correspond to. `first` equals `last` if the time is unambiguous. */
 struct revision_range {
     store_revision first, last;
 };
@@ -138,11 +138,11 @@ void timeline_init(struct timeline *timeline, const struct revision_times *times
 /* Returns the second in which the revision was created, or REVISION_TIMES_UNKNOWN if the revision has no trusted
    timestamp. */
 int64_t timeline_second_of(const struct timeline *timeline, store_revision revision);
-/* Returns the oldest second at which the store can be read. Returns 0 if timestamps go back to the empty store, and
-   REVISION_TIMES_UNKNOWN if no second is readable yet. */
+/* Returns the earliest point in time, in seconds since 1970, for which the store's past state can be read. Returns 0 if
+   timestamps go back to the empty store, and REVISION_TIMES_UNKNOWN if no point in time is readable yet. */
 int64_t timeline_oldest_second(const struct timeline *timeline);
-/* Returns the range of revisions that may have been current at `second`. If `second` is before timeline_oldest_second,
-   the true revision may be older than this range. */
+/* Returns the range of revisions that might have been current at `second`. If `second` is before
+   timeline_oldest_second, the true revision might be older than this range. */
 struct revision_range timeline_revisions_at(const struct timeline *timeline, int64_t second);
 
 #endif

@@ -29,7 +29,7 @@
 /* After a log rotation tool moves the file, it has this long to send SIGUSR1. Meanwhile, lines are written to the moved
    file. */
 #define MOVED_GRACE_PERIOD (3 * TIME_NS_PER_S)
-/* The maximum size of a line, excluding its prefix and fields. */
+/* The maximum number of bytes that an audit line needs in addition to its prefix and its fields. */
 #define LINE_FRAME_BYTES_MAX 32u
 
 #define SYSLOG "syslog"
@@ -63,7 +63,7 @@ struct audit_writer {
     struct buffer queue;
     struct audit_sink_state state;
     uint64_t dropped; /* lines dropped after the queued ones, because the queue was full */
-    /* Why lines may be missing from before this process started; NULL once the audit thread has recorded it. */
+    /* Why lines might be missing from before this process started; NULL once the audit thread has recorded it. */
     const char *earlier_gap;
     bool reopens, stops;
 
@@ -536,7 +536,7 @@ static int audit_write_marker(const char *path, const char *content)
     return error;
 }
 
-/* Reads the marker file of the previous run. Returns the reason why audit lines may be missing, or NULL if the audit
+/* Reads the marker file of the previous run. Returns the reason why audit lines might be missing, or NULL if the audit
    log was closed cleanly or never used. */
 static const char *audit_read_marker(const char *path, uint64_t file_bytes)
 {

@@ -29,7 +29,7 @@
    `text`: ERR_CONFIG if the log can't be opened; ERR_OVERLOADED if the thread can't be created. */
 enum error audit_writer_open(const struct config *config, struct os_loop *loop, struct audit_sink **out,
                              char text[static ERROR_TEXT_BYTES]);
-/* Reports audit lines that the previous run of the node may have lost, and durably updates the marker file. Call it
+/* Reports audit lines that the previous run of the node might have lost, and durably updates the marker file. Call it
    after the data directory is locked and before any request is served, even if `sink` is NULL. Returns ERR_IO if the
    marker can't be written. */
 enum error audit_writer_resume(struct audit_sink *sink, const struct config *config,

@@ -105,7 +105,8 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_API_TIMEOUT] = {
         "api_timeout_in_millis", "api-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 10, HOUR_MS, NULL,
         "Request timeout. A request that exceeds it fails with 504, or with 503 if there was no leader. "
-        "Defaults to the client's own timeout or, as in etcd, to 5 s plus two election timeouts."},
+        "By default, the client's own timeout applies. If the client sends none, the timeout is 5 s plus two "
+        "election timeouts, as in etcd."},
     [SETTING_API_FWD_TIMEOUT] = {
         "api_fwd_timeout_in_millis", "api-fwd-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 10, HOUR_MS, NULL,
         "How long a follower waits for the leader's response to a forwarded request. Defaults to the request "
@@ -133,7 +134,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "snapshot_state_percent of the state's size."},
     [SETTING_SNAPSHOT_STATE_PERCENT] = {
         "snapshot_state_percent", "snapshot-state-percent", NULL, NULL, SETTING_IS_PERCENT, NULL, 1, 10000, NULL,
-        "See snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes."},
+        "Log growth needed for a snapshot, as a percentage of the state's size; see snapshot_log_bytes. A lower "
+        "value makes restarts faster, but causes more disk writes."},
     [SETTING_CACHE_BYTES] = {
         "log_cache_bytes", "log-cache-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 64 * GIB, NULL,
         "How much of the log the leader caches in memory for lagging followers."},
@@ -159,8 +161,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Whether auto_compaction_retention is a duration (periodic) or a number of revisions."},
     [SETTING_COMPACTION_RETENTION] = {
         "auto_compaction_retention", "auto-compaction-retention", NULL, NULL, SETTING_IS_TEXT, "0", 0, 0, NULL,
-        "How much history to retain: hours, a duration such as 30m, or a number of revisions. 0 leaves "
-        "compaction to clients; if none compacts, at least the last ten minutes are retained."},
+        "How much history to retain: hours, a duration such as 30m, or a number of revisions. With 0, history "
+        "is compacted automatically only once it is large, and the last ten minutes are retained."},
     [SETTING_MAX_CONNECTIONS] = {
         "max_connections", "max-connections", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, 1000000, NULL,
         "Maximum number of client connections. At the limit, unauthenticated connections are closed first, "
@@ -269,13 +271,13 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_FORCE_START] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Vote without waiting for the other members, even if this node has lost data. Writes that only this "
-        "node stored are lost. Takes effect once, and again only after a start without it; see "
-        "docs/OPERATIONS.md."},
+        "node stored are lost. This setting takes effect only once. To use it again, first start the node "
+        "without it. See docs/OPERATIONS.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Form a new single-member cluster from this node's data, after a majority is permanently lost. Use it "
-        "on only one node. Takes effect once, and again only after a start without it; see "
-        "docs/OPERATIONS.md."},
+        "on only one node. This setting takes effect only once. To use it again, first start the node "
+        "without it. See docs/OPERATIONS.md."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. "
@@ -303,8 +305,8 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_UPGRADE_WAIT] = {
         "upgrade_wait_in_millis", "upgrade-wait", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, 365 * 24 * HOUR_MS, NULL,
         "How long all members must run a new release before the upgrade is finalized, which enables its new "
-        "formats and prevents downgrades. 0 waits for `coracle upgrade finish`. Use the same value on all "
-        "nodes."},
+        "formats and prevents downgrades. With 0, only `coracle upgrade finish` finalizes it. Use the same "
+        "value on all nodes."},
     [SETTING_AUTH_TOKEN] = {
         "auth_token", "auth-token", NULL, NULL, SETTING_IS_TEXT, "simple", 0, 0, NULL,
         "Type of auth tokens: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Use the "
@@ -619,7 +621,7 @@ void config_set(struct config *config, enum setting_id id, const char *text, enu
 {
     struct setting_value *value = &config->values[id];
     bool from_outside = source == CONFIG_ENVIRONMENT || source == CONFIG_FLAG;
-    /* Copy before freeing, since `text` may point to the old value. */
+    /* Copy before freeing, since `text` might point to the old value. */
     char *copy = from_outside ? settings_unquote(text) : mem_copy_string(text);
     mem_free(value->text);
     value->text = copy;

@@ -375,7 +375,7 @@ static void default_path(struct config *config, enum setting_id id, const char *
 
 /* Chooses the default of data_dir. Under systemd, it is the service's StateDirectory=, which is passed in
    STATE_DIRECTORY. The default is <id>.coracle instead if that variable is unset or lists several paths, or if
-   <id>.coracle already exists and so may hold the node's data. */
+   <id>.coracle already exists and so might hold the node's data. */
 static void default_data_directory(struct config *config, char *const *environment)
 {
     char name[NODE_ID_BYTES_MAX + sizeof ".coracle"];

@@ -179,8 +179,8 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
     struct server_config *server = &context->server_config;
     bool chosen = context->config->values[SETTING_MAX_CONNECTIONS].source != CONFIG_DEFAULT;
     /* Connections must hit max_connections before the process hits its open files limit, because only at
-       max_connections can the server close idle connections to accept new ones. To be safe, reserve twice as many
-       descriptors as the node's other files need. */
+       max_connections can the server close idle connections to accept new ones. So reserve descriptors for the node's
+       other files: to be safe, twice as many as they need. */
     uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
     if (limit < OTHER_FILES_COUNT) {
         return error_format(text, ERR_CONFIG, "the open files limit must be at least %u, but is %u; %s",
@@ -289,7 +289,7 @@ static void context_refresh_host(void *user, struct api_host *host)
 static void context_on_signal(void *user, int signal_number)
 {
     struct context *context = user;
-    /* SIGHUP never forces an exit, since a closing terminal may send it twice */
+    /* SIGHUP never forces an immediate exit, since a closing terminal might send it twice. */
     bool stop_requested = signal_number != SIGHUP;
     if (stop_requested && context->stop_requested)
         _exit(NODE_EXIT_FAILED); /* a second signal forces an immediate exit */

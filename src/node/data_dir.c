@@ -102,8 +102,8 @@ static bool has_etcd_wal(const char *directory)
 
 bool data_dir_belongs_to_etcd(const struct config *config)
 {
-    /* If Coracle's data exists, ignore any etcd files. They may only be an empty database, left by an etcd that was
-       started here by mistake and exited when it found coracle.wal. */
+    /* If Coracle's data exists, ignore any etcd files. An etcd that is started here by mistake leaves an empty database
+       behind, before it finds coracle.wal and exits. */
     if (access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0) return false;
     char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *database = path_join(data, "snap/db"),
          *wal = etcd_wal_directory(config);

@@ -182,7 +182,7 @@ static void list_single_member(const struct config *config, struct configuration
 }
 
 /* If the port setting has its default, replaces it with the port listed for this node in the cluster configuration. If
-   it was set explicitly to another port, warns: that may be intended (a proxy or a mapped port), but is usually a
+   it was set explicitly to another port, warns: that might be intended (a proxy or a mapped port), but is usually a
    mistake. */
 static void adopt_listed_port(struct config *config, enum setting_id id, uint16_t listed)
 {
@@ -345,7 +345,7 @@ static void apply_witness_setting(const struct config *config, const struct conf
     if (members->joins) self->witness |= wanted;
     if (members->count == 1 && !members->joins && (wanted || self->witness)) {
         config_problem(config, problems, SETTING_WITNESS, "requires other members that store the data",
-                       "add --join=HOST:PORT of one of them, with a join token or the cluster secret");
+                       "set --join to the HOST:PORT of such a member, and give a join token or the cluster secret");
     } else if (wanted && !self->witness) {
         config_problem(config, problems, SETTING_WITNESS,
                        "is set, but the cluster configuration doesn't mark this node as a witness",

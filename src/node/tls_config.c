@@ -238,8 +238,8 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
     os_tls_free(tls);
 }
 
-/* Validates the cipher suites without loading a certificate, which may not exist yet. If they are invalid, appends a
-   message to `problems` and returns false. */
+/* Validates the cipher suites without loading a certificate, since the certificate might not exist yet. If the suites
+   are invalid, appends a message to `problems` and returns false. */
 static bool check_cipher_suites(const struct config *config, struct buffer *problems)
 {
     const struct os_tls_settings settings = {.cipher_suites = config_text(config, SETTING_CIPHER_SUITES)};

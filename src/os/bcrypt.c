@@ -16,8 +16,9 @@
 #define PRIORITY 10 /* a `nice` value */
 #define KEY_BYTES 32u
 #define DIGEST_BYTES 32u
-/* The size of the table that counts recent password hashes per user and per client host; a power of two. Two users may
-   share a counter by chance. The index depends on a secret, so an attacker can't arrange that. */
+/* The size of the table that counts recent password hashes per user and per client host; a power of two. Two users
+   might share a counter by chance. A counter's index depends on a secret, so an attacker can't deliberately share a
+   victim's counter. */
 #define COUNTER_COUNT 4096u
 /* All counters of recent hashes are halved each time this many passwords have been hashed. */
 #define DECAY_INTERVAL_HASHES 1024u

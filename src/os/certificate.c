@@ -590,7 +590,8 @@ static bool set_serial(X509 *x509)
 
 static bool sign_certificate(X509 *x509, EVP_PKEY *key)
 {
-    /* Ed25519 and Ed448 have a built-in digest, so OpenSSL requires NULL for them. */
+    /* `has_digest` means that the key's algorithm has its own built-in digest, as Ed25519 and Ed448 do. OpenSSL then
+       requires NULL as the digest argument. */
     bool has_digest = EVP_PKEY_is_a(key, "ED25519") || EVP_PKEY_is_a(key, "ED448");
     return X509_sign(x509, key, has_digest ? NULL : EVP_sha256()) > 0;
 }

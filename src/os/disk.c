@@ -360,9 +360,9 @@ static void begin_read_ahead(struct disk *disk, struct disk_file *file, uint64_t
     if (os_disk->ahead != NULL) read_ahead_begin(os_disk->ahead, file->direct_fd, offset, size);
 }
 
-/* Copies the range from the read-ahead buffers, and returns true if all of it was there. If it returns false, the
-   caller reads the range synchronously. That includes a short prefetch, which doesn't prove that the file ends
-   there. */
+/* Copies the range from the read-ahead buffers, and returns true if all of it was there. If this function returns
+   false, the caller reads the range synchronously. It also returns false if the prefetch read fewer than `size` bytes,
+   because a short prefetch doesn't prove that the file ends there. */
 static bool use_read_ahead(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
                            size_t *got)
 {

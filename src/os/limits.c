@@ -160,8 +160,8 @@ uint64_t os_threads_left_at(const char *membership, const char *root)
     return lowest_cgroup_limit(membership, root, "pids", read_threads_left, read_threads_left);
 }
 
-/* Returns how many more threads RLIMIT_NPROC allows. The result may be too high: the limit covers the threads of all of
-   the user's processes, but this function counts only those of this process. The limit doesn't apply to root. */
+/* Returns how many more threads RLIMIT_NPROC allows. The result might be too high: the limit covers the threads of all
+   of the user's processes, but this function counts only those of this process. The limit doesn't apply to root. */
 static uint64_t threads_left_to_user(void)
 {
     struct rlimit limit;
@@ -360,8 +360,9 @@ struct os_usage os_usage(void)
 
 void os_prefer_huge_pages(char **arguments)
 {
-    /* GLIBC_TUNABLES being set is what prevents a second exec. The dynamic loader removes that variable for setuid and
-       other privileged binaries (AT_SECURE), so skip those, or they would re-execute forever. */
+    /* The re-executed process finds GLIBC_TUNABLES set, and so doesn't exec again. For setuid and other privileged
+       binaries (AT_SECURE), the dynamic loader removes that variable, and they would re-execute forever. So don't
+       re-execute those at all. */
     if (getauxval(AT_SECURE) != 0 || getenv(TUNABLES) != NULL) return;
     char program[PATH_MAX];
     ssize_t length = readlink("/proc/self/exe", program, sizeof program - 1);

@@ -33,7 +33,7 @@
 #define NET_CONNECT_RETRIES 2
 #define NET_CLOSE_SEND_MS 30000 /* time limit for flushing the queue after net_close */
 /* After net_close, input is read and discarded until the peer closes too (a lingering close). The connection is reset
-   at any of these limits. */
+   as soon as any of these three limits is reached. */
 #define NET_CLOSE_DROP_MS 2000            /* idle timeout */
 #define NET_CLOSE_DROP_ALL_MS 30000       /* total duration */
 #define NET_CLOSE_DROP_BYTES (256u << 20) /* total bytes discarded */

@@ -208,9 +208,9 @@ static void read_commands(struct supervisor *supervisor)
     supervisor->stop_at = 0;
 }
 
-/* Returns true if the supervisor has forwarded this signal to the child, or has received the signal itself. The second
-   case means that the signal was sent to the whole process group, and may have killed the child before the parent's
-   request to forward it arrived. */
+/* Returns true if the supervisor has forwarded this signal to the child, or has received the signal itself. In the
+   second case, the signal was sent to the whole process group. It might then have killed the child before the parent
+   asked the supervisor to forward it. */
 static bool was_signal_sent(const struct supervisor *supervisor, int signal_number)
 {
     sigset_t pending;

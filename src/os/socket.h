@@ -31,7 +31,8 @@ struct os_connection {
 /* The state of a handshake. */
 enum connection_step {
     CONNECTION_READY,
-    /* Inbound only: the TLS ClientHello is still awaited, and no Finished message was sent yet. */
+    /* Only for accepted connections: the client's TLS ClientHello hasn't been processed yet. This state lasts until
+       this side has sent its Finished message. */
     CONNECTION_WAITS_FOR_HELLO,
     CONNECTION_WAITS_TO_READ,
     CONNECTION_WAITS_TO_WRITE,
@@ -48,7 +49,7 @@ struct connection_operations {
     /* Like sendmsg(2), for 1 to CONNECTION_PARTS_MAX buffers, not all empty. After a short write, the next `send` must
        start with the unsent bytes. */
     ssize_t (*send)(struct os_connection *connection, const struct bytes *parts, size_t part_count);
-    /* Returns true if `receive` may return data even though the socket isn't readable. */
+    /* Returns true if `receive` might return data even though the socket isn't readable. */
     bool (*pending)(const struct os_connection *connection);
     /* Shuts down the sending direction. Returns false if the peer has disconnected. */
     bool (*end)(struct os_connection *connection);
@@ -88,7 +89,7 @@ struct connection_security {
 
 #define NET_ADDRESSES_MAX 16 /* maximum number of addresses tried per host name */
 
-/* Fits the longest address: IPv6 with a zone, in brackets, and a port. */
+/* The buffer size for the longest address text: an IPv6 address with a zone, in brackets, and a port. */
 #define NET_ADDRESS_TEXT_BYTES 80
 
 struct os_addresses {

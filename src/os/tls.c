@@ -51,7 +51,7 @@ struct os_tls {
     struct os_loop *loop;
     uv_timer_t timer;
     struct os_tls_report report;
-    int64_t warned_days; /* days that the certificate had left when its expiry was last logged */
+    int64_t warned_days; /* the days left until the certificate expires, as of the last expiry warning */
 
     /* Owned by the reload job while it runs, and otherwise by the loop: */
     bool has_job;
@@ -77,7 +77,7 @@ struct tls_session {
     int receive_failure, send_failure;
     bool socket_is_empty;
     bool peer_ended_socket;
-    bool pending; /* decrypted data or EOF may be waiting */
+    bool pending; /* there might be more decrypted data, or an EOF, to receive */
     bool dialed;
     bool is_verified;               /* the peer's certificate passed all configured checks */
     uint64_t received_bytes;        /* application data */
@@ -378,8 +378,9 @@ static void record_peer_identity(struct tls_session *session)
     X509 *x509 = SSL_get0_peer_certificate(session->ssl);
     const struct os_tls_settings *settings = &session->tls->settings;
     session->is_verified = session->verdict->is_verified;
-    /* On the peer port, trust the certificate's common name only if certificates are required. Otherwise no peer CA may
-       be configured, and the certificate may have been verified only against the system's CAs. */
+    /* On the peer port, trust the certificate's common name only if certificates are required. If they are optional,
+       the port might have no CA file. The certificate would then have been verified only against the system's CAs,
+       which doesn't show that it belongs to a member. */
     bool has_name = session->is_verified && (!settings->is_peer_port || settings->requires_certificates);
     struct certificate *certificate = has_name ? certificate_of_x509(x509) : NULL;
     if (certificate != NULL && certificate->common_name[0] != '\0') {
@@ -582,7 +583,7 @@ static ssize_t write_records(struct tls_session *session, const struct bytes *pa
         }
         int error = SSL_get_error(session->ssl, 0);
         if (total > 0 && error != SSL_ERROR_WANT_WRITE) session->send_failure = failure_of(session, error);
-        if (total > 0) return (ssize_t)total; /* the next send fails as well */
+        if (total > 0) return (ssize_t)total; /* report the bytes sent; the next call reports any saved failure */
         if (error != SSL_ERROR_WANT_WRITE) return data_failed(session, error);
         errno = EAGAIN;
         return -1;

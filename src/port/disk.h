@@ -77,7 +77,7 @@ struct disk_operations {
     /* Returns a number that identifies the file while it exists, like an inode number: a rename preserves it, and a
        copy gets a different one. Returns 0 if the file doesn't exist or the file system has no such identifier. */
     uint64_t (*identity)(struct disk *disk, const char *path);
-    /* Returns true if another process may be copying the data directory file by file. During such a copy, the caller
+    /* Returns true if another process might be copying the data directory file by file. During such a copy, the caller
        should not delete, rename or recycle files, but may keep writing. Always returns false if the path's file system
        is nearly full. Called on the core thread. */
     bool (*is_being_copied)(struct disk *disk, const char *path);

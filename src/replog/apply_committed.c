@@ -87,8 +87,9 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     } else if (is_change) {
         apply_members(replog, entry);
     } else {
-        /* Make space in the table that detects duplicate commands (command_sessions.h). This always succeeds, because
-           only members get commands into the log in this software version. */
+        /* Make space in the table that detects duplicate commands (command_sessions.h). This always succeeds: only
+           members can propose commands, the table has space for all members, and the slots of former members are
+           freed. */
         sessions_reserve_slot(&replog->sessions, &replog->members);
         bool first = sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
         if (!first) PROBE(DUPLICATE_DROPPED);

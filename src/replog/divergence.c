@@ -20,7 +20,8 @@
 #include "replog/replog_internal.h"
 
 /* After the leader has seen a hash that differs from its own, it waits this long for a quorum to agree on one hash.
-   That is enough time for running members to apply and report the same indexes many times. */
+   Hashes can be compared only if they are for the same log index. Two election timeouts span many heartbeats, so
+   running members have many chances to report their hashes for a common index. */
 #define VERDICT_TIMEOUT(replog) (2 * (replog)->config.raft.election_timeout)
 
 void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects)

@@ -203,8 +203,8 @@ static bool leadership_track_eligibility(struct replog *replog, struct peer_view
     return replog->current.now >= peer_view->eligible_since + replog->config.steady_time;
 }
 
-/* Once the current leader has kept leadership for priority_pause, clears the backoff that delays this member's future
-   transfers to that member. */
+/* This member keeps a backoff for each peer, which delays transferring leadership to that peer. Clears the backoff for
+   the current leader, once that leader has kept leadership for priority_pause. */
 static void leadership_reset_backoff(struct replog *replog)
 {
     struct peer_view *leader = replog_peer_view(replog, replog->current.leader);

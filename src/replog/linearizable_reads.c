@@ -48,8 +48,9 @@ static void reader_enqueue(struct replog *replog, struct pending_reader reader)
 void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind)
 {
     uint32_t in_flight = replog->queued.count + replog->in_round.count + replog->waiting.count;
-    /* A client's request for a snapshot can remain pending long after the client has timed out. So that such requests
-       can't block reads, they count toward requests_max only when the new request is for a snapshot, too. */
+    /* A client's request for a snapshot can remain pending long after the client has timed out, and must not block
+       reads meanwhile. So pending snapshot requests count toward requests_max for a new snapshot request, but not for a
+       new read. */
     if (kind == READER_SNAPSHOT) in_flight += replog->snapshot_waiter_count;
     enum error rejected = ERR_OK;
     if (in_flight >= replog->config.requests_max) rejected = ERR_OVERLOADED;
@@ -183,8 +184,8 @@ void reads_expire(struct replog *replog)
 
 void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects)
 {
-    /* Callers must call replog_fail_machine_requests first. Otherwise the state machine would still have pending
-       requests, and would retry each leadership check that is failed below. */
+    /* Callers must call replog_fail_machine_requests first. If they didn't, the state machine would still have pending
+       requests. It would then respond to each leadership check that fails below by starting a new one. */
     reader_list_fail(replog, &replog->queued, error, effects);
     reader_list_fail(replog, &replog->in_round, error, effects);
     reader_list_fail(replog, &replog->waiting, error, effects);

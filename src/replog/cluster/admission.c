@@ -25,10 +25,10 @@ static enum admission_policy policy_in_effect(const struct admission_rules *rule
     return rules->latest->policy == ADMISSION_ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS;
 }
 
-/* Returns true if a peer that holds a credential for the member `entry` may use the identity in `claim`. Normally the
-   two member IDs must be equal. A peer that isn't in a cluster yet is exempt, because it uses a random ID. It does so
-   until it finds its entry in the configuration, or until it is added as the replacement of a member with the same
-   name. */
+/* Returns true if a peer that holds a credential for the member `entry` is allowed to use the identity in `claim`.
+   Normally the two member IDs must be equal. A peer that isn't in a cluster yet is exempt, because it still has a
+   random ID. The peer keeps that ID until it finds its entry in the configuration, or until it is added as the
+   replacement of a member with the same name. */
 static bool claim_fits(const struct admission_rules *rules, const struct configured_member *entry,
                        const struct admission_claim *claim)
 {
@@ -48,8 +48,8 @@ static const struct configured_member *find_member_by_key(const struct admission
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
             /* entry->key is the member's own public key only once the member has started and registered its name. Until
-               then, it is the public key of a join token. Checking the expiry isn't enough, because a join token may
-               have none. */
+               then, it is the public key of a join token. An expiry of 0 doesn't tell the two apart, because a join
+               token that never expires also has 0. */
             bool is_pinned = entry->join_token_expiry_s == 0 && configured_member_has_started(entry);
             if (is_pinned && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
         }
@@ -126,8 +126,8 @@ static struct admission_decision decide_by_address(const struct admission_rules 
     if (!trusts_addresses) return admitted(NOT_ADMITTED, NULL);
 
     /* Admit a peer that the configuration doesn't list in two more cases. First, the peer is at a listed member's
-       address, and may have replaced that member. Second, this node has no log yet, so it knows its peers only by
-       address. In neither case may the peer claim to be a member that is listed at another address. */
+       address, and so might have replaced that member. Second, this node has no log yet, so it knows its peers only by
+       address. In both cases, the peer must not claim to be a member that is listed at another address. */
     bool may_be_unknown_member =
         claim == NULL || (claim->is_in_cluster && configuration_find(rules->latest, claim->member) == NULL);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;

@@ -56,11 +56,11 @@ struct admission_rules {
     /* The latest configuration in the log, and the latest committed one. Without a log, both are the members from this
        node's settings, or those received from a peer. */
     const struct configuration *latest, *committed;
-    /* The members that this node's settings list. An address listed here also counts for the cluster member with the
-       same name. */
+    /* The members that this node's settings list. If one of them has the same name as a cluster member, its address is
+       also accepted as an address of that cluster member. */
     const struct configuration *settings;
     const struct configuration *expected_nodes; /* see member_config; may be NULL */
-    struct public_key own_secret_key;           /* public key of this node's cluster secret; may be none */
+    struct public_key own_secret_key;           /* derived from this node's cluster secret; all zero if there is none */
     const struct key_id *join_token_members;    /* the member keys listed in this node's join token */
     uint32_t join_token_member_count;
     bool has_log;
@@ -83,8 +83,8 @@ enum admission_credential {
 
 struct admission_decision {
     enum admission_credential credential;
-    /* The member that the peer's credential belongs to, or 0 if the credential isn't tied to one member. With
-       ERR_REMOVED, the removed member that the peer is. */
+    /* The member that the peer's credential belongs to, or 0 if the credential isn't tied to one member. If `error` is
+       ERR_REMOVED, this is the ID that the peer had before it was removed. */
     member_id member;
     /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_PEER_UNAUTHENTICATED. */
     enum error error;

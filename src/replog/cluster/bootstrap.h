@@ -13,8 +13,9 @@
 #include "replog/files/raft_state.h"
 #include "replog/peers/peer_identity.h"
 
-/* The other nodes seen so far, whether members or not. bootstrap_decide ignores nodes that are disconnected, because
-   their last Hello message may be out of date. For example, such a node may since have bootstrapped the cluster. */
+/* The maximum number of other nodes that are tracked, whether members or not. bootstrap_decide ignores nodes that are
+   disconnected, because their last Hello message might be out of date. For example, such a node might have bootstrapped
+   the cluster since then. */
 #define BOOTSTRAP_NODES_MAX (2u * MEMBERS_MAX)
 struct bootstrap {
     struct bootstrap_node {

@@ -25,8 +25,8 @@ struct member_url {
     char host[ADDRESS_BYTES_MAX + 1];
 };
 
-/* Parses "host:port" or "[v6]:port", optionally prefixed with "http://" or "https://". Returns false for anything else,
-   and may leave `out` partly filled. */
+/* Parses "host:port" or "[v6]:port", optionally prefixed with "http://" or "https://". Returns false for anything else;
+   `out` might then be partly filled. */
 bool member_url_parse(struct bytes text, struct member_url *out);
 /* Parses "unix://PATH", or "unixs://PATH" for TLS. A path without a slash is prefixed with "./". Returns false for
    anything else. */
@@ -40,7 +40,7 @@ bool member_url_is_host_byte(uint8_t c);
 /* Returns true if the URL has a port and a host name or IP address, or else the printable path of a Unix socket. */
 bool member_url_is_valid(const struct member_url *url);
 
-/* Several addresses of one member, in the order in which they are tried. */
+/* The maximum length of a member's list of addresses. The addresses are tried in list order. */
 #define MEMBER_URLS_MAX 4u
 struct member_urls {
     uint32_t count;
@@ -102,19 +102,22 @@ struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
     member_id removed[MEMBERS_REMOVED_MAX]; /* ids of removed members, newest first */
-    /* The IDs of the removed members' public keys, used to recognize those members if they connect. An ID may be all
-       zero. */
+    /* The IDs of the removed members' public keys, used to recognize those members if they connect. Some of these IDs
+       might be all zero. */
     struct key_id removed_keys[MEMBERS_REMOVED_MAX];
     uint32_t removed_count;
     enum admission_policy policy;
-    struct public_key secret_key; /* the cluster secret's public key; all zero if the cluster has no secret */
+    /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if the cluster has no
+       secret. */
+    struct public_key secret_key;
     raft_index index; /* the index of the log entry that holds this configuration; 0 for the initial configuration */
     /* The cluster's format version: members write, to disk and to each other, only what this release (base/release.h)
        can read. A new cluster starts at the oldest release that any initial member runs. After an upgrade, this field
        is raised once no member is expected to be downgraded (finish_upgrade.c). 0 if releases aren't tracked. */
     uint32_t release;
     /* True if this node is configured to join an existing cluster, and hasn't been added yet. Except for this node's
-       own entry, `items` then holds only addresses to contact, whose names and IDs may be unknown. */
+       own entry, `items` then holds only addresses to contact. The names and IDs of the nodes at those addresses might
+       be unknown. */
     bool joins;
     /* True if this member list is only a default: no members were configured, or they came from etcd's
        --initial-cluster flags. If the log has different peer URLs for this node, the log takes precedence. */

@@ -131,8 +131,8 @@ static struct incarnation_record merge_peer_progress(struct incarnation_record r
 void membership_record_incarnations(struct membership *membership, const struct replog *replog)
 {
     struct raft_state *state = membership->state;
-    /* Record that entering recovery has dealt with the state lost by this member's earlier incarnations (process runs).
-       Skip this if the Raft state being saved dates from before recovery was entered. */
+    /* Mark this member's previous incarnations (process runs) as handled: recovery restores whatever state they lost.
+       Skip this if the Raft state that is being saved doesn't record yet that the member has entered recovery. */
     struct replog_status status = replog_status(replog);
     if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
     for (uint32_t i = 0; i < state->other_count; i++) {
@@ -399,9 +399,10 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
 /* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
    reconnects, so repeated rejections form an unbroken run. */
 #define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
-/* How long a joining node keeps retrying while it is rejected, in multiples of rpc_timeout. It retries because some
-   rejections are transient. An exited process with the same name may still appear connected. Also, a member that has
-   just started admits no nodes by join token or address for a while (startup_verification.h). */
+/* How long a joining node keeps retrying while it is rejected, in multiples of rpc_timeout. The node retries because
+   two kinds of rejection are transient. First, the members might not have noticed yet that a previous process with the
+   same name has exited. Second, a member that has just started admits no nodes by join token or address for a while
+   (startup_verification.h). */
 #define JOIN_RETRY_TIMEOUTS 5
 
 /* Returns true if members have been rejecting this node for at least `duration`, and still do. */
@@ -491,8 +492,8 @@ bool membership_build_self_update(const struct membership *membership, const str
                                   struct member_change *out)
 {
     const struct configured_member *own = member_config_self(membership->config);
-    /* Until the log contains a configuration, the other members know this member as it was recorded at bootstrap. So
-       compare the current settings with that record. */
+    /* Until the log contains a configuration, the other members know only the details of this member that were recorded
+       at bootstrap. In that case, compare the current settings with those details. */
     bool in_log = replog_members(replog)->index > 0;
     const struct configuration *members = in_log ? replog_members(replog) : &membership->state->members;
     const struct configured_member *listed = configuration_find(members, membership->state->member);
@@ -627,8 +628,9 @@ static enum error check_join_aborted(const struct membership *membership, char t
     enum error reason = membership->rejected.reason;
     if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
 
-    /* A node whose settings list the members by name doesn't exit for lack of a credential. It may be one of the listed
-       members, which the cluster will admit by address once the node's DNS name resolves. */
+    /* If this node's settings list the members by name, the node keeps retrying even though it has no credential. The
+       node might be one of the listed members, and the cluster will then admit it by address once its DNS name
+       resolves. */
     bool was_given_list = configuration_find_name(&config->members, "") == NULL;
     bool lacks_credential =
         reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
@@ -827,8 +829,8 @@ void membership_log_recovery_status(struct membership *membership, const struct 
                     "this member lost its data and can't vote; waiting for a response from every other member",
                     "missing=\"%s\"", buffer_string(&awaited));
     } else {
-        /* This member waits for the others to elect a leader without it. Several leaders may come and go meanwhile,
-           because a leader soon steps down if its quorum depends on this member's acknowledgments. */
+        /* This member can't vote, so it waits for the others to elect a leader. That might take several elections: a
+           leader that needs this member's acknowledgments for a quorum soon steps down. */
         logger_warn(membership->ports->logger,
                     "this member lost data and can't vote; waiting for the other members to elect a leader",
                     "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),

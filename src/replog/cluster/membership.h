@@ -34,17 +34,19 @@ struct membership {
     /* The members as far as this node knows them before it has a log. The list comes from the node's settings, from its
        Raft state file, or from a peer. */
     struct configuration members;
-    struct public_key key;        /* this node's public key */
-    struct public_key secret_key; /* the cluster secret's public key; all zero if no secret is configured */
-    bool has_received_members;    /* `members` was received from a member */
-    bool joins;                   /* this node is new, and hasn't been added yet */
-    bool has_changed;             /* `members` or `joins` has changed since the connections were last updated */
-    bool has_users;               /* client authentication is enabled; kept up to date by struct member */
-    /* This node was down, and may have missed a change of the admission policy (admission.h); cleared by struct
-       member. */
+    struct public_key key; /* this node's public key */
+    /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if no cluster secret is
+       configured. */
+    struct public_key secret_key;
+    bool has_received_members; /* `members` came from a peer that is in the cluster */
+    bool joins;                /* this node is new, and hasn't been added yet */
+    bool has_changed;          /* `members` or `joins` has changed since the connections were last updated */
+    bool has_users;            /* client authentication is enabled; kept up to date by struct member */
+    /* True if this node was down, and so might have missed a change of the admission policy (admission.h). The struct
+       member that owns this struct clears the flag. */
     bool stale;
     struct {
-        enum error reason; /* of the last rejection */
+        enum error reason; /* the reason for the last rejection */
         time_ns since, last_at;
     } rejected; /* The current run of consecutive rejections by members. The reason is ERR_OK if there is none. */
 
@@ -53,8 +55,9 @@ struct membership {
            it started with. */
         files;
     struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
-    /* The newest earlier incarnation (process run) of this member whose lost state needs no further action, because the
-       member has already entered recovery. */
+    /* This member's disk might lack state from its previous incarnations (process runs) up to this number. The
+       member has already entered recovery, which restores that state, so these incarnations needn't trigger another
+       recovery. */
     uint64_t accounted_for;
     struct {
         member_id peer;
@@ -124,9 +127,10 @@ bool membership_build_self_update(const struct membership *membership, const str
 struct membership_comparison {
     bool is_complete; /* each side has saved the other's incarnation number to disk */
     bool save;        /* the Raft state has changed, and must be saved */
-    /* The peer has seen an incarnation (process run) of this member, or state of this member, that this member's disk
-       doesn't record. This member must switch to an incarnation number above `known_incarnation`. If `forgotten` isn't
-       NULL, it describes what was lost, and this member must also enter recovery as if its disk had been wiped. */
+    /* True if the peer remembers something about this member that this member's disk doesn't record: an incarnation
+       (process run), a term or log entries. This member must then switch to an incarnation number above
+       `known_incarnation`. If `forgotten` isn't NULL, it describes what was lost, and this member must also enter
+       recovery as if its disk had been wiped. */
     bool needs_new_incarnation;
     uint64_t known_incarnation;
     const char *forgotten;
@@ -138,9 +142,9 @@ void membership_record_incarnations(struct membership *membership, const struct 
 
 void membership_connected(struct membership *membership, const struct peer_identity *peer);
 void membership_lost(struct membership *membership, member_id member);
-/* Stores in `out` the nodes to connect to while this node has no log. While a joining node is connected to no cluster
-   member, the addresses in its settings are included too. They are the fallback in case the member list that the node
-   received is outdated, because its sender was removed long ago. */
+/* Stores in `out` the nodes to connect to while this node has no log. If this node is joining and isn't connected to
+   any cluster member, `out` also includes the addresses in its settings. These are a fallback: the member list that
+   this node received might be outdated, for example if it came from a member that was removed long ago. */
 void membership_contacts(const struct membership *membership, struct configuration *out);
 
 /*

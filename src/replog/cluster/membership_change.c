@@ -167,7 +167,7 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
     }
     if (members->items[number].role == MEMBER_VOTER) return ERR_NOT_A_LEARNER;
     if (!configured_member_has_started(&members->items[number]))
-        return ERR_LEARNER_BEHIND; /* the learner has never started; see recovering_needs_term */
+        return ERR_LEARNER_BEHIND; /* never started; recovering_needs_term assumes that such a member isn't a voter */
     members->items[number].role = MEMBER_VOTER;
     return check_member_limits(members, MEMBER_VOTER, learners_max);
 }
@@ -247,8 +247,8 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
 }
 
 /* Handles a candidate that has the same name as an existing member. If that member is running, returns ERR_NAME_IN_USE.
-   If it is down, sets candidate->replaces to it. If its replacement has already been added and is down too, the
-   candidate replaces that replacement instead. */
+   If that member is down, sets candidate->replaces to its ID. If that member already has a successor, and the successor
+   is down too, the candidate replaces the successor instead. */
 static enum error resolve_name_conflict(const struct replog *log, struct configured_member *candidate)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -302,8 +302,8 @@ static bool member_urls_are_valid(const struct member_urls *urls)
 }
 
 /* Validates the name and URLs in a change. If the change adds a node that was admitted only by its address (the
-   requester is REPLOG_ANONYMOUS), also checks that the admission policy still allows that. The member that admitted the
-   node may have missed a policy change. */
+   requester is REPLOG_ANONYMOUS), also checks that the admission policy still allows admission by address. The leader
+   repeats this check because the member that admitted the node might have missed a policy change. */
 static enum error validate_member_change(const struct configuration *members, const struct member_change *change,
                                          uint64_t requester)
 {

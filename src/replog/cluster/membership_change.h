@@ -95,7 +95,7 @@ struct member_change {
     bool forced; /* apply the change even if it leaves no healthy quorum */
     struct configured_member member;
     uint32_t release;             /* for MEMBERS_RAISE_RELEASE */
-    enum admission_policy policy; /* policy and secret_key are for MEMBERS_SET_POLICY */
+    enum admission_policy policy; /* only for MEMBERS_SET_POLICY, as is secret_key */
     struct public_key secret_key;
 };
 

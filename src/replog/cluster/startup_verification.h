@@ -53,8 +53,8 @@ bool startup_verification_blocks(const struct startup_verification *verification
    all peers. A node without a log never gets past CHECKING. */
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now);
-/* Returns true if every voter other than `self` has either reported its configuration, or turned out to have a
-   different node at its address. No voter is then left that could report a newer configuration. */
+/* Returns true if, for every voter other than `self`, either the voter has reported its configuration, or a different
+   node was found at the voter's address. No voter is then left that could report a newer configuration. */
 bool startup_verification_has_queried_all(const struct startup_verification *verification,
                                           const struct peer_survey *survey, const struct configuration *members,
                                           member_id self);

@@ -85,7 +85,8 @@ struct raft_state {
     } others[RAFT_STATE_OTHERS_MAX];
     uint32_t other_count;
     uint64_t cluster_token; /* hash of the cluster token; 0 if there is none */
-    /* A peer's report of a lower incarnation doesn't indicate a stale disk (stale_disk_mark_handled). */
+    /* This member's incarnations below this number are handled: any state that they lost needs no further recovery. If
+       a peer reports one of them, that isn't taken as a sign of a stale disk (stale_disk_mark_handled). */
     uint64_t incarnations_handled_below;
     uint64_t file_identity; /* disk_identity of the raft state file, used to detect a copy; 0 if unknown */
     uint64_t past_incarnations[RAFT_STATE_INCARNATIONS_MAX]; /* newest first */

@@ -68,8 +68,9 @@ struct wal;
 struct wal_config {
     const char *directory; /* borrowed for the lifetime of the WAL, like every pointer in this struct */
     const char *metadata_file;
-    /* The member's current raft state, or NULL. The WAL metadata stores a copy of it. If this state shows that the
-       member is the only voter, wal_recover changes no file of a WAL that may have lost entries. */
+    /* The member's current raft state, or NULL. The WAL metadata stores a copy of it. wal_recover also uses it to check
+       whether the member is the only voter. If it is, and the WAL might have lost entries, wal_recover leaves all files
+       unchanged, so that an operator can repair them. */
     const struct raft_state *identity;
     uint64_t segment_bytes;
     size_t fill_bytes; /* bytes of a segment to preallocate per disk job; an append may have to wait for one such job */
@@ -172,7 +173,7 @@ void wal_release_space(struct wal *wal);
  * quarantines the corrupt segment once a snapshot covers its entries.
  */
 
-/* Returns the number of live segments that are corrupt. Sets *until to the highest index that they may contain. */
+/* Returns the number of live segments that are corrupt. Sets *until to the highest index that they might contain. */
 uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
 /* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
    removed. */

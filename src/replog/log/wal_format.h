@@ -128,7 +128,7 @@ _Static_assert(WAL_BATCH_RECORD_BYTES_MAX >= WAL_BATCH_RECORD_BYTES_TARGET, "sev
 /* Identifies a segment and the file that stores it. */
 struct wal_file {
     uint64_t number;     /* the segment number */
-    uint64_t created_as; /* the first segment that the file held; equals `number` unless it was recycled */
+    uint64_t created_as; /* the first segment that this file held; equals `number` unless the file was recycled */
 };
 
 /* The number of distinct block tags. Each use of a segment file needs a different tag, so this limits how often a file
@@ -144,7 +144,7 @@ struct wal_segment_header {
     raft_term previous_term;
     uint32_t previous_chain;
     uint64_t first_batch_number;
-    bool uncertain; /* entries may be missing (see SEGMENT HEADER); if false, the fields below are zero */
+    bool uncertain; /* entries might be missing (see SEGMENT HEADER); if false, the fields below are zero */
     bool extent_known;
     raft_index known_last_index;
     raft_term known_last_term;
@@ -152,8 +152,8 @@ struct wal_segment_header {
 
 /* Encodes the header, with its checksum, into the WAL_BLOCK_BYTES at `block`. */
 void wal_segment_header_encode(const struct wal_segment_header *header, uint8_t *block);
-/* Verifies and decodes a header block. Errors: ERR_NO_FILE if the block is all zero (a spare), ERR_CORRUPT_FILE,
-   ERR_BAD_VERSION. */
+/* Verifies and decodes a header block. Errors: ERR_NO_FILE if the block is all zero, which means that the segment is
+   preallocated but not in use yet; ERR_CORRUPT_FILE; ERR_BAD_VERSION. */
 enum error wal_segment_header_decode(const uint8_t *block, struct wal_segment_header *out);
 /* Returns true if the header is left over from an earlier use of a recycled file. The segment is then a spare: it is
    preallocated, but not in use yet. */

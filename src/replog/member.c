@@ -14,8 +14,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* While a peer receives and loads a snapshot, the leader retains extra WAL for that peer to catch up from: this many
-   times the snapshot's size. */
+/* While a peer receives and loads a snapshot, the leader retains extra WAL so that the peer can catch up afterward. The
+   size of that extra WAL is this number times the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
 /* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
@@ -165,8 +165,8 @@ static bool witness_advance_base(struct witness_files *files, const struct replo
     }
     if (files->next.index > replog_held_by_data_members(replog) || files->next.index > status.raft.durable_index)
         return false;
-    /* The entries to be discarded may include the latest configuration. Wait until that configuration is in the Raft
-       state. */
+    /* The entries to be discarded might include the latest configuration. Wait until that configuration is stored in
+       the Raft state, so that it isn't lost with them. */
     if (files->state->members.index < status.members->index) return false;
     PROBE(WITNESS_DROPPED_LOG);
     files->state->base = files->next;
@@ -391,8 +391,8 @@ void member_prepare(struct member *member)
     (member->is_witness ? member_compact_witness : member_repair)(member);
 }
 
-/* Copies the addresses that the peers announced into the Raft state, because the configured addresses may be outdated
-   or missing at the next start. This member's own entry is skipped, since it changes only through the log. Each entry
+/* Copies the addresses that the peers announced into the Raft state, because the configured addresses might be outdated
+   or missing at the next start. This member's own address is skipped, since it changes only through the log. Each URL
    keeps its scheme (http or https), because after a restart clients use these URLs to find members. */
 static void member_record_addresses(struct member *member)
 {

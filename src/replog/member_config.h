@@ -54,7 +54,7 @@ struct member_config {
     /* This node's credentials (cluster/admission.h), each NULL if absent. They must outlive the member. */
     const struct private_key *secret; /* derived from the cluster secret */
     const struct join_token *token;
-    bool only_nodes_connect; /* TLS accepts only peers with a certificate that is issued to nodes alone */
+    bool only_nodes_connect; /* TLS admits only the cluster's nodes, by the name or host in their certificates */
     bool force_start;        /* starts a wiped or new member without waiting for its peers */
     /* Permanently removes all other members, and continues as a single-member cluster with the local data. */
     bool force_new_cluster;

@@ -31,7 +31,7 @@ static void forced_start_save(struct member *member)
 
 /* Makes this member the cluster's only member, overriding the configuration in the log. The new configuration, and the
    fact that force_new_cluster was used, are saved in the Raft state together with the next term. This member can't lead
-   before that term is on disk, so it can't lead before they are, either. */
+   before that term is on disk, so both are durable by the time it leads. */
 static void remove_other_members(struct member *member)
 {
     struct replog_status status = replog_status(member->replog);
@@ -47,8 +47,8 @@ static void remove_other_members(struct member *member)
     }
     alone.items[0] = own;
     alone.count = 1;
-    /* Place the new configuration after the end of the log. Keep the current index if that is already higher, which
-       happens if the current configuration came from a peer. */
+    /* Give the new configuration an index after the end of the log. The old configuration's index can already be that
+       high, if it was learned from a peer. In that case keep the index. */
     if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
 
     logger_warn(member->ports.logger,
@@ -117,8 +117,8 @@ static void member_forced_start_check_peer(struct member *member, uint64_t known
         forced_start_save(member);
         return;
     }
-    /* This member will now catch up like any member whose disk was wiped. Mark the reported incarnation as handled.
-       Otherwise the same report would also cancel the operator's next forced start. */
+    /* This member will now catch up like any member whose disk was wiped. Mark the incarnation that the peer reported
+       as handled. If it stayed unknown, the peer's report would also cancel the operator's next forced start. */
     stale_disk_mark_handled(&member->state, known_incarnation);
     forced_start_save_now(member);
 }
@@ -249,7 +249,7 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
-    /* member_try_bootstrap fails this node if it has been rejected for too long. */
+    /* If this joining node has been rejected for too long, member_try_bootstrap stops it with an error. */
     if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member);
 }
 

@@ -173,8 +173,8 @@ struct replog_hooks {
     replog_hook *tick; /* on REPLOG_TICK */
     /* At the end of a loop iteration; commands proposed here still go out in that iteration. */
     replog_hook *before_flush;
-    replog_hook *after_step;     /* the applied index or the leader may have changed */
-    replog_hook *leader_changed; /* also after a reconnect to the leader: earlier messages to it may be lost */
+    replog_hook *after_step;     /* the applied index or the leader might have changed */
+    replog_hook *leader_changed; /* also after a reconnect to the leader, which might have lost messages */
     /* Called when this member stops tracking the commands that it has proposed and not yet applied. The state machine
        must not assume that they will be applied. */
     replog_hook *proposals_abandoned;
@@ -315,9 +315,9 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
 void replog_free(struct replog *replog);
 
 /*
- * Loads a snapshot, either at startup or from the leader while serving. The caller passes the chunks in order, except
- * END. The old state continues to serve until the load finishes. `header` is borrowed. Errors: ERR_CORRUPT_FILE,
- * ERR_BAD_VERSION, ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
+ * Loads a snapshot, either at startup or when a running member has received one from the leader. The caller passes the
+ * chunks in order, except END. Requests are served from the old state until the load finishes. `header` is borrowed.
+ * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
  */
 enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
 enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
@@ -401,9 +401,9 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
 uint64_t replog_min_memory_budget(const struct replog *replog);
 /* See raft_status. */
 struct raft_status replog_consensus(const struct replog *replog);
-/* Gets and sets one replicated number whose meaning is up to the state machine; src/kv keeps its history budget
-   there. The replicated log saves it in snapshots. It is 0 in a new cluster. After hooks.attach, only `apply` may
-   change it. */
+/* These get and set one replicated number whose meaning is up to the state machine. src/kv uses it for the memory
+   budget for old revisions. The replicated log saves the number in snapshots. It is 0 in a new cluster. After
+   hooks.attach, only `apply` is allowed to change it. */
 uint64_t replog_machine_number(const struct replog *replog);
 void replog_set_machine_number(struct replog *replog, uint64_t number);
 /* Returns a digest of the state that detects duplicate commands (command_sessions.h), and of replog_machine_number.

@@ -110,14 +110,15 @@ struct peer_view {
     uint64_t replied;
     /* The next three fields are the peer's latest report, and are reset when the leader changes. */
     bool has_space;                /* the peer's disk isn't full */
-    uint64_t memory_budget;        /* the memory budget; 0 if not reported yet */
+    uint64_t memory_budget;        /* the peer's replog_config.memory_budget; 0 if not reported yet */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
     /* The fields below are for leadership transfers by priority. priority and eligible_since are reset when the leader
        changes. */
     uint32_t priority;
     time_ns eligible_since; /* since when leadership could be transferred to the peer; 0 if it can't now */
-    /* Transfers to the peer, not counting those before it last kept leadership for priority_pause. */
+    /* The number of leadership transfers to the peer, which determines the backoff. It is reset once the peer has kept
+       leadership for priority_pause. */
     uint32_t transfer_count;
     time_ns transfer_after; /* backoff: no transfer to the peer before this time */
 };
@@ -136,7 +137,7 @@ struct replog {
     uint64_t apply_left;        /* the remaining apply budget until the next tick (apply_committed.c) */
     bool apply_waits;           /* committed entries wait for the next tick */
     bool snapshot_waits;        /* a snapshot is due, and begins once everything that is applied is durable */
-    raft_index announced;       /* commit index that was sent to all connected members */
+    raft_index announced;       /* the commit index as of the last flush, which sent it to the connected members */
     time_ns upgrade_counted_at; /* when config.upgrade_waited was last advanced; 0 while the wait is suspended */
     uint32_t applied_chain;
     uint64_t apply_hash;
@@ -207,7 +208,7 @@ struct replog {
     time_ns witness_snapshot_after;
     bool witness_waits; /* a witness urgently needs a snapshot that doesn't exist yet */
 
-    /* The snapshot that is being loaded while the old state still serves. */
+    /* True while a snapshot is being loaded. Meanwhile, requests are still served from the old state. */
     bool loading;
     bool installing;
     struct snapshot_header load_header;
@@ -361,7 +362,7 @@ void leadership_complete_move(struct replog *replog);
    leadership_annotate_messages adds these fields, and leadership_receive records them. */
 void leadership_annotate_messages(const struct replog *replog, struct replog_effects *effects);
 void leadership_receive(struct replog *replog, const struct peer_message *message);
-/* Discards the peers' reports. Called when the leader changes. */
+/* Discards the disk state, memory budget and priority that each peer has reported. Called when the leader changes. */
 void leadership_reset(struct replog *replog);
 /* On the leader, transfers leadership if the local disk is full or slow and a quorum of the other members has free
    space. */

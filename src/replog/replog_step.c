@@ -199,7 +199,7 @@ static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation
 static void replog_check_incarnation(struct replog *replog, const struct raft_status *status,
                                      struct replog_effects *effects)
 {
-    if (status->recovering) return; /* wait: entries with a still higher number may be missing */
+    if (status->recovering) return; /* wait: the missing entries might carry an even higher incarnation */
     uint64_t known = sessions_incarnation(&replog->sessions, replog->config.raft.self);
     if (known <= replog_incarnation(replog)) return;
     replog_begin_incarnation(replog, incarnation_next(known, 0, random_mix(replog->config.raft.seed ^ known)), effects);

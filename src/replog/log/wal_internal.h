@@ -45,7 +45,7 @@ struct wal_segment {
 
 /* The next segment, which is being prepared or is ready for use. */
 struct wal_spare {
-    struct wal_file file; /* file.number is 0 if there is no spare */
+    struct wal_file file; /* file.number is 0 if there is no spare segment */
     uint32_t tags;
     uint64_t filled_bytes; /* bytes preallocated so far; durable once `ready` is set */
     uint64_t target_bytes; /* 0 if preallocation hasn't started */
@@ -79,7 +79,7 @@ struct wal_maintenance {
     enum wal_maintenance_kind kind;
     /* Used by the writer thread while the job runs: */
     const char *directory;
-    char *path;     /* the spare, or the file to verify, rename or delete */
+    char *path;     /* the spare segment's file, or the file to verify, rename or delete */
     char *new_path; /* the new name of a recycled file */
     bool gone;      /* the file is missing, or can't be opened for verification */
     struct wal_file checked_file;
@@ -122,7 +122,7 @@ struct wal_write {
     struct wal_batch_location location;
     bool begins_segment;
     struct wal_segment_header header;
-    uint32_t tags;            /* wal_segment.tags for the segment that this batch starts */
+    uint32_t tags;            /* if this batch starts a segment: the value for its wal_segment.tags */
     uint64_t file_number;     /* the segment whose file is open or will be opened */
     char *path;               /* set if the job must open the segment's file first, else NULL */
     struct disk_write target; /* target.file stays open from one batch to the next */
@@ -145,7 +145,8 @@ struct wal {
     struct wal_segment *segments;
     uint32_t segment_count, segment_capacity;
     bool roll; /* the next batch must start a new segment */
-    /* The segment that is being started has an outdated header, so set `roll` again once it is written. */
+    /* The segment header that is being written still has the `uncertain` flag, which has since been cleared. After that
+       write, `roll` is set again, so that one more segment is started without the flag. */
     bool roll_again;
     raft_index last_index; /* the last durable entry */
     raft_term last_term;
@@ -194,7 +195,7 @@ void wal_index_truncate(struct wal *wal, raft_index first_index);
 /* Starts the next maintenance job, if one is due and none is in flight. Call it after every relevant state change. */
 void wal_schedule_maintenance(struct wal *wal);
 void wal_maintenance_free(struct wal *wal);
-/* Returns the size in bytes that the next spare should have. */
+/* Returns the size in bytes to preallocate for the next spare segment. */
 uint64_t wal_spare_size(const struct wal *wal);
 /* Returns true if the spare segment is ready and, if an append is waiting for it, large enough for that append's next
    batch. */

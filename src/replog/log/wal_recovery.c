@@ -364,12 +364,12 @@ static const struct found_file *last_written_file(const struct wal_recovery *rec
 }
 
 /*
- * Returns the segment number that wal_scan_finish should expect. If a segment that may have held entries is missing,
- * this is its number. Otherwise it is the number of the last segment known to have existed.
+ * Returns the segment number that wal_scan_finish should expect. If a segment is missing that might have held entries,
+ * returns that segment's number. Otherwise returns the number of the last segment known to have existed.
  *
- * A spare is created only after the segment before it is in use. So even without the metadata, a spare directly after
- * the last used segment proves that there was no later one, and a spare with number 1 proves that the WAL was never
- * written.
+ * A spare (a preallocated, unwritten segment) is created only once the preceding segment is in use. So even without the
+ * metadata, a spare directly after the last used segment proves that no later segment was used, and a spare with number
+ * 1 proves that the WAL was never written.
  */
 static uint64_t expected_segment(const struct wal_recovery *recovery)
 {
@@ -379,8 +379,9 @@ static uint64_t expected_segment(const struct wal_recovery *recovery)
     if (recovery->metadata_lost) {
         return recovery->fresh || segment_file_exists(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
     }
-    /* The files were copied from a running member, but none of them is a segment in use. A running member always has
-       one, unless it hasn't started segment 1 yet. So return the number of a missing segment. */
+    /* The files were copied from a running member, but the copy contains no segment that was ever written. A running
+       member always has a written segment, unless it hasn't started segment 1 yet. So the copy missed a segment. Return
+       a number that has no file, so that the scan reports the loss. */
     if (recovery->wal->expects_gap && last == NULL && !segment_file_exists(recovery, 1)) {
         return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
     }

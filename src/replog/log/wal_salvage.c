@@ -88,8 +88,9 @@ static bool reserve_batch_range(struct wal_salvage *salvage, raft_index first, r
     }
     for (raft_index index = first; index <= salvage->last_index; index++) {
         struct wal_salvaged *item = salvaged_at(salvage, index);
-        /* The new batch replaces this entry. But if the old entry is intact and has the batch's last term, both are the
-           same entry. Keep the old copy then, in case the new one is unreadable. */
+        /* The new batch replaces the entry at this index. But if the old entry is intact, and has the same term as the
+           batch's last entry, then the batch only repeats the old entry. In that case keep the old copy, because the
+           new copy might be unreadable. */
         bool same = index <= last && item->whole && entry_term(item->entry) == last_term;
         if (!same) clear_salvaged(item);
     }
@@ -249,8 +250,8 @@ static bool guess_header(const struct wal_salvage *salvage, const struct salvage
 {
     const uint8_t *block = segment->file.data + (size_t)start * WAL_BLOCK_BYTES;
     wal_block_header_decode(block, out);
-    /* The header's checksum is unverified, so don't let it replace known entries: its last index must be above all of
-       them. */
+    /* This header wasn't verified against its checksum, so its batch must not replace entries that were already
+       salvaged. Accept the header only if its last index is above all of those entries. */
     return out->number == 0 && out->count >= 1 && start + out->count <= limit &&
            out->last_index > salvage->last_index &&
            out->last_index - salvage->last_index <= WAL_BATCH_RECORD_BYTES_MAX / ENTRY_HEADER_BYTES;

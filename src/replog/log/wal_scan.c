@@ -60,7 +60,8 @@ struct wal_chain {
 enum wal_chain_verdict {
     CHAIN_APPENDS,   /* follows the last verified entry */
     CHAIN_TRUNCATES, /* follows an earlier verified entry, and replaces the later ones */
-    /* Precedes the anchor, or a snapshot superseded it; it is ignored, and doesn't indicate lost entries. */
+    /* The batch or header precedes the anchor, or was superseded by a snapshot. It is ignored, and doesn't indicate
+       lost entries. */
     CHAIN_SIDE_BRANCH,
     CHAIN_REJECTED,
 };
@@ -227,7 +228,8 @@ struct extent {
 /* Whether acknowledged entries may be missing beyond the verified log. */
 struct uncertainty {
     bool any;
-    /* The uncertainty comes from a segment header, and is resolved once the verified log reaches `known_last`. */
+    /* True if a segment header stated the uncertainty. Such an uncertainty is resolved once the verified log reaches
+       `known_last`, unless extent_unknown is set. */
     bool stated;
     bool extent_unknown; /* the missing entries may extend beyond `known_last` */
     struct extent known_last;
@@ -257,13 +259,13 @@ struct wal_scan {
     struct wal_gap gap;
 
     struct uncertainty uncertainty;
-    struct extent claim; /* the highest (term, index) named by any block or header since the last verified batch */
+    struct extent claim; /* the highest (term, index) in any block or header after the last verified batch */
     bool open_ended; /* a bad block follows the last good block, so the index of the log's true last entry is unknown */
     bool torn;
 
     bool number_known;
     uint64_t next_number;
-    uint64_t number_slack; /* how many batch numbers, starting at next_number, unreadable blocks may have used */
+    uint64_t number_slack; /* unreadable blocks might have used this many batch numbers, from next_number on */
 
     uint64_t corrupt_blocks;
     bool corruption_harmless; /* the problem described in `corruption` turned out to lose no entry */
@@ -396,8 +398,9 @@ static void lose_extent(struct wal_scan *scan)
     scan->uncertainty.extent_unknown = true;
 }
 
-/* Returns true if acknowledged entries may be missing. The result is recomputed on each call, because it can change
-   back: after the log has reached `known_last`, a later batch may truncate the log below that entry again. */
+/* Returns true if acknowledged entries might be missing. The result isn't cached, because it can change in both
+   directions: it becomes false when the verified log reaches `known_last`, and true again if a later batch truncates
+   the log below that entry. */
 static bool is_uncertain(const struct wal_scan *scan)
 {
     const struct uncertainty *uncertainty = &scan->uncertainty;
@@ -499,9 +502,9 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         DIAGNOSE(scan, 0,
                  "the segment starts at entry %" PRIu64 ", and the log before it ends at entry %" PRIu64 ": %s",
                  header->first_index, scan->log_chain.last.index, reason);
-        /* Entries are missing before this segment. In files copied from a running member, tolerate that if the
-           previous segment's file exists and only lacks its tail. If that whole file is missing, acknowledged
-           entries are lost. */
+        /* `misses` means that entries are missing before this segment. That is expected in files copied from a running
+           member, provided that the previous segment's file exists and only lacks its tail. If the previous segment's
+           file is missing altogether, acknowledged entries are lost. */
         bool misses = header->first_index > scan->log_chain.last.index + 1;
         if (misses && was_fed(scan, scan->file.number - 1) && end_at_gap(scan)) return;
         make_uncertain(scan);
@@ -513,8 +516,9 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     }
     scan->good_file = scan->file;
     /*
-     * Normally, a header that says that no entries are missing is trusted only once the segment's first batch is
-     * accepted, because the header's fsync may never have completed. Two kinds of header are trusted at once:
+     * A segment header can state that no entries are missing. Normally the scan trusts that only once it has accepted
+     * the segment's first batch, because the header's fsync might never have completed. Two kinds of header are trusted
+     * at once:
      *
      * - is_reset: wal_reset wrote the header without a batch, after a snapshot was installed.
      * - old: the segment starts at or below the last committed entry, so its header can't be part of the last write
@@ -552,8 +556,8 @@ static void close_segment(struct wal_scan *scan)
 
     struct block_group *group = &scan->group;
     if (scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) scan->torn = true;
-    /* If corrupt blocks precede a torn batch, the torn batch doesn't prove that the entries in those blocks were
-       replaced. So the index of the log's true last entry remains unknown. */
+    /* Corrupt blocks that precede a torn batch might have held entries, and the torn batch doesn't prove that those
+       entries were replaced. So it remains unknown where the log really ended. */
     if (group->good && !group->complete && !group->corrupt && group->open_ended_before) scan->open_ended = true;
     if (group->good || group->partial) {
         scan->torn = true;

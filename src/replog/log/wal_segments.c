@@ -286,8 +286,8 @@ static void retire_segments(struct wal *wal, uint32_t count, bool keep)
     drop_kept_files(wal);
     for (uint32_t i = 0; i < count; i++) {
         const struct wal_segment *segment = &wal->segments[i];
-        /* The files kept for recycling must have consecutive segment numbers (see submit_spare). A corrupt segment is
-           never kept and would leave a hole, so stop keeping the files before it. */
+        /* The files kept for recycling must have consecutive segment numbers (see submit_spare). A corrupt segment's
+           file is never kept, which leaves a hole in those numbers. So stop keeping the files that precede the hole. */
         if (segment->corrupt) drop_kept_files(wal);
         MEM_GROW(wal->retired, wal->retired_count, wal->retired_capacity);
         wal->retired[wal->retired_count++] = (struct wal_retired){
@@ -645,8 +645,9 @@ void wal_schedule_maintenance(struct wal *wal)
         submit_clean_up(wal, outdated);
     } else if (!wal_spare_suffices(wal) && !(wal->write.submitted && wal->write.begins_segment) &&
                (!wal->full || wal->retry)) {
-        /* Don't create another spare while an append is starting a segment. A crash could then leave two unused files,
-           and recovery couldn't tell which one comes next. */
+        /* The condition above excludes the time in which an append is turning the spare into a new segment. If another
+           spare were created then, a crash could leave two unused files, and recovery couldn't tell which one comes
+           next. */
         submit_spare(wal);
     }
 }

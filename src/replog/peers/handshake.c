@@ -535,7 +535,8 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     if (state == HANDSHAKE_CLOSED) return;
     if (peer == NULL) peer = add_guest(peers, hello);
     if (peer == NULL) {
-        if (dialed != NULL) dialed->last_dial = DIAL_WAS_REJECTED; /* an impostor may be occupying all guest slots */
+        /* The dialed node might be a real member, locked out by impostors. */
+        if (dialed != NULL) dialed->last_dial = DIAL_WAS_REJECTED;
         reject_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED}, hello->node_id);
         return;
     }
@@ -591,12 +592,12 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     } else if (peer != NULL) {
         record_rejected_as_duplicate(peers, peer);
     }
-    /* Act on the rejection only if its sender is still admitted. The configuration may have changed in this loop
-       iteration. */
+    /* Pass the peer's Reject message to the handler only if this node still admits that peer. Check again, because the
+       configuration might have changed in this loop iteration. */
     const struct peer_hello *hello = peer_connection_is_identified(connection) ? &connection->identity.hello : NULL;
     if (decide_admission(connection, hello).error == ERR_OK)
         peers->handler->rejected(peers->user, &connection->identity, rejection);
-    bool had_succeeded = connection->reported; /* if so, the reconnect backoff was reset, and needs a delay below */
+    bool had_succeeded = connection->reported; /* if so, the backoff was reset, so the next dial is delayed below */
     peer_connection_reset(connection, false);
     if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
 

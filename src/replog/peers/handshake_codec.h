@@ -87,7 +87,7 @@ struct peer_hello {
         } bootstrap;
         enum peer_join_role join_role;
         struct {
-            uint64_t nonce, cluster_token; /* the values from the bootstrap */
+            uint64_t nonce, cluster_token; /* the values with which the cluster was bootstrapped */
             uint64_t id;                   /* never 0 */
             /* The log index of the sender's committed configuration when it sent this Hello. */
             raft_index members_index;
@@ -104,8 +104,9 @@ uint64_t peer_hello_nonce(const struct peer_hello *hello);
 struct peer_history {
     raft_term term;                  /* the sender's current term */
     struct incarnation_record known; /* the sender's record of the receiver; all zero if none */
-    /* Acknowledges the receiver's History message. That message named an incarnation (process run) of the sender. Once
-       the sender has checked its disk against the message, it echoes that incarnation here. */
+    /* Acknowledges the last History message that came in the opposite direction. That message named an incarnation
+       (process run) of this message's sender. Once the sender has checked its disk against that message, it echoes the
+       incarnation here. */
     uint64_t compared;
 };
 

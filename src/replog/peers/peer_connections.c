@@ -200,10 +200,10 @@ void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbe
 {
     bool is_waited_for = trip->expects_reply && trip->sent != 0;
     if (is_waited_for && heartbeat->term == trip->term) return;
-    /* A reply is certain only if this heartbeat starts a new read round, that is, if its `context` is higher than any
-       sent before in this term. Compare with that highest round and not with the previous heartbeat's: a heartbeat that
-       only announces a commit index has context 0, and the next one repeats a round that the peer has already
-       confirmed. */
+    /* The peer is certain to reply only if this heartbeat starts a new read round, that is, if its `context` is higher
+       than any sent before in this term (trip->read_round). Comparing with just the previous heartbeat would be wrong.
+       A heartbeat that only announces a commit index has context 0, so the heartbeat after it would seem to start a new
+       round, even if it repeats one that the peer has already confirmed. */
     if (heartbeat->term != trip->term) trip->read_round = 0;
     trip->expects_reply = heartbeat->context > trip->read_round;
     if (trip->expects_reply) trip->read_round = heartbeat->context;

@@ -27,7 +27,7 @@
  * Zero-initialize the struct before use.
  */
 struct round_trip {
-    time_ns last; /* 0 if not measured yet */
+    time_ns last; /* the latest round-trip time; 0 if none was measured yet */
     struct duration_histogram all;
 
     time_ns sent; /* when the heartbeat was sent; 0 once its reply has arrived */
@@ -79,7 +79,7 @@ struct peer_connection {
 /* The last rejection that was logged. */
 struct logged_rejection {
     enum error reason;
-    time_ns next_at; /* when the next one may be logged */
+    time_ns next_at; /* the earliest time to log another rejection */
 };
 
 /* A rejection whose log message is deferred. A peer that is admitted by its address is normally rejected once first,

@@ -24,7 +24,7 @@ enum handshake_state {
 struct peer_identity {
     struct admission_decision admitted; /* the credential that admitted the peer, and as which member */
     struct public_key key;              /* the peer's public key */
-    struct peer_hello hello;            /* the last one received; all zero before the first */
+    struct peer_hello hello;            /* the last Hello received; all zero before the first */
     bool has_history;                   /* a History was received after that Hello */
     struct peer_history history;
     const struct configuration *members; /* the last configuration that the peer sent; may be NULL */

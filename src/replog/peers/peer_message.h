@@ -78,7 +78,7 @@ struct peer_message {
     uint64_t machine[3]; /* opaque values for the state machine */
     uint64_t requester;  /* the user on whose behalf a request is made (replog.h) */
     bool disk_full;      /* APPEND_REPLY: the sender would reject writes if it were the leader */
-    uint64_t budget;     /* APPEND_REPLY: the sender's memory budget for history; 0 if it has none */
+    uint64_t budget;     /* APPEND_REPLY: the sender's memory budget for old revisions; 0 if it has none */
     uint32_t priority;   /* APPEND_REPLY: the sender's priority (replog_config); 0 if it shouldn't lead now */
     /* Both fields are set in a PEER_APPEND to a witness. held_index: all data members have persisted the committed log
        up to this index. open: nodes may join without being added by an operator. */

@@ -228,9 +228,9 @@ static void probe_expected_nodes(struct peers *peers)
 
 /* ---- the list of members ---- */
 
-/* Dials a peer, or waits for the peer to dial if that is its responsibility. A peer that this node was connected to
-   before is always dialed immediately. It should learn quickly that this node has restarted, and its own next attempt
-   may be far off because of backoff. */
+/* Dials a peer, or waits if the peer is responsible for dialing. If this node was ever connected to the peer before, it
+   always dials immediately, so that the peer learns quickly that this node has restarted. Because of backoff, the peer
+   might not dial again for a long time. */
 static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 {
     bool was_met = peer->announced.incarnation != 0;

@@ -209,8 +209,8 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
         if (!find_term_before_wipe(raft, &before_wipe)) return;
         if (before_wipe > raft->term) {
             /* Adopt the highest term before requesting the read index, which is the index that this member must catch
-               up to. A leader with a lower term could return an index that is too low, and misses entries that this
-               member acknowledged before the wipe. */
+               up to. A leader with a lower term could return an index that is too low to cover all the entries that
+               this member acknowledged before the wipe. */
             raft_become_follower(raft, before_wipe, 0, effects);
             return;
         }

@@ -131,7 +131,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         if (event->log_read.retry) return;
         /* The entries were compacted away or are corrupt, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
-        peer->next = raft->log.first_index - 1; /* as if the follower needed entries from before the log */
+        peer->next = raft->log.first_index - 1; /* as if the follower needed an entry that was compacted away */
         raft_effects_add_snapshot_peer(effects, peer->id);
         return;
     }
@@ -354,8 +354,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
                      "index=%" PRIu64 " last_index=%" PRIu64, message->index, raft->log.last_index);
         return;
     }
-    /* A recovering follower's reply doesn't count as confirming this leader for reads. Once the follower has recovered,
-       it acknowledges the same heartbeat round (`context`) again. */
+    /* A recovering follower's reply doesn't confirm this member's leadership for reads. The heartbeat round (`context`)
+       can still be confirmed later, because the follower acknowledges it again once it has recovered. */
     if (!message->recovering && message->context > peer->read_round && message->context <= raft->read_round) {
         peer->read_round = message->context;
         read_index_acked(raft, effects);

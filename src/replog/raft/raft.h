@@ -117,11 +117,11 @@ struct raft_config {
 struct raft_boot {
     raft_term term;
     member_id vote;
-    raft_index snapshot_index; /* the entry before the first one of the log */
+    raft_index snapshot_index; /* the snapshot's last entry; the log starts after it */
     raft_term snapshot_term;
     uint32_t snapshot_chain;
-    /* This member must not vote in earlier terms. After its disk was wiped, this is 1 at the first start, and the saved
-       value at later starts. 0 if the disk wasn't wiped. */
+    /* This member must not vote in terms below this one. The value is 0 if the member's disk wasn't wiped. It is 1 at
+       the first start after a wipe. At later starts, it is the value that was last saved. */
     raft_term no_vote_before_term;
 };
 
@@ -305,7 +305,7 @@ struct raft_status {
     raft_term no_vote_before_term;
     /* The index at which the leader's log conflicts with an entry that this member must keep; 0 if there is none. */
     raft_index contradicted_index;
-    bool may_serve;      /* true for a leader with a committed entry of its own term */
+    bool may_serve;      /* true on a leader that has committed an entry of its own term */
     member_id handed_to; /* the member that this leader sent PEER_TIMEOUT_NOW to; 0 if there is none */
     uint64_t unapplied_bytes;
     uint64_t cached_bytes;

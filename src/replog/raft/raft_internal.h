@@ -137,8 +137,8 @@ struct progress {
     time_ns connected_since; /* TIME_NS_NEVER if it isn't connected */
     bool caught_up;          /* progress_has_caught_up was true at the last heartbeat, or at some time since */
     bool probe_sent; /* PROGRESS_PROBE: an append was sent; PROGRESS_SNAPSHOT: sending the snapshot was requested */
-    /* In PROGRESS_PROBE: the append that tests whether the logs match carries entries. Only an acknowledgment that
-       covers at least one of them then proves the match. */
+    /* In PROGRESS_PROBE: true if the probe (the append that tests whether the logs match) carries entries. Such a probe
+       succeeds only if an acknowledgment covers at least one of those entries. */
     bool probe_has_entries;
     bool log_read_pending;  /* entries for the peer are being read from disk */
     bool recovering;        /* its acknowledgments count toward no quorum */
@@ -230,7 +230,7 @@ struct raft {
     uint32_t quick_tries;
     uint32_t idle_timeouts; /* consecutive election timeouts in which this member couldn't campaign */
     bool transfer_campaign;
-    bool is_ahead;      /* this witness denied a candidate with an older log, and has had no leader since */
+    bool is_ahead;      /* this witness denied its vote to a candidate with an older log, and has had no leader since */
     bool must_not_lead; /* this member must not lead, after RAFT_STEP_DOWN */
 
     /* Follower. */

@@ -211,8 +211,8 @@ static void raft_on_installed(struct raft *raft, const struct raft_event *event)
     raft_commit_up_to(raft, event->installed.index);
     raft->applied = event->installed.index;
     raft->unapplied_bytes = 0;
-    /* The log now matches that of whichever member leads, up to the snapshot's index: the snapshot came from a leader
-       and covers only committed entries. */
+    /* A snapshot covers only committed entries, and every leader has those. So up to the snapshot's index, this log now
+       matches the current leader's, even if an earlier leader sent the snapshot. */
     raft->verified = raft->leader != 0 ? event->installed.index : 0;
     raft->ack_due = true;
 }

@@ -128,7 +128,8 @@ struct repair {
     struct corruption_counts *counts;
 
     uint32_t segments; /* the number of corrupt WAL segments when repair_next last ran */
-    /* The number of problems found in the snapshot or its metadata; the next snapshot repairs them all. */
+    /* The number of problems that require the snapshot to be renewed: corruption in the snapshot or in its metadata.
+       Creating one new snapshot repairs them all. */
     uint32_t renewals;
     bool resaving; /* the WAL metadata is being rewritten */
     time_ns retry_at, retry_wait;

@@ -47,7 +47,7 @@ const char *stale_disk_detect(const struct raft_state *state, const struct incar
                               const struct incarnation_record *known)
 {
     if (!stale_disk_knows_incarnation(state, known->incarnation)) return "a previous start of this member";
-    /* The peer's record describes the running process, so it says nothing about the disk. */
+    /* If the peer's record describes this running process, it can't show that the disk was stale at startup. */
     if (known->incarnation >= files->incarnation) return NULL;
     if (known->term > files->term) return "a term in which it may have voted";
     if (known->term == files->term &&

@@ -89,8 +89,8 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
 static void state_from_identity(const struct startup *startup, struct raft_state *state)
 {
     state->vote = 0;
-    /* Drop the recorded incarnations of the peers, because the copy's records are out of date. A peer that has entered
-       recovery since the copy was saved wouldn't recognize the incarnation recorded for it. */
+    /* Drop the peers' incarnations, because the WAL metadata's records of them are out of date. If a peer has entered
+       recovery since that metadata was saved, it wouldn't recognize its old incarnation when this member reports it. */
     state->other_count = 0;
     if (state->term == 0) state->term = 1; /* a WAL exists, so this isn't the first start */
     /* A sole voter never voted for another member, so losing its vote is harmless. */
@@ -262,7 +262,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
-            "with --join=HOST:PORT of a member again. To run it as a single node, use an empty directory",
+            "again with --join, set to a member's peer address (HOST:PORT). To run it as a single node, use an empty "
+            "directory",
             config->raft_state_file);
     }
     if (state->cluster_id == 0 && named_alone) {
@@ -279,7 +280,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             text, ERR_CONFIG,
             "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
             "others, start this node without that list, and start them with the flags that `coracle member add` "
-            "prints. If the data was restored or imported, repeat that with this configuration",
+            "prints. If the data was restored or imported, repeat the restore or import with this configuration",
             config->raft_state_file, config->members.count);
     }
     /* Check that this release is compatible with the cluster before writing any file. If it isn't, the error message

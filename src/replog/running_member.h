@@ -104,7 +104,8 @@ struct snapshot_store *member_snapshots(const struct member *member);
 struct member_stats {
     struct peer_stats peers[MEMBERS_MAX];
     uint32_t peer_count;
-    /* This node's public key, and that of its cluster secret (all zero without one). */
+    /* `key` is this node's public key. `secret_key` is also a public key: the one derived from the cluster secret, or
+       all zero if the node has no cluster secret. */
     struct public_key key, secret_key;
     uint64_t log_bytes, snapshot_bytes;
     uint64_t snapshots_made, snapshots_installed;
@@ -115,7 +116,8 @@ struct member_stats {
     struct recent_durations recent_log_syncs;
     time_ns log_sync_recent_mean; /* the mean of recent_log_syncs */
     uint64_t slow_applies;        /* replog_step calls that took 100 ms or more (etcd's slow applies) */
-    uint64_t late_heartbeats;     /* replog_step calls on a leader that outlasted the heartbeat interval */
+    /* replog_step calls that took a heartbeat interval or more while this member was the leader */
+    uint64_t late_heartbeats;
 };
 void member_get_stats(const struct member *member, struct member_stats *out);
 

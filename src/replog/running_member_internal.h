@@ -39,8 +39,8 @@ struct witness_files {
     struct raft_state *state; /* compaction updates state->base */
     uint64_t log_bytes_max;
 
-    /* The entry up to which the witness will discard its log next. It becomes state->base once all data members have
-       it. */
+    /* The witness will next discard its log up to this entry. The entry becomes state->base once all data members have
+       stored it. */
     struct log_position next;
 };
 
@@ -56,7 +56,8 @@ struct member {
     struct membership membership;
     struct startup_verification verification;
     struct {
-        bool is_pending; /* a peer reports that this member was removed; acted on after startup verification */
+        /* A peer has reported that this member was removed. The report is handled once startup verification is done. */
+        bool is_pending;
         struct admission_evidence sender;
     } removal_notice;
     struct buffer report; /* for the Status message that is being sent */
@@ -94,7 +95,9 @@ struct member {
     time_ns correct_after;    /* don't propose an update of this member's entry in the configuration before this time */
     /* Don't propose to change the admission policy, or to record a member's public key, before this time. */
     time_ns policy_after;
-    bool corrected; /* this member's entry in the configuration was found to match its settings */
+    /* This member's name, addresses and key in the configuration are up to date, so member_correct_own_entry has
+       nothing to propose. */
+    bool corrected;
     bool removed;
 };
 

@@ -117,8 +117,8 @@ static raft_index held_among(const struct replog *replog, const struct configura
 }
 
 /* Returns the index up to which the committed log is durable on all data members, including this leader. Learners and
-   joining members count, because they may become voters. A member that is being removed counts until its removal is
-   committed: if this leader fails and the removal is lost, that member may be the only data member left. */
+   joining members count, because they might become voters. A member that is being removed counts until its removal is
+   committed: if this leader fails and the removal is lost, that member might be the only data member left. */
 static raft_index held_by_data_members(const struct replog *replog)
 {
     struct raft_status status = raft_status(replog->raft);
@@ -158,7 +158,7 @@ void witness_send_snapshots(struct replog *replog, struct replog_effects *effect
 {
     if (replog->current.now < replog->witness_snapshot_after) return;
     replog->witness_snapshot_after =
-        /* Repeat at the heartbeat interval, as Raft does for followers that need a snapshot. */
+        /* Check the witnesses' snapshot requests once per heartbeat interval, as Raft does for lagging followers. */
         replog->current.now + replog->config.raft.heartbeat_interval;
     replog->witness_waits = false;
     if (replog->current.leader != replog->config.raft.self || replog->config.raft.witness) return;

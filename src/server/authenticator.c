@@ -60,9 +60,9 @@ void authenticator_free(struct authenticator *authenticator)
 
 /* ---- signatures ---- */
 
-/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The input includes the cluster ID, so
-   that a token isn't valid in a cluster that was restored from this one and has the same secret. Until the secret
-   exists, the result serves only as a cache key. */
+/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The input includes the cluster ID. A
+   cluster that is restored from a backup of this one has the same secret but another ID, so it rejects this cluster's
+   tokens. Until the secret exists, the result is used only as a cache key. */
 static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
                                      uint8_t out[SIGNATURE_BYTES])
 {
@@ -201,7 +201,7 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     out->problem = ERR_BAD_AUTH_TOKEN;
     if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
         return true;
-    /* The token may refer to a user, password or secret that the issuing member has applied, but this member hasn't
+    /* The token might refer to a user, password or secret that the issuing member has applied, but this member hasn't
        yet. In that case, wait for a read barrier before verifying the token. */
     if ((number > users->revision || users->secret.size == 0) && result == NULL) {
         awaited_request->wait = API_READ;
@@ -228,8 +228,8 @@ static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes 
     sign_with_cluster_secret(authenticator, "jwt ", token, signature);
     uint64_t cache_key = cache_key_of(signature);
     struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
-    /* Verify the token unless it is cached. A cache entry is also stale if its user ID no longer exists; a password
-       change gives the user a new ID. */
+    /* Verify the token if it isn't cached, or if the cached user ID no longer exists. The ID also disappears when the
+       user's password changes, because the user then gets a new ID. */
     if (seen == NULL || users_find_id(users, seen->user) == NULL) {
         struct jwt jwt;
         bool good = jwt_verify(authenticator->signer, token, &jwt);
@@ -242,7 +242,7 @@ static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes 
         if (user != NULL) out->user = user->id;
         jwt_free(&jwt);
         if (!good) return false;
-        /* Don't cache a token whose user is unknown, because this node may apply the user's creation later. */
+        /* Don't cache a token whose user is unknown, because this node might apply the user's creation later. */
         if (out->user != 0) auth_cache_insert(authenticator, out);
     } else {
         seen->used = loop_now(authenticator->loop);
@@ -315,7 +315,7 @@ static bool authenticate_password(struct authenticator *authenticator, struct by
 }
 
 /* Checks the password of a status request without a read barrier, which is impossible while there is no leader. This
-   node's copy of the passwords may be stale. So a match isn't cached, and a mismatch is reported as ERR_NO_LEADER.
+   node's copy of the passwords might be stale. So a match isn't cached, and a mismatch is reported as ERR_NO_LEADER.
    While the password is being hashed, out->problem is ERR_NO_LEADER, too. */
 static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
                                           const struct kv_result *result, struct caller *out,
@@ -337,7 +337,7 @@ static bool authenticate_common_name(const struct users *users, const char *name
                                      struct caller *out, struct awaited_request *awaited_request)
 {
     const struct user *user = users_find(users, bytes_of_string(name));
-    if (user == NULL && result == NULL) { /* this node may not have applied the user's creation yet */
+    if (user == NULL && result == NULL) { /* this node might not have applied the user's creation yet */
         awaited_request->wait = API_READ;
         return false;
     }
@@ -360,7 +360,7 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
     if (kv == NULL || !kv_users(kv)->enabled) {
         *out = (struct caller){.unchecked = credentials->kind != CREDENTIALS_NONE || common_name != NULL};
         /* The request has an auth token, although authentication is off on this node. Tokens are issued only while it
-           is on, so this node may not have applied `auth enable` yet. Wait for a read barrier, and check again. */
+           is on, so this node might not have applied `auth enable` yet. Wait for a read barrier, and check again. */
         bool is_behind = kv != NULL && result == NULL && credentials->kind == CREDENTIALS_TOKEN;
         if (is_behind) awaited_request->wait = API_READ;
         return !is_behind;

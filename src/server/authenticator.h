@@ -58,7 +58,7 @@ void authenticator_set_owner_early(struct authenticator *authenticator, const st
                                    const char *common_name, struct flow *flow);
 
 /* Returns the result to pass to authenticator_identify: `result`, or ERR_OVERLOADED if the elapsed time `took` has
-   reached `limit`. Password hashing may take longer than the client waits, and a request must not start after its
+   reached `limit`. Password hashing might take longer than the client waits, and a request must not start after its
    client has timed out. */
 const struct kv_result *authenticator_check_deadline(const struct kv_result *result, time_ns took, time_ns limit);
 

@@ -185,7 +185,8 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {
         return begin_recheck(requests, number, request);
     }
-    /* No second check, so that unauthenticated callers can't cause read barriers. */
+    /* Reject the request without a recheck. A recheck needs a read barrier, and unauthenticated callers must not be
+       able to trigger one. */
     return reject_awaited_request(requests, request, error);
 }
 
@@ -199,7 +200,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.origin = pending->flow->origin;
-    own.caller.audit = NULL; /* the request may outlive the client call, which owns the audit record */
+    own.caller.audit = NULL; /* the request might outlive the client call, which owns the audit record */
     if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
@@ -286,7 +287,7 @@ static void request_group_on_result(struct pending *pending, const struct kv_res
     struct request_group *group = grouped->group;
     uint64_t tag = grouped->tag;
     leave_group(grouped);
-    group->on_result(group->user, tag, result); /* this may free the group */
+    group->on_result(group->user, tag, result); /* this might free the group */
 }
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request)

@@ -57,7 +57,7 @@ void awaited_requests_free(struct awaited_requests *requests);
    request->key are borrowed until the result arrives or the request is canceled. */
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request);
-/* Discards the future result of the request in flight, if any. The request itself may still take effect. */
+/* Discards the future result of the request in flight, if any. The request itself might still take effect. */
 void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending);
 /* Delivers the result of a submitted request, unless it was canceled. May take ownership of result->outcome. */
 void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result);

@@ -74,9 +74,13 @@ struct client_http2 {
     struct http2 *grpc;
     LIST_HEAD(, http2_call) listed; /* long-running calls, which connection_http2_sweep checks periodically */
     bool had_request;
-    bool preface_sent; /* output is no longer deferred, so the server preface may be sent; see connections_serve */
+    /* The node no longer holds back this connection's output, which begins with the HTTP/2 server preface (see
+       connections_serve). */
+    bool preface_sent;
     bool shutting_down;
-    uint64_t stopped_at;  /* the value of http2_full_count when all streams were last paused */
+    /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
+       streams needn't be paused again. */
+    uint64_t stopped_at;
     size_t waiting_bytes; /* memory of requests that await a result */
     size_t kept_bytes;    /* memory that streaming methods use */
     size_t calls_bytes;   /* memory of the calls themselves */
@@ -104,7 +108,7 @@ struct client_connection {
     bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
-    bool ended;          /* the client has half-closed the connection, but may still read */
+    bool ended;          /* the client has half-closed the connection, but might still read */
     size_t memory_bytes; /* this connection's part of clients->memory_bytes */
     /* For detecting a stalled client. written_bytes counts all bytes passed to net_write. taken_bytes counts those that
        the kernel had accepted at time taken_at. */
@@ -207,19 +211,19 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
 void connection_mark_dirty(struct client_connection *client);
 /* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Call this when client->flow.owner, the user or host that the connection is charged to, may have changed. If there are
-   now too many authenticated connections, evicts one, possibly this one. */
+/* Call this when client->flow.owner, the user or host that the connection is charged to, might have changed. If there
+   are now too many authenticated connections, evicts one, possibly this one. */
 void connection_update_owner(struct client_connection *client);
 /* Marks the connection as dead after its socket was closed. The next flush frees the struct, because functions further
-   up the call stack may still use it. */
+   up the call stack might still use it. */
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */
 void connection_drop(struct client_connection *client);
-/* Recomputes the connection's memory usage in O(1), and enforces the limit for all connections. That may close any
+/* Recomputes the connection's memory usage in O(1), and enforces the limit for all connections. That might close any
    connection, including this one. */
 void connection_count_memory(struct client_connection *client);
-/* Call this when there may be new output. Large output is counted toward the memory limit immediately; small output is
-   counted at the next flush. */
+/* Call this when there might be new output. Large output is counted toward the memory limit immediately; small output
+   is counted at the next flush. */
 void connection_notify_output(struct client_connection *client);
 /* Evicts a connection to free a slot for a new one from the host `origin`. Returns false if the new connection must be
    rejected instead. */
@@ -230,7 +234,7 @@ void connection_pause(struct client_connection *client, bool paused);
 /* Returns how much work (base/work.h) may be spent on the connection's input now. If there is no budget, calls
    connection_yield and returns 0. */
 uint64_t connection_budget(struct client_connection *client);
-/* Returns true if the connection has buffered a large request, which may be incomplete. */
+/* Returns true if the connection has buffered a large request, which might be incomplete. */
 bool connection_has_large_input(const struct client_connection *client);
 /* Yields to other connections. The scheduler calls client->resume.on_result later. */
 void connection_yield(struct client_connection *client);

@@ -115,7 +115,7 @@ bool connection_http1_is_drained(const struct client_connection *client)
 static void http1_close_streamed_body(struct client_http1 *http1)
 {
     api_stream_close(&http1->call.api);
-    /* Cancel the stream's requests only now, because closing the stream may have submitted more. */
+    /* Cancel the stream's requests only now, because closing the stream might have submitted more. */
     request_group_cancel(&http1->requests);
     buffer_free(&http1->body.piece);
     memset(&http1->body, 0, sizeof http1->body);
@@ -209,7 +209,8 @@ static void close_if_input_ended(struct client_connection *client)
 {
     if (!client->ended || client->dead || client->closing || client->paused) return;
     if (connection_http1_is_waiting(client) || client->resume.number != 0) return;
-    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return; /* buffered requests may remain; they run after the flush */
+    /* Buffered requests might remain; they run after the flush. */
+    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return;
     client->closing = true;
     connection_mark_dirty(client);
 }

@@ -25,7 +25,7 @@
    many requests". The limit doesn't apply if no other request is waiting, so that a request of the maximum size can
    always run. */
 #define WAITING_BYTES_MAX (4u * 1024 * 1024)
-/* The shortest time between two log lines about slow calls. An overloaded node may have very many of them. */
+/* The shortest time between two log lines about slow calls. An overloaded node might have very many of them. */
 #define SLOW_INTERVAL (1 * TIME_NS_PER_S)
 /* The scratch buffer is freed if a large response has grown it beyond this size. */
 #define SCRATCH_BYTES_KEPT (256u * 1024)
@@ -117,7 +117,8 @@ static void log_if_slow(const struct http2_call *call, time_ns now, enum grpc_st
     struct connections *clients = call->client->clients;
     time_ns duration = now - call->began, slow = clients->config->slow_call;
     if (slow == 0 || call->method->stream != NULL) return;
-    if (duration <= slow - TIME_NS_PER_MS) return; /* compares in milliseconds, rounded up */
+    /* Round the duration up to whole milliseconds before comparing it with the threshold. */
+    if (duration <= slow - TIME_NS_PER_MS) return;
     if (now - clients->slow_logged < SLOW_INTERVAL && clients->slow_logged != 0) {
         clients->slow_unlogged++;
         return;
@@ -228,14 +229,15 @@ static void http2_call_free(struct http2_call *call)
     count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
     unlist_call(call);
     forget_request(call);
-    /* Closing a Lock call may propose to delete its key, which must not time out with the call. */
+    /* Clear the deadline before freeing the stream. Freeing the stream of a Lock call might propose a command that
+       deletes the lock's key, and that command must not inherit the call's deadline. */
     call->deadline = TIME_NS_NEVER;
     http2->kept_bytes -= call->kept_bytes;
     http2->calls_bytes -= sizeof *call;
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
-    /* Cancel the call's requests only now, because closing its stream may have submitted more. */
+    /* Cancel the call's requests only now, because closing its stream might have submitted more. */
     request_group_cancel(&call->requests);
     struct buffer message = call->etcd.message; /* the buffer is reused when the pooled struct serves another call */
     call->etcd.message = (struct buffer){0};
@@ -263,7 +265,7 @@ static void pause_call_stream(struct http2_call *call)
 
 /*
  * Called after a call has sent data. If the connection now has too much output queued, pauses all of its streams.
- * Pausing only this one isn't enough, because the same watch event may be about to go to each of them. Streams opened
+ * Pausing only this one isn't enough, because the same watch event might be about to go to each of them. Streams opened
  * later pause after their first send. The streams resume one at a time as the client reads (http2_on_drained).
  */
 static void call_apply_backpressure(struct http2_call *call)
@@ -433,9 +435,9 @@ static void open_grpc_stream(struct http2_call *call)
     list_call(call);
 }
 
-/* Returns true if calls that require a leader must be rejected. They are still accepted early in an election, because
-   the clients of a failed leader arrive at other members before there is a new leader. They are rejected without that
-   delay if this member can't reach a quorum, because it then can't expect the election to succeed. */
+/* Returns true if calls that require a leader must be rejected. Such calls are still accepted for one election timeout
+   after the leader is lost, because the failed leader's clients reach other members before a new leader is elected. If
+   this member can't reach a quorum, it can't expect the election to succeed, so it rejects the calls immediately. */
 static bool lacks_a_leader(const struct connections *clients)
 {
     const struct api *api = clients->api;
@@ -522,8 +524,9 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
-/* Returns true if the user agent is Coracle's own client. Only that client gets the error "a witness serves no
-   clients". etcd's clients get etcd's error for learners instead, which makes them try another member. */
+/* Returns true if the user agent is Coracle's own client. On a witness, only that client gets the error "a witness
+   serves no clients". etcd's clients instead get the error that an etcd learner returns, which makes them try another
+   member. */
 static bool is_own_client(const struct http2_request *http)
 {
     static const char prefix[] = "coracle/";
@@ -581,7 +584,7 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
         open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
     } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
-        /* The unsubmitted log entry is freed later, by etcd_call_free. */
+        /* If the call has built a log entry, the entry isn't submitted. etcd_call_free frees it later. */
         fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS);
     } else {
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
@@ -758,7 +761,7 @@ void connection_http2_open(struct client_connection *client)
     struct http2_limits limits = http2_limits_default();
     limits.streams_max = config->streams_max;
     limits.message_bytes_max = config->value_bytes_max + GRPC_MESSAGE_BYTES_AROUND;
-    /* Larger than a value, because base64 adds a third. */
+    /* The limit for a body is larger than the limit for a value, because base64 makes a value a third longer. */
     limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max);
     if (limits.granted_bytes_max < limits.http_body_bytes_max) {
         limits.granted_bytes_max = limits.http_body_bytes_max;
@@ -817,7 +820,7 @@ static void sweep_call(struct http2_call *call, time_ns now)
     if (call->plain != NULL) {
         if (is_streaming_call(call)) api_stream_tick(&call->plain->call.api, now);
     } else if (call->stream == NULL) {
-        return; /* still deferred, or a unary call */
+        return; /* the call has no stream: it is unary, or still deferred */
     } else if (now >= call->deadline) {
         etcd_stream_finish(call->stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     } else if (call->needs_leader && clients->leader_is_lost) {

@@ -157,7 +157,7 @@ static void evict_connection(struct client_connection *client)
     clients->full_logged = true;
     clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
     if (client->owner != 0 && is_idle(client)) {
-        /* Close without a reset, because the last response may still be in transit. */
+        /* Close without a reset, because the last response might still be in transit. */
         net_close(clients->ports->net, client->stream);
         connection_mark_dead(client);
     } else {
@@ -242,8 +242,9 @@ bool connection_has_large_input(const struct client_connection *client)
 
 uint64_t connection_budget(struct client_connection *client)
 {
-    /* If the connection has buffered a large request, mark it as busy now. The scheduler normally counts work only
-       after it is done, so it would favor a new connection as lightly loaded until its large body had been parsed. */
+    /* If the connection has buffered a large request, mark the connection as busy now. The scheduler normally counts
+       work only after the work is done. Without this mark, a new connection would get the priority of a light one until
+       its large request had been parsed. */
     if (!flow_is_busy(&client->flow) && connection_has_large_input(client))
         client->flow.recent_work += FLOW_LIGHT_WORK_MAX + 1;
 

@@ -176,13 +176,14 @@ static void connections_on_drained(void *user)
     resume_if_possible(client);
 }
 
-/* The client has half-closed the connection, but may still wait for responses. */
+/* The client has half-closed the connection, but might still wait for responses. */
 static void connections_on_ended(void *user)
 {
     struct client_connection *client = user;
     client->ended = true;
     if (client->http1 != NULL && connection_http1_is_endless(client)) {
-        /* An endless stream may be idle, so no later event would show that the client is gone. */
+        /* The response is an unbounded stream, such as a watch, so assume that the client is gone. The stream might
+           never send again, and then no failed write would reveal that the client has disconnected. */
         connection_drop(client);
         return;
     }
@@ -191,7 +192,8 @@ static void connections_on_ended(void *user)
        closes. */
     if (client->http1 == NULL && client->held.size == 0) client->closing = true;
     if (client->closing) connection_mark_dirty(client);
-    connection_pause(client, false); /* unpause now, because no further input will arrive to trigger that */
+    /* Unpause the connection now. New input would normally trigger that, but no more input will arrive. */
+    connection_pause(client, false);
     if (client->http1 != NULL) connection_http1_process(client);
 }
 
@@ -353,8 +355,8 @@ static void flush_client(struct client_connection *client)
         close_when_sent(client);
         return;
     }
-    /* If the kernel accepted all bytes immediately, the network layer sends no `drained` event. A streamed response may
-       be waiting for that event, so mark the connection dirty to resume the response in this flush. */
+    /* If the kernel accepted all bytes immediately, the network layer sends no `drained` event. A streamed response
+       might be waiting for that event, so mark the connection dirty to resume the response in this flush. */
     if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
     if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
     resume_if_possible(client);
@@ -373,7 +375,7 @@ static bool must_defer_flush(const struct client_connection *client)
 
 void connections_flush(struct connections *clients)
 {
-    /* The list may grow during the loop, because a resumed connection may produce its next response immediately. */
+    /* The list might grow during the loop, because a resumed connection might produce its next response immediately. */
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
         struct client_connection *client = clients->dirty[i];
         if (client->dead || must_defer_flush(client)) continue;
@@ -534,7 +536,8 @@ static void sweep_client(struct client_connection *client, time_ns now)
         connection_drop(client);
         return;
     }
-    /* The network layer may have read more bytes despite the pause. */
+    /* Recount the memory of a paused connection, because the network layer might have read more bytes despite the
+       pause. */
     if (client->paused) connection_count_memory(client);
     if (client->dead) return;
     if (client->http1 != NULL) {

@@ -22,8 +22,8 @@ bool host_check_is_loopback_listener(const struct client_listener *listener, con
     const char *host = listener->url->host;
     if (is_loopback(host) || strcasecmp(host, "localhost") == 0) return true;
 
-    /* The listener is configured with a host name, which may resolve to a loopback address. Assume that it does if the
-       client connected from one. */
+    /* The listener is configured with a host name, which might resolve to a loopback address. Assume that it does if
+       the client connected from one. */
     return strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 && is_loopback(peer_address);
 }
 

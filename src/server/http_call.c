@@ -76,7 +76,7 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
 {
     struct connections *clients = call->client->clients;
     clients->requests_total++;
-    end_audit(call); /* an earlier streamed response on this connection may have left its audit record open */
+    end_audit(call); /* an earlier streamed response on this connection might have left its audit record open */
     call->began = connection_now(call->client);
     call->waits_for_node = api_should_wait(clients->api, request) && call->functions->hold(call, request);
     if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);

@@ -31,9 +31,9 @@
 /* A flow (connection) that has caused more work than this in the current second counts as busy; otherwise it is
    light. */
 #define FLOW_LIGHT_WORK_MAX WORK_STEP_MAX
-/* An indivisible step, such as parsing a large JSON body, may exceed all budgets. If a step costs more than this, the
-   budgets are set to 0 for this iteration and the next; only the minimum for postponed results remains. That keeps
-   several such steps in a row from delaying Raft heartbeats. */
+/* An indivisible step, such as parsing a large JSON body, might exceed all budgets. If a step costs more than this, the
+   budgets are set to 0 for this iteration and the next, except for ITERATION_POSTPONED_WORK_MIN. This pause keeps a
+   series of such steps from delaying Raft heartbeats. */
 #define FLOW_OVERRUN_WORK (4u * ITERATION_WORK_MAX)
 
 struct flow {

@@ -69,7 +69,7 @@ struct server {
     struct authenticator *authenticator;
     time_ns refreshed;         /* when the operating system stats were last read */
     time_ns rejections_logged; /* when denials were last logged */
-    uint64_t logins_logged;    /* the value of host.logins_rejected at rejections_logged */
+    uint64_t logins_logged;    /* host.logins_rejected when rejections were last logged */
     struct api api;
     struct api_host host;
     struct largest_prefixes largest_prefixes;
@@ -82,7 +82,7 @@ struct server {
     bool rejects;             /* the grace period is over; remaining requests are rejected */
     bool announced;           /* the "ready" line was logged */
     bool announced_waiting;   /* handler->waits was called */
-    time_ns stuck_since;      /* the last time at which the node could make progress toward catching up */
+    time_ns stuck_since;      /* when the node was last able to catch up; announce_waiting measures from here */
 };
 
 static time_ns now_of(const struct server *server)
@@ -142,7 +142,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     };
     struct server *server = user;
     if (server->phase == SERVER_ENDED) {
-        if (request->command != NULL) entry_unref(request->command); /* closing a call may submit a cleanup command */
+        if (request->command != NULL) entry_unref(request->command); /* closing a call might submit a cleanup command */
         return ERR_SHUTTING_DOWN;
     }
     /* A witness allows only read barriers, which its health checks need. */
@@ -282,12 +282,12 @@ static bool server_may_close(struct server *server)
     /* If no other member can take over, there is nothing to wait for. */
     if (server->api.replog == NULL || !member_can_transfer_leadership(server->member)) return true;
     struct replog_status status = replog_status(server->api.replog);
-    /* Wait until this member is no longer the leader, and until its proposals have completed. Canceled calls may have
+    /* Wait until this member is no longer the leader, and until its proposals have completed. Canceled calls might have
        proposed cleanup commands, such as deleting a lock key that other clients wait for. */
     if (status.raft.role == RAFT_LEADER || status.proposals_pending > 0) return false;
     if (member_was_removed(server->member)) return true; /* a removed member never learns of the new leader */
-    /* A former leader waits until there is a new one. The candidate may need this member's vote, for example if the
-       third member is still starting. */
+    /* If this member was the leader, wait until a new leader is elected, because the candidate might need this member's
+       vote. For example, in a cluster of three, the remaining member might still be starting. */
     return !server->was_leader || status.raft.leader != 0;
 }
 
@@ -308,7 +308,7 @@ static void server_set_timer(struct server *server, bool at_once)
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
 }
 
-/* After this many election timeouts in which it can't catch up, a starting node calls handler->waits. */
+/* A starting node calls handler->waits once it has been unable to catch up for this many election timeouts. */
 #define LEADER_WAIT_TIMEOUTS 5
 
 /* Reports once that the node is waiting for other members or for an operator. A rolling start or restart should
@@ -417,8 +417,8 @@ static void server_on_iteration_end(void *user)
 {
     struct server *server = user;
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
-    /* First run everything that may submit events to the replog, so that those events share this iteration's WAL write
-       and peer messages. */
+    /* First run everything that might submit events to the replog, so that those events share this iteration's WAL
+       write and peer messages. */
     if (server->phase == SERVER_RUNNING) {
         member_prepare(server->member);
         request_startup_read(server);
@@ -439,7 +439,7 @@ static void server_on_iteration_end(void *user)
     bool is_due =
         server->api.audit != NULL && audit_iteration_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
-    /* Lagging watchers come last, because catching them up may take milliseconds. */
+    /* Lagging watchers come last, because catching them up might take milliseconds. */
     catch_up_watchers(server);
     if (continue_shutdown(server)) return;
     /* If work is left over, start the next iteration immediately. */

@@ -27,7 +27,7 @@ struct server_config {
     uint32_t txn_ops_max;
     uint32_t streams_max;  /* the maximum number of concurrent streams on a client's HTTP/2 connection */
     uint64_t quota_bytes;  /* store size that raises the NOSPACE alarm; 0 means no limit */
-    bool quota_is_lowered; /* the configured quota was reduced to fit into memory */
+    bool quota_is_lowered; /* the configured quota was reduced so that the store fits into memory */
     /* How much history is retained, by age and by number of revisions (kv/retention.h). The history's memory budget is
        set in `member`. */
     time_ns history_age;
@@ -40,8 +40,8 @@ struct server_config {
     uint64_t connection_memory_max; /* limit for all clients' buffers together */
     time_ns idle_timeout;           /* how long a client connection may stay open without a request */
     time_ns watch_progress_interval;
-    bool has_console;       /* see struct api_host */
-    bool serves_as_learner; /* see struct api_host */
+    bool has_console;       /* serve the web console's pages */
+    bool serves_as_learner; /* as a learner, accept all requests, like a follower */
     time_ns slow_call;      /* gRPC calls that take this long are logged; 0 disables that logging */
     time_ns token_ttl;      /* how long an auth token stays valid after its last use */
     bool audits_reads;      /* the audit log also records read-only requests */

@@ -127,9 +127,9 @@ const char *session_explain_error(const struct session *session, const char *wha
 /* Returns the session's current auth token, which is empty if there is none. It is valid until the session's next
    request. */
 struct bytes session_token(const struct session *session);
-/* Call this if a message on a stream reports that the server has canceled it. Records the cancel reason `text` as the
-   session's last error. Returns true if the reason is that a new auth token is needed. The session's next request then
-   fetches one, and the caller may reopen the stream once. */
+/* Call this when a stream's message reports that the server has canceled the stream. Records the cancel reason `text`
+   as the session's last error. Returns true if the reason is that a new auth token is needed. The session's next
+   request then fetches a token, and the caller may reopen the stream once. */
 bool session_record_cancellation(struct session *session, enum client_method method, const ProtobufCMessage *request,
                                  const char *text);
 

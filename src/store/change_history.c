@@ -71,7 +71,7 @@ void history_free(struct history *history)
 
 static void history_append_slot(struct history *history, uintptr_t slot)
 {
-    /* Add a block whenever `end` is at a block boundary, regardless of how many blocks exist: history_pop may already
+    /* Add a block whenever `end` is at a block boundary, regardless of how many blocks exist: history_pop might already
        have freed the previous one. */
     if (history->end % HISTORY_BLOCK_SLOTS == 0) history_add_block(history);
     *history_slot(history, history->end) = slot;
@@ -144,7 +144,7 @@ uint64_t history_after(const struct history *history, store_revision revision)
 
 /* Returns the history slot from which to add up costs in order to reach slot `sequence`, and sets *cost to the total
    cost of all slots before the returned one. The result is normally the first slot of the block that contains
-   `sequence`. If history->compacted is in that block, the result is history->compacted, because earlier records may
+   `sequence`. If history->compacted is in that block, the result is history->compacted, because earlier records might
    have been freed. */
 static uint64_t cost_scan_start(const struct history *history, uint64_t sequence, uint64_t *cost)
 {

@@ -63,9 +63,8 @@ void history_compact(struct history *history, store_revision revision);
 /* Returns the total cost of all slots before `sequence`, including freed ones. `sequence` must not be below
    `compacted`. Visits the records of at most one block. */
 uint64_t history_cost_before(const struct history *history, uint64_t sequence);
-/* Returns the first slot that can be kept if the history may cost at most `bytes`: the slots from it to the end stay
-   within that budget. The result is at least history->compacted. Takes O(log n), and visits the records of one
-   block. */
+/* Returns the oldest slot such that it and all later slots together cost at most `bytes`. The result is at least
+   history->compacted. Takes O(log n), and visits the records of one block. */
 uint64_t history_first_within_budget(const struct history *history, uint64_t bytes);
 /* Removes the slot at `begin`, which must be below `compacted`. */
 void history_pop(struct history *history);

@@ -250,8 +250,8 @@ void lease_table_key_changed(struct lease_table *table, struct store_record *bef
     /* Fast path for a key that is overwritten under the same lease, as a client's periodic heartbeat key is: replace
        the record in place, instead of detaching and reattaching the key. */
     if (old != NULL && new == old && lease_table_update_key(table, old, before, after)) return;
-    /* Detach the key from its old lease. This does nothing if the key was written before that lease was granted, since
-       it was then never attached. */
+    /* Detach the key from its old lease. If the key named that lease ID before the lease was granted, the key was never
+       attached, and this call does nothing. */
     if (old != NULL) lease_table_update_key(table, old, before, NULL);
     if (old != NULL && old->is_key_bound && old->key_count == 0) buffer_append_u64(&table->keyless, old->id);
     if (new != NULL) lease_table_update_key(table, new, NULL, after);

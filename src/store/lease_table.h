@@ -64,7 +64,7 @@ struct lease_table {
     uint64_t key_memory_bytes; /* memory of all leases' key arrays and trees */
     uint64_t key_count;        /* keys attached to any lease */
     /* The IDs, as u64 values, of leases with is_key_bound set that lost their last key and are due to be revoked. Some
-       of them may have gained another key since. */
+       of them might have gained another key since. */
     struct buffer keyless;
 };
 

@@ -127,7 +127,7 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         if (!usage_key_has_prefix(key, &scan->prefix)) break;
         index_path_prefetch(&path);
         work_add_key_visits(2);
-        /* Tombstones can be created lazily on first access (key_index.h), which copies the key. That may just have
+        /* Tombstones can be created lazily on first access (key_index.h), which copies the key. That might just have
            happened, so add its cost to the work counter. */
         if (store_record_is_tombstone(record)) work_add(2 * WORK_KEY_VISIT + key.size);
         if (work_done() >= work_end || !usage_count_key(scan, store, record, work_end)) {

@@ -48,9 +48,12 @@ bool range_is_plain(const struct range_request *request)
     return range_is_in_key_order(request) && !range_has_bounds(request);
 }
 
-/* Returns true if the request's limit is applied before sorting. As in etcd 3.7, that requires that the request has no
-   revision filters, and either is in key order or gives no explicit sort order. The latter holds even if the request
-   names a field to sort by. */
+/*
+ * Returns true if the request's limit is applied before sorting. As in etcd 3.7, two conditions must hold:
+ *
+ * - The request has no revision filters.
+ * - It asks for key order, or its order is RANGE_ORDER_NONE, even if it names a field to sort by.
+ */
 static bool range_limits_before_sort(const struct range_request *request)
 {
     bool in_key_order = request->order == RANGE_ORDER_NONE || range_is_in_key_order(request);

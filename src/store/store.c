@@ -69,7 +69,7 @@ static struct store_record *store_create_tombstone(struct leaf_deletion *deletio
     struct store_record_numbers numbers = {.mod_revision = deletion->revision,
                                            .sub_revision = deletion->sub_revision++};
     struct store_record *tombstone = record_alloc_charged(store_record_key(record), bytes_of(NULL, 0), &numbers);
-    work_add(record->key_bytes / 2); /* extra cost of touching fresh memory */
+    work_add(record->key_bytes / 2); /* the extra cost of copying the key into newly allocated memory */
     store_record_set_previous(tombstone, record);
     skip_index_add(&store->skip_index, tombstone);
     history_fill_lazy(&store->history, deletion->sequence++, tombstone, &deletion->cost);
@@ -102,7 +102,7 @@ void store_free(struct store *store)
     for (; (record = index_path_record(&store->index, &path)) != NULL; index_path_next(&path)) {
         while (record) {
             struct store_record *previous = store_record_previous(record);
-            /* Clear the link to the previous version, which is about to be dropped. Another reference may keep this
+            /* Clear the link to the previous version, which is about to be dropped. Another reference might keep this
                record alive. */
             store_record_set_previous(record, NULL);
             record_drop(store, record);
@@ -433,8 +433,8 @@ static void compaction_pop_slot(struct store *store)
     struct store_record *record = history_record(&store->history, store->history.begin);
     history_pop(&store->history);
     skip_index_remove(&store->skip_index, record);
-    /* Free the version that this record superseded. Its own history slot was removed earlier, so nothing else in the
-       store refers to it. */
+    /* Free the version that this record superseded. That version's history slot has already been removed, so nothing
+       else in the store refers to the version. */
     release_superseded(store, record, INT64_MAX);
     if (!store_record_is_tombstone(record)) return;
     /* If the tombstone is the key's newest record, free it now. Otherwise it is freed when the history slot of the

@@ -155,8 +155,8 @@ uint64_t store_compacted_bytes(const struct store *store);
 /*
  * Returns what store_compacted_bytes would be after compacting at `revision`, which must be readable. O(log n).
  *
- * This measures the memory that a pin at `revision` retains: after later compactions, it is store_compacted_bytes minus
- * this value.
+ * Use it to measure how much compacted data a pin at `revision` retains: call it when pinning, and later subtract the
+ * result from store_compacted_bytes.
  */
 uint64_t store_compacted_bytes_at(const struct store *store, store_revision revision);
 /* Returns the total size of the keys and values that currently exist, excluding old versions. O(1). */

@@ -5,7 +5,7 @@
 #include "store/store_internal.h"
 
 /* One call of store_snapshot_next visits at most KEYS_MIN + target_bytes / TARGET_BYTES_PER_KEY keys. Limiting only its
-   output wouldn't bound its time, because a visited key may produce no output. */
+   output wouldn't bound its time, because a visited key might produce no output. */
 #define TARGET_BYTES_PER_KEY 64u
 #define KEYS_MIN 64u
 
@@ -231,8 +231,8 @@ void store_loader_free(struct store_loader *loader)
     mem_free(loader);
 }
 
-/* Returns true if this record may be its key's oldest version in the snapshot. That requires that it is the key's first
-   version, or that its predecessor is compacted. */
+/* Returns true if this record is allowed to be its key's oldest version in the snapshot. The record must then be the
+   key's first version, or its previous version must have been compacted. */
 static bool loader_chain_may_end(const struct store_loader *loader, const struct store_record *record)
 {
     return record->mod_revision <= loader->compacted_revision || store_record_version(record) == 1;

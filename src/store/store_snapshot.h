@@ -96,7 +96,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
 /* Releases the pin. Also call it to abort a snapshot. */
 void store_snapshot_end(struct store *store, struct store_snapshot_writer *writer);
 
-/* Begins to load a snapshot into `store`, which must be fresh from store_new. */
+/* store_loader_new begins to load a snapshot into `store`, which must be fresh from store_new. */
 struct store_loader;
 struct store_loader *store_loader_new(struct store *store, store_revision revision, store_revision compacted_revision);
 /* Loads the payload of one chunk. After ERR_CORRUPT_FILE, the store must be discarded. */

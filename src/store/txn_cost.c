@@ -12,7 +12,7 @@
 #define LEASED_KEY_VISITS 4u
 
 /* All puts in both branches of a transaction. They matter for estimating the response size: a range operation of the
-   same transaction may return the keys that they write, and those keys aren't in the store yet. */
+   same transaction might return the keys that they write, and those keys aren't in the store yet. */
 struct own_puts {
     const struct put_request **puts; /* sorted by key */
     struct own_sum {

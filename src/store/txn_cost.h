@@ -12,9 +12,9 @@
 /* The maximum size of a transaction's response. It is limited because the whole response is held in memory at once. A
    transaction also blocks the event loop, so its cost is limited as well (TXN_VISITS_MAX). */
 #define TXN_RESPONSE_BYTES_MAX (16u * 1024 * 1024)
-/* When a response is checked against TXN_RESPONSE_BYTES_MAX, each value counts as at most this many bytes. This cap
-   lets a response hold up to two values of any size. Values above the cap exist only if --max-request-bytes was
-   raised. */
+/* When a response is checked against TXN_RESPONSE_BYTES_MAX, each value counts as at most this many bytes. Twice this
+   cap is below that limit, so a response can hold two values, however large they are. Values above the cap exist only
+   if --max-request-bytes was raised. */
 #define TXN_RESPONSE_VALUE_BYTES_COUNTED (7u * 1024 * 1024)
 static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 {
@@ -40,9 +40,9 @@ bool txn_exceeds_limits(const struct store *store, const struct txn *txn);
 /* Estimates the cost of executing the transaction, in key visits. Takes O(log n) per range. */
 uint64_t txn_visits(const struct store *store, const struct txn *txn);
 #define TXN_CHANGE_VISITS 16u /* the cost of changing one key */
-/* Returns an upper bound on the key visits of a compare. Comparing values costs one more visit per key for every
-   TXN_BYTES_PER_VISIT bytes of compare->value. The result decides whether a transaction is applied (TXN_VISITS_MAX), so
-   all releases must use the same formula. */
+/* txn_compare_visits returns an upper bound on the key visits of a compare. Comparing values costs one more visit per
+   key for every TXN_BYTES_PER_VISIT bytes of compare->value. The result decides whether a transaction is applied
+   (TXN_VISITS_MAX), so all releases must use the same formula. */
 #define TXN_BYTES_PER_VISIT 256u
 uint64_t txn_compare_visits(const struct store *store, const struct txn_compare *compare);
 

@@ -229,7 +229,7 @@ static void txn_execute_put(struct txn_evaluation *evaluation, const struct put_
     uint64_t lease = put->lease;
     const struct store_record *previous = NULL;
     if (put->keep_value || put->keep_lease) {
-        /* txn_check_put found the key, but an earlier operation of the same transaction may have deleted it since. */
+        /* txn_check_put found the key, but an earlier operation of the same transaction might have deleted it since. */
         bool found = store_get(store, put->key, 0, &previous) == ERR_OK;
         if (put->keep_value && found) value = store_record_value(previous);
         if (put->keep_lease && found) lease = store_record_lease(previous);

@@ -257,7 +257,7 @@ static bool watch_gather_revision(struct watch_registry *registry)
     return true;
 }
 
-/* Returns the revision of the record after the gathered ones, or 0 if there is none. */
+/* Returns the revision of the first history record that hasn't been gathered yet, or 0 if there is none. */
 static store_revision watch_peek_revision(const struct watch_registry *registry)
 {
     const struct history *history = &registry->store->history;
@@ -356,7 +356,9 @@ void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor 
     const struct history *history = &registry->store->history;
     if (cursor->sequence == SEQUENCE_UNKNOWN) cursor->sequence = history_after(history, cursor->revision - 1);
     registry->batch_sequence = cursor->sequence;
-    registry->batch_revision = 1; /* the value if the history is empty: revision 1 is the only one without a change */
+    /* The loop below overwrites this value unless the history is empty. In that case the batch ends at revision 1, the
+       only revision that has no change. */
+    registry->batch_revision = 1;
     for (;;) {
         store_revision revision = watch_peek_revision(registry);
         bool is_full = watch_batch_is_full(&registry->batch) || registry->batch_sequence - cursor->sequence >=

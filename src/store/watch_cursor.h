@@ -85,7 +85,7 @@ struct watcher {
     struct watch_target *target;
     union {
         struct watch_owner *owner;
-        /* In WATCHER_REMOVED, the link in registry->removed; it overwrites `owner`, which may already be freed. */
+        /* In WATCHER_REMOVED, the link in registry->removed; it overwrites `owner`, which might already be freed. */
         struct watcher *next_removed;
     };
     void *user;
@@ -156,7 +156,8 @@ struct watch_registry {
     struct few_targets targets;  /* used while gathering */
     bool has_previous;           /* the versions that batch_revision superseded are still readable */
     uint64_t gathering_watchers; /* number of watchers in the catch-up batch */
-    /* Keeps compaction from freeing a revision whose events take several loop iterations to gather; else PIN_NONE. */
+    /* If gathering a revision's events takes several loop iterations, this pin keeps compaction from freeing them in
+       the meantime. PIN_NONE at all other times. */
     uint32_t gathering_pin;
     store_revision batch_revision;  /* the last revision of the batch */
     uint64_t batch_sequence;        /* the history slot after the batch */
@@ -168,8 +169,8 @@ struct watch_registry {
     uint32_t group_skipped;         /* watcher.skipped of the previously visited watcher */
     struct watch_delivery delivery; /* the delivery that is being split into pieces */
     uint32_t delivered_count;       /* how many events of `delivery` have been returned so far */
-    /* The value for watch_delivery.group. Deliveries with the same value have the same events, so watchers of one key
-       or range get different values if they skip different numbers of events. */
+    /* The value for watch_delivery.group. Deliveries with the same value must have the same events. So two watchers of
+       the same key or range get different values if their `skipped` counts differ. */
     uint32_t delivery_group;
     struct watcher *removed;
 
@@ -209,9 +210,9 @@ bool watch_gather_resume(struct watch_registry *registry);
    this loop iteration's catch-up budget. Also call this function to abort gathering. */
 void watch_gather_end(struct watch_registry *registry);
 
-/* Returns the last revision that it is too late to receive as a live watcher. A new or resumed watcher that needs this
-   revision or an earlier one must catch up from the history. The result is normally the live revision. During a live
-   batch it is that batch's last revision, because no watcher can join the batch. */
+/* Returns the highest revision that a watcher can no longer receive by going live. A new or resumed watcher that needs
+   this revision or an earlier one must catch up from the history. The result is normally the live revision. During a
+   live batch it is that batch's last revision, because no watcher can join a batch in progress. */
 static inline store_revision watch_live_boundary(const struct watch_registry *registry)
 {
     return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;

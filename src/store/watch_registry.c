@@ -254,7 +254,7 @@ void watch_remove(struct watch_registry *registry, struct watcher *watcher)
     watcher->owner->watcher_count--;
     registry->watcher_count--;
     if (is_deferred) {
-        /* Defer the unlinking and freeing, because the current batch may still refer to this watcher. */
+        /* Defer the unlinking and freeing, because the current batch might still refer to this watcher. */
         watcher->next_removed = registry->removed;
         registry->removed = watcher;
         return;

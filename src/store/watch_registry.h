@@ -145,7 +145,7 @@ void watch_iteration_begin(struct watch_registry *registry);
 bool watch_next(struct watch_registry *registry, struct watch_delivery *delivery);
 /* Returns an event of the current batch. */
 const struct watch_event *watch_event(const struct watch_registry *registry, uint32_t number);
-/* Returns true if watch_next has work left. That work may deliver nothing, if it concerns only the watchers of paused
+/* Returns true if watch_next has work left. That work might deliver nothing, if it concerns only the watchers of paused
    owners. */
 bool watch_has_work(const struct watch_registry *registry);
 
@@ -163,8 +163,8 @@ void watch_registry_store_replaced(struct watch_registry *registry, struct store
 uint32_t watch_watcher_count(const struct watch_registry *registry);
 /* Returns the number of watchers that are behind or parked. etcd calls them slow watchers. */
 uint32_t watch_behind_count(const struct watch_registry *registry);
-/* Returns true if the registry has pinned a revision that is now compacted, which keeps store_compact_step from freeing
-   that revision's data. Once this function returns false, call store_compact_step again to free it. */
+/* Returns true if the registry has pinned a revision that is now compacted. The pin keeps store_compact_step from
+   freeing that revision's data. Once this function returns false, call store_compact_step again to free the data. */
 bool watch_holds_compacted(const struct watch_registry *registry);
 /* Returns an estimate of the memory that the registry has allocated. */
 uint64_t watch_memory_bytes(const struct watch_registry *registry);

@@ -152,7 +152,7 @@ void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
 {
     struct snapshot_create *create = &store->create;
     /* Don't create a local snapshot while a snapshot from the leader is being installed. A snapshot that is still being
-       received is no obstacle, because the leader may never finish sending it. */
+       received is no obstacle, because the leader might never finish sending it. */
     bool installing = store->receive.state != RECEIVE_IDLE && store->receive.state != RECEIVE_RECEIVING;
     if (store->failed || create->state != CREATE_IDLE || installing) return;
 
@@ -187,7 +187,8 @@ bool snapshot_store_is_creating(const struct snapshot_store *store)
 
 void snapshot_create_free(struct snapshot_store *store)
 {
-    /* Clear `pinned` so that finish_create doesn't call replog_snapshot_end: the replog may already have been freed. */
+    /* Clear `pinned` so that finish_create doesn't call replog_snapshot_end: the replog might already have been
+       freed. */
     store->create.pinned = false;
     finish_create(store);
 }

@@ -191,15 +191,17 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
     for (uint32_t i = 0; i < found->temporary_count && error == ERR_OK; i++) {
         char *path = path_join(store->config.directory, found->temporaries[i]);
         error = disk_remove(disk, path);
-        /* It was the metadata's temporary file, which a save has renamed since the listing. */
+        /* A missing file isn't an error. Saving the metadata renames the metadata's temporary file, and that might have
+           happened since the directory was listed. */
         if (error == ERR_NO_FILE) error = ERR_OK;
         mem_free(path);
         changed = true;
     }
     for (uint32_t i = 0; i < found->epoch_count && error == ERR_OK; i++) {
         if (found->epochs[i] == store->current.epoch) continue;
-        /* If no snapshot was loaded, keep files that are newer than what the metadata names. Such a file may be a real
-           snapshot whose metadata an operator deleted. If it is merely unfinished, the next snapshot overwrites it. */
+        /* If no snapshot was loaded, keep the files that are newer than the last snapshot known to have been current.
+           Such a file might be a complete snapshot whose metadata an operator deleted. If the file is merely
+           unfinished, the next snapshot overwrites it. */
         if (store->current.epoch == 0 && found->epochs[i] > found->last_current_epoch) continue;
         changed = true;
         if (corrupt[i]) {
@@ -300,7 +302,7 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     record_lost_snapshot(store, &found, corrupt, metadata_error, &named);
     store->next_epoch = (store->current.epoch > named.epoch ? store->current.epoch : named.epoch) + 1;
     if (error == ERR_OK && store->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
-        /* This member once had a snapshot, but no valid one is left. The WAL may no longer have the entries that the
+        /* This member once had a snapshot, but no valid one is left. The WAL might no longer have the entries that the
            lost snapshot covered. Return ERR_CORRUPT_FILE, and let the caller decide whether that is fatal. */
         if (corruption[0] == 0) {
             disk_text_format(corruption, "%s: refers to snapshot %016" PRIx64 ", which is missing",

@@ -266,7 +266,7 @@ static enum error discard_snapshot_file(struct snapshot_task *task, struct disk 
     close_snapshot_file(task, disk);
     enum error error = task->corrupt ? disk_quarantine(disk, task->path, "damaged", &task->quarantined)
                                      : disk_remove(disk, task->path);
-    if (error == ERR_NO_FILE) return ERR_OK; /* the file may not exist, because the disk was full */
+    if (error == ERR_NO_FILE) return ERR_OK; /* a full disk might have prevented creating the file */
     return error == ERR_OK ? disk_sync_directory(disk, task->directory) : error;
 }
 

@@ -64,8 +64,8 @@ struct snapshot_store_callbacks {
     /* A write or fsync failed, which is fatal (durability rule 7 in raft.h). */
     void (*failed)(void *user, const char *text);
     uint64_t (*entropy)(void *user);
-    /* The current snapshot may be corrupt, and should be verified by the scrub: reading it for a peer failed, or a peer
-       reported the data as corrupt. */
+    /* The current snapshot might be corrupt, and should be verified by the scrub: reading it for a peer failed, or a
+       peer reported the data as corrupt. */
     void (*suspect)(void *user);
 };
 
@@ -86,9 +86,10 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
 
 /*
  * Reports that snapshot_store_recover couldn't load the snapshot that was current before the restart. `any` is set in
- * that case, even if an older snapshot was loaded instead. The entries that the lost snapshot covered are lost too,
- * unless the WAL reaches its index. The WAL may not reach it, because a snapshot from the leader becomes current before
- * the WAL is reset.
+ * that case, even if an older snapshot was loaded instead.
+ *
+ * If the WAL ends before the lost snapshot's index, the entries in between are lost too. That can happen after a crash,
+ * because a snapshot from the leader becomes current before the WAL is reset to that snapshot's index.
  */
 struct snapshot_lost {
     bool any;

@@ -362,7 +362,7 @@ void snapshot_receive_proceed(struct snapshot_store *store)
 
 void snapshot_receive_free(struct snapshot_store *store)
 {
-    /* Don't call replog_load_abort, because the replog may already have been freed. */
+    /* Don't call replog_load_abort, because the replog might already have been freed. */
     store->receive.loading = false;
     free_receive_state(&store->receive);
 }
@@ -476,8 +476,8 @@ static void sender_pump(struct snapshot_sender *sender)
     disk_submit(store->config.queue, &sender->job);
 }
 
-/* Presumes that the unacknowledged chunks or their replies were lost. Resends one chunk, so that the peer's reply
-   reveals how many bytes it has. */
+/* Resends the first unacknowledged chunk, on the assumption that chunks or their replies were lost. The peer's reply
+   then shows how many bytes the peer has received. */
 static void retransmit_snapshot(struct snapshot_sender *sender)
 {
     sender->silent_heartbeats = 0;

@@ -78,7 +78,9 @@ class Browser:
         try:
             return e2e.wait_until(lambda: text in self.text(selector), f"{text!r} in the page")
         except e2e.TimedOut as error:
-            raise e2e.TimedOut(f"{error}; it shows {self.text(selector)[:SHOWN_CHARACTERS]!r}") from None
+            shown = self.text(selector)[:SHOWN_CHARACTERS]
+            log = [entry["message"] for entry in self._call("POST", "/se/log", {"type": "browser"})]
+            raise e2e.TimedOut(f"{error}; it shows {shown!r}, and the browser logged {log}") from None
 
     def _find(self, name):
         """Finds the last button or link with this text: a dialog's come after the page's."""

@@ -56,7 +56,7 @@ class Counter(unittest.TestCase):
         program = self.directory / name
         warnings = ["-std=c11", "-Wall", "-Wextra", "-Werror"]
         command = ["cc", *warnings, source, *self.flags("--cflags"), *libraries, "-o", program]
-        subprocess.run(command, check=True)
+        subprocess.run(command + (["--coverage"] if e2e.COVERAGE else []), check=True, cwd=self.directory)
         return program
 
     def count(self, program, data):
@@ -125,6 +125,8 @@ class Counter(unittest.TestCase):
                 ["nm", *options, "--defined-only", "--format=posix", library], check=True, capture_output=True, text=True
             ).stdout
             symbols = {line.split()[0] for line in listed.splitlines() if len(line.split()) > 2}
+            if e2e.COVERAGE:  # libgcov is linked in
+                symbols = {symbol for symbol in symbols if not symbol.startswith(("__gcov", "mangle_path"))}
             self.assertTrue(symbols)
             for symbol in symbols:
                 self.assertIn(f"{symbol}(", header)

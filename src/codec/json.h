@@ -9,7 +9,7 @@
  * integer that fits in int64_t is a JSON_INTEGER, even if it is written as 1.5e3. Any other number keeps its source
  * text; see json_number_text. There is no JSON_REAL. Numbers beyond the range of a double are rejected.
  *
- * Strings. That source text is stored in a JSON_STRING, so use json_text and json_bytes, never json_is_string.
+ * Strings. A number that keeps its source text is a JSON_STRING, too. Use json_text and json_bytes, not json_is_string.
  */
 #ifndef CORACLE_CODEC_JSON_H
 #define CORACLE_CODEC_JSON_H

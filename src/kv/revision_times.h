@@ -53,7 +53,7 @@ struct clock_reading {
 
 struct time_segment {
     size_t first_marker;
-    enum clock_change change; /* CLOCK_CONTINUES only in the first segment */
+    enum clock_change change; /* why the segment began; only the first one can have CLOCK_CONTINUES */
     /* How far the clock jumped at the start of this segment, in seconds. For CLOCK_RESTARTED, this is the difference
        from the previous timestamp, which includes the downtime. */
     int64_t step_s;

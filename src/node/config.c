@@ -134,8 +134,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "snapshot_state_percent of the state's size."},
     [SETTING_SNAPSHOT_STATE_PERCENT] = {
         "snapshot_state_percent", "snapshot-state-percent", NULL, NULL, SETTING_IS_PERCENT, NULL, 1, 10000, NULL,
-        "Log growth needed for a snapshot, as a percentage of the state's size; see snapshot_log_bytes. A lower "
-        "value makes restarts faster, but causes more disk writes."},
+        "Create a snapshot once the log has grown by this percentage of the state's size, and by at least "
+        "snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes."},
     [SETTING_CACHE_BYTES] = {
         "log_cache_bytes", "log-cache-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 64 * GIB, NULL,
         "How much of the log the leader caches in memory for lagging followers."},

@@ -185,8 +185,8 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {
         return begin_recheck(requests, number, request);
     }
-    /* Reject the request without a recheck. A recheck needs a read barrier, and unauthenticated callers must not be
-       able to trigger one. */
+    /* Reject now, instead of authorizing again after a read barrier. Unauthenticated callers must not be able to
+       trigger a barrier, and other callers may have only their share of requests waiting for one. */
     return reject_awaited_request(requests, request, error);
 }
 

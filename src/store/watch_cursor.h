@@ -41,7 +41,7 @@ struct watch_batch {
     struct watch_event *events; /* with a reference to each record */
     uint32_t event_count;
     uint32_t event_capacity;
-    struct watch_match *matches; /* in the order of events, until the batch is sealed */
+    struct watch_match *matches; /* in event order; watch_batch_seal groups them */
     uint32_t match_count;
     uint32_t match_capacity;
     struct watch_group *groups;

@@ -312,7 +312,7 @@ class History(Console):
         choose = "const field = document.querySelector('[type=datetime-local]'); field.value = arguments[0]; field.dispatchEvent(new Event('input'))"
         self.browser.run(choose, time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(second + 86400)))
         self.browser.click("Show what would change")
-        self.browser.wait_for("this time is in the future", "dialog .problem")
+        self.browser.wait_for("the requested time is in the future", "dialog .problem")
         self.browser.run(choose, time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(second)))
         self.browser.click("Show what would change")
         self.browser.wait_for("Unchanged", "dialog:last-of-type")

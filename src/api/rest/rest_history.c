@@ -69,15 +69,16 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
        the recorded timestamps show that a clock was set back. That clock might still be behind, so a time that seems to
        be in the near future might really be in the past. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
-        return rest_reject(why, ERR_FUTURE_REVISION,
-                           "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
-                           calendar_format(now, text));
+        return rest_reject(
+            why, ERR_FUTURE_REVISION,
+            "the requested time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
+            calendar_format(now, text));
     }
 
     struct revision_range range = timeline_revisions_at(&timeline, second);
     if (range.first != range.last && range.last >= timeline.compacted) {
         return rest_reject(why, ERR_FUTURE_REVISION,
-                           "this time is ambiguous, because a leader's clock was behind or ahead of this node's: it "
+                           "a leader's clock differed from this node's, so the requested time is ambiguous, and "
                            "may mean any revision from %" PRId64 " to %" PRId64 ". " BY_REVISION,
                            range.first > timeline.compacted ? range.first : timeline.compacted, range.last);
     }

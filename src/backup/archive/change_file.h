@@ -115,7 +115,7 @@ const char *chain_cause_text(enum chain_cause cause);
    continue those of the previous chain without a gap. */
 bool change_header_continues_revisions(const struct change_header *head);
 
-/* Decodes an mvccpb.Event, and leaves the times in `out` unchanged. Returns false if the event is malformed. */
+/* Decodes an mvccpb.Event into `out`, but doesn't set after_ms or seen_ms. Returns false if the event is malformed. */
 bool change_read_event(struct bytes event, struct archive_change *out);
 
 /* These functions append a record to a change file's records. The timestamps from change_append_times apply to the

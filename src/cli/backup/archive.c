@@ -158,8 +158,8 @@ static int archive_check_command(const char *location, const char *key_file, boo
     "With --restore, it runs a restore drill instead: it restores the newest state in $TMPDIR or /var/tmp,\n"          \
     "and compares every key with the live cluster at that revision. It starts only if enough memory and\n"             \
     "disk space would remain for a node on the same host. `coracle doctor` and the metrics show the result.\n"         \
-    "Exit code 1: the drill failed or couldn't run; 4: the cluster didn't respond. The flags of\n"                     \
-    "`coracle archive` are accepted, so that both commands can share their settings.\n"
+    "It exits with 1 if the drill failed or couldn't run, and with 4 if the cluster didn't respond.\n"                 \
+    "This command also accepts the flags of `coracle archive`, so you can pass the same settings to both.\n"
 
 static void drill_print_json(const struct drill_result *result, bool is_reported)
 {

@@ -251,8 +251,8 @@ static bool scrub_block_is_valid(struct wal_scrub *scrub, const uint8_t *block)
     bool begins = scrub->offset % WAL_BATCH_ALIGNMENT == 0 && scrub->offset >= WAL_SEGMENT_HEADER_BYTES;
     struct wal_block_header header;
     enum wal_block_state state = wal_block_verify(scrub->log_id, scrub->file, number, block, &header);
-    /* Tolerate a partially written padding block. A crash can interrupt a write after the batch itself is complete, so
-       that a padding block still ends with the marker from the recycled file's earlier use. */
+    /* Tolerate a partially written padding block. A crash can interrupt a write after the batch but inside its padding.
+       If the file was recycled, that block then still has its old end marker. */
     bool partial_padding = state == WAL_BLOCK_PARTIAL && block[WAL_BLOCK_BYTES - 1] != 0;
     if (scrub->left == 0 && !begins) return state == WAL_BLOCK_UNWRITTEN || partial_padding;
     if (state != WAL_BLOCK_GOOD) return false;

@@ -42,7 +42,7 @@ static inline struct admission_claim peer_claim_of(const struct peer_hello *hell
 /* The maximum number of guests: authenticated nodes that aren't in the configuration. */
 #define PEERS_GUESTS_MAX 8u
 
-/* What the last attempt to connect to a member's address found there. */
+/* The result of the last attempt to connect to a member's address. */
 enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,

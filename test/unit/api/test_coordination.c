@@ -548,6 +548,48 @@ static void test_a_negative_lease(void **state)
     assert_locked(first, "door/-ff");
 }
 
+/* The role is deleted while its user observes an election. */
+static void test_an_observer_loses_its_role(void **state)
+{
+    (void)state;
+    grant(1);
+    campaign(first, 1, "public");
+    call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
+    observer->stream->caller = fixture_enable_auth(&fixture);
+    settle();
+    assert_observed("public");
+
+    fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
+    fixture_put(&fixture, bytes_of_string("throne/1"), bytes_of_string("secret"));
+    settle();
+    assert_null(fake_carrier_take(observer));
+    assert_true(observer->finished);
+    assert_string_equal(observer->text, "etcdserver: permission denied");
+}
+
+/* The server doesn't queue values without limit for an observer that stops reading, and skips none of them. */
+static void test_a_slow_observer(void **state)
+{
+    (void)state;
+    static char value[50000];
+    call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
+    settle();
+    for (char fill = 'a'; fill <= 'z'; fill++) {
+        memset(value, fill, sizeof value - 1);
+        fixture_put(&fixture, bytes_of_string("throne/1"), bytes_of_string(value));
+        settle();
+    }
+    assert_true(etcd_stream_waiting_bytes(observer->stream) < ETCD_STREAM_WAITING_BYTES_MAX + 2 * sizeof value);
+
+    for (char fill = 'a'; fill <= 'z'; fill++) {
+        memset(value, fill, sizeof value - 1);
+        assert_observed(value);
+        watch_iteration_begin(kv_watch_registry(fixture.kv));
+        settle();
+    }
+    assert_waits(observer);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -567,6 +609,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_another_call_owns_the_key, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_lost_role, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_negative_lease, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_an_observer_loses_its_role, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_a_slow_observer, open_fixture, close_fixture),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -552,6 +552,110 @@ static void test_unknown_methods(void **state)
     assert_unknown("", "malformed method name: \"\"");
 }
 
+/* Appends a nested transaction with one put in each branch. */
+static void append_nested_puts(struct buffer *out, const char *success_key, const char *failure_key)
+{
+    struct buffer nested = {.data = NULL};
+    append_put(&nested, SUCCESS, success_key);
+    append_put(&nested, FAILURE, failure_key);
+    append_op(out, SUCCESS, OP_TXN, &nested);
+    buffer_free(&nested);
+}
+
+/* A key changes at most once in a revision. Only the two branches of one transaction exclude each other. */
+static void test_duplicate_keys_in_nested_transactions(void **state)
+{
+    (void)state;
+    begin();
+    struct buffer message = {.data = NULL};
+    append_nested_puts(&message, "a", "a");
+    append_nested_puts(&message, "b", "c");
+    append_put(&message, SUCCESS, "d");
+    assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
+
+    static const char *const keys[] = {"a", "b", "c", "d"};
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        append_nested_puts(&message, "a", "b");
+        append_nested_puts(&message, "c", "d");
+        append_put(&message, SUCCESS, keys[i]);
+        assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_DUPLICATE_KEY);
+
+        append_nested_puts(&message, "a", "b");
+        append_nested_puts(&message, "c", "d");
+        append_nested_puts(&message, "e", keys[i]);
+        assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_DUPLICATE_KEY);
+    }
+    end();
+}
+
+static void test_names_and_passwords_too_long(void **state)
+{
+    (void)state;
+    begin();
+    struct buffer message = {.data = NULL};
+    append_filled(&message, 1, STORE_KEY_BYTES_MAX);
+    assert_int_equal(send("/etcdserverpb.Auth/RoleAdd", &message), API_PROPOSE);
+    append_filled(&message, 1, KEY_BYTES_MORE);
+    assert_rejected("/etcdserverpb.Auth/RoleAdd", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+
+    /* bcrypt would ignore everything after 72 bytes. */
+    protobuf_append_bytes(&message, 1, bytes_of_string("ann"));
+    append_filled(&message, 2, 72);
+    assert_int_equal(send("/etcdserverpb.Auth/UserAdd", &message), API_HASH_PASSWORD);
+    protobuf_append_bytes(&message, 1, bytes_of_string("ann"));
+    append_filled(&message, 2, 73);
+    assert_int_equal(send("/etcdserverpb.Auth/UserAdd", &message), API_DONE);
+    assert_string_equal(call.text, "bcrypt: password length exceeds 72 bytes");
+    end();
+}
+
+/* Completes the call's wait successfully, and returns its next one. */
+static enum api_wait complete_wait(void)
+{
+    return etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &response);
+}
+
+/* Begins a login, and completes its read barrier. */
+static enum api_wait log_in(const char *name, const char *password)
+{
+    struct buffer message = {.data = NULL};
+    protobuf_append_bytes(&message, 1, bytes_of_string(name));
+    protobuf_append_bytes(&message, 2, bytes_of_string(password));
+    assert_int_equal(send("/etcdserverpb.Auth/Authenticate", &message), API_READ);
+    return complete_wait();
+}
+
+/* The old password was correct when its check began, but must not yield an auth token after the change. */
+static void test_a_password_changes_during_a_login(void **state)
+{
+    (void)state;
+    begin();
+    fixture_enable_auth(&fixture);
+    assert_int_equal(log_in("ann", "old password"), API_CHECK_PASSWORD);
+
+    struct bytes hash = bytes_of_string("new hash");
+    fixture_change_users(&fixture,
+                         &(struct users_change){.kind = USER_PASSWORD, .name = bytes_of_string("ann"), .secret = hash});
+    assert_int_equal(complete_wait(), API_READ);
+    assert_int_equal(complete_wait(), API_CHECK_PASSWORD);
+    assert_true(bytes_equal(call.awaited_request.hash, hash));
+    assert_int_equal(response.size, 0);
+    end();
+}
+
+static void test_a_user_without_a_password_cannot_log_in(void **state)
+{
+    (void)state;
+    begin();
+    fixture_enable_auth(&fixture);
+    fixture_change_users(&fixture,
+                         &(struct users_change){.kind = USER_ADD, .name = bytes_of_string("bob"), .no_password = true});
+    assert_int_equal(log_in("bob", ""), API_DONE);
+    assert_string_equal(call.text, "auth: authentication failed, password was given for no password user");
+    assert_int_equal(response.size, 0);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -570,6 +674,10 @@ int main(void)
         cmocka_unit_test(test_json),
         cmocka_unit_test(test_every_method_begins),
         cmocka_unit_test(test_unknown_methods),
+        cmocka_unit_test(test_duplicate_keys_in_nested_transactions),
+        cmocka_unit_test(test_names_and_passwords_too_long),
+        cmocka_unit_test(test_a_password_changes_during_a_login),
+        cmocka_unit_test(test_a_user_without_a_password_cannot_log_in),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

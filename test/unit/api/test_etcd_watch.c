@@ -508,6 +508,49 @@ static void test_greedy_client(void **state)
     assert_int_equal(fixture.host.over_budget[API_BUDGET_WATCHES], 2);
 }
 
+static void test_a_duplicate_id(void **state)
+{
+    (void)state;
+    create(&first, (struct create_options){.key = "b", .id = 7});
+    assert_string_equal(next(&first), "created 7");
+    create(&first, (struct create_options){.key = "a", .id = 7});
+    assert_string_equal(next(&first), "created -1, cancelled: mvcc: duplicate watch ID provided on the WatchStream");
+    assert_int_equal(watch_watcher_count(kv_watch_registry(fixture.kv)), 1);
+
+    put("a", "1");
+    put("b", "2");
+    pump();
+    assert_string_equal(next(&first), "7: b=2");
+    assert_string_equal(next(&first), "nothing");
+}
+
+static void cancel(struct fake_carrier *carrier, int64_t id)
+{
+    struct buffer request = {0}, message = {0};
+    protobuf_append_number(&request, 1, (uint64_t)id);
+    protobuf_append_bytes_present(&message, 2, buffer_bytes(&request));
+    buffer_free(&request);
+    fake_carrier_send(carrier, &message);
+    assert_true(take(carrier)->canceled);
+}
+
+/* Progress is reported again once the last watcher that starts at a future revision is canceled. */
+static void test_progress_after_future_watchers_are_canceled(void **state)
+{
+    (void)state;
+    create(&first, (struct create_options){.key = "a"});
+    create(&first, (struct create_options){.key = "a", .id = 1, .start_revision = 100});
+    create(&first, (struct create_options){.key = "a", .id = 2, .start_revision = 200});
+    while (take(&first) != NULL) continue;
+
+    cancel(&first, 2);
+    request_progress(&first);
+    assert_string_equal(next(&first), "nothing");
+    cancel(&first, 1);
+    request_progress(&first);
+    assert_string_equal(next(&first), "-1: progress to 1");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -527,6 +570,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_authentication_is_switched_on, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_too_many, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_greedy_client, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_a_duplicate_id, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_progress_after_future_watchers_are_canceled, open_calls, close_calls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

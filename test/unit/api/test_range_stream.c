@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "../commands.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "fake_carrier.h"
@@ -348,6 +349,97 @@ static void test_slow_and_disconnecting_clients(void **state)
     end();
 }
 
+#define LEASE 7u
+#define LEASE_KEYS 100
+
+/* Opens the fixture with a lease that has the keys "000" to "099", which are too many for its array of keys. */
+static void begin_with_lease(void)
+{
+    fixture_open(&fixture);
+    struct store *store = fixture_store(&fixture);
+    struct entry *grant = command_lease_grant(LEASE, 60);
+    assert_int_equal(fixture_apply(&fixture, grant).error, ERR_OK);
+    entry_unref(grant);
+
+    store_begin(store);
+    for (int i = 0; i < LEASE_KEYS; i++) {
+        char key[16];
+        snprintf(key, sizeof key, "%03d", i);
+        store_put(store, bytes_of_string(key), bytes_of_string("v"), LEASE, NULL);
+    }
+    store_end(store);
+}
+
+/* Requests the lease's keys. The call then waits for the leader to report the TTL. */
+static void request_lease_keys(struct caller caller)
+{
+    struct buffer request = {0};
+    protobuf_append_number(&request, 1, LEASE);
+    protobuf_append_number(&request, 2, true);
+    fake_carrier_open(&carrier, &fixture.api, "/etcdserverpb.Lease/LeaseTimeToLive");
+    carrier.stream->caller = caller;
+    fake_carrier_send(&carrier, &request);
+}
+
+static const Etcdserverpb__LeaseTimeToLiveResponse *take_lease_response(void)
+{
+    while (carrier.first_request < carrier.request_count) {
+        fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK, .ttl_s = 60});
+    }
+    fake_carrier_read(&carrier);
+    assert_true(carrier.finished);
+    return (const Etcdserverpb__LeaseTimeToLiveResponse *)fake_carrier_take(&carrier);
+}
+
+static void permit_reading(struct bytes key, struct bytes range_end)
+{
+    struct permission permission = {.type = PERMISSION_READ, .key = key, .range_end = range_end};
+    fixture_change_users(
+        &fixture, &(struct users_change){.kind = ROLE_GRANT, .name = bytes_of_string("all"), .permission = permission});
+}
+
+static void test_listing_a_lease_needs_permission_for_every_key(void **state)
+{
+    (void)state;
+    begin_with_lease();
+    struct caller ann = fixture_enable_auth(&fixture);
+    struct bytes zero = bytes_of("\0", 1);
+    fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_REVOKE,
+                                                          .name = bytes_of_string("all"),
+                                                          .permission = {.key = zero, .range_end = zero}});
+
+    /* Ann may read every key but "050". */
+    permit_reading(bytes_of_string("000"), bytes_of_string("050"));
+    permit_reading(bytes_of_string("051"), zero);
+    request_lease_keys(ann);
+    assert_null(take_lease_response());
+    assert_failed(GRPC_PERMISSION_DENIED, "etcdserver: permission denied");
+
+    permit_reading(bytes_of_string("050"), bytes_of(NULL, 0));
+    request_lease_keys(ann);
+    assert_int_equal(take_lease_response()->n_keys, LEASE_KEYS);
+    fake_carrier_close(&carrier);
+    end();
+}
+
+/* The leader still knew the lease, but this member has applied its revocation since. */
+static void test_a_lease_is_revoked_before_it_is_listed(void **state)
+{
+    (void)state;
+    begin_with_lease();
+    request_lease_keys((struct caller){0});
+    struct entry *revoke = command_lease_revoke(LEASE);
+    assert_int_equal(fixture_apply(&fixture, revoke).error, ERR_OK);
+    entry_unref(revoke);
+
+    const Etcdserverpb__LeaseTimeToLiveResponse *response = take_lease_response();
+    assert_int_equal(carrier.status, GRPC_OK);
+    assert_int_equal(response->ttl, -1);
+    assert_int_equal(response->n_keys, 0);
+    fake_carrier_close(&carrier);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -358,6 +450,8 @@ int main(void)
         cmocka_unit_test(test_a_future_revision),
         cmocka_unit_test(test_what_is_rejected),
         cmocka_unit_test(test_slow_and_disconnecting_clients),
+        cmocka_unit_test(test_listing_a_lease_needs_permission_for_every_key),
+        cmocka_unit_test(test_a_lease_is_revoked_before_it_is_listed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

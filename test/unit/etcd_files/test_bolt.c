@@ -194,6 +194,22 @@ static void test_corruption(void **state)
     buffer_free(&file);
 }
 
+/* A crafted file has correct checksums. A page size of 0 would cause a division by zero. */
+static void test_invalid_page_sizes(void **state)
+{
+    (void)state;
+    static const uint32_t sizes[] = {0, BOLT_META_BYTES - 1, 65537, UINT32_MAX};
+    struct buffer file = file_of(samples, 3);
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
+        put_u32(file.data + 24, sizes[i]);
+        put_u64(file.data + 72, bolt_checksum(file.data));
+        struct bolt bolt;
+        assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_CORRUPT_FILE);
+        assert_non_null(strstr(bolt.corruption, "invalid page size"));
+    }
+    buffer_free(&file);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +218,7 @@ int main(void)
         cmocka_unit_test(test_no_root),
         cmocka_unit_test(test_cut_files),
         cmocka_unit_test(test_corruption),
+        cmocka_unit_test(test_invalid_page_sizes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -901,6 +901,19 @@ static void a_silent_handshake_times_out(void **state)
     tls_fixture_end();
 }
 
+/* Starting without the list would let revoked certificates in. */
+static void an_invalid_revocation_list_is_an_error(void **state)
+{
+    (void)state;
+    copy_file("server.crt", "invalid.crl");
+    struct os_tls_settings server = tls_files_settings("ca", "server");
+    server.crl_file = tls_files_path("invalid.crl");
+    char text[ERROR_TEXT_BYTES];
+    assert_null(os_tls_new(&server, &logger_none, text));
+    assert_non_null(strstr(text, "cannot load the revocation list"));
+    assert_non_null(strstr(text, "invalid.crl"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -931,6 +944,7 @@ int main(void)
         cmocka_unit_test(oversized_chains_are_rejected),
         cmocka_unit_test(a_handshake_can_be_aborted),
         cmocka_unit_test(a_silent_handshake_times_out),
+        cmocka_unit_test(an_invalid_revocation_list_is_an_error),
     };
     return cmocka_run_group_tests(tests, tls_fixture_create_files, tls_fixture_remove_files);
 }

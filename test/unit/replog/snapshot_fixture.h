@@ -384,4 +384,16 @@ static inline const char *current_path(struct node *node)
     return path;
 }
 
+/* Changes the format version in a snapshot's header chunk, and updates that chunk's checksum. */
+static inline void set_format_version(struct node *node, const char *path, uint32_t version)
+{
+    uint8_t chunk[1000], no_id[8] = {0};
+    disk_fixture_read(&node->disk_fixture, path, 0, chunk, sizeof chunk);
+    size_t size = 16 + get_u32(chunk + 4);
+    assert_true(size <= sizeof chunk);
+    put_u32(chunk + 20, version);
+    put_u32(chunk, crc32c(crc32c(0, no_id, sizeof no_id), chunk + 4, size - 4));
+    disk_fixture_write(&node->disk_fixture, path, 0, chunk, size);
+}
+
 #endif

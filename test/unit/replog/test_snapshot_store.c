@@ -447,6 +447,27 @@ static void test_a_renewal_ends_transfers(void **state)
     }
 }
 
+/* After a downgrade, a snapshot in a newer format isn't corrupt. It stays in place for the release that can read it. */
+static void test_a_snapshot_of_a_newer_version_is_kept(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    make(&a, 5, 1000);
+    char path[64];
+    snprintf(path, sizeof path, "%s", current_path(&a));
+    set_format_version(&a, path, SNAPSHOT_VERSION + 1);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_BAD_VERSION);
+    assert_non_null(strstr(a.text, path));
+    assert_int_equal(applied(&a), 0);
+
+    set_format_version(&a, path, SNAPSHOT_VERSION);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 5);
+    node_free(&a);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -465,6 +486,7 @@ int main(void)
         cmocka_unit_test(test_corruption_found_by_reading_back),
         cmocka_unit_test(test_a_corrupt_snapshot_is_renewed),
         cmocka_unit_test(test_a_renewal_ends_transfers),
+        cmocka_unit_test(test_a_snapshot_of_a_newer_version_is_kept),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -753,6 +753,26 @@ static void test_a_failure_at_every_operation(void **state)
     node_free(&a);
 }
 
+/* The follower tells a newer format from corruption, so that the leader doesn't suspect its own file. */
+static void test_a_snapshot_of_a_newer_version_is_rejected(void **state)
+{
+    (void)state;
+    start_both(1);
+    make(&a, 50, 1000);
+    set_format_version(&a, current_path(&a), SNAPSHOT_VERSION + 1);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
+    disk_fixture_run(&a.disk_fixture);
+    assert_true(deliver_one(&a, &b));
+    disk_fixture_run(&b.disk_fixture);
+
+    expect_reply(&b, 50, 0, true, ERR_BAD_VERSION);
+    assert_true(disk_fixture_logged(&b.disk_fixture, "unsupported format version"));
+    assert_int_equal(b.received_count, 0);
+    assert_int_equal(b.failed_count, 0);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 0);
+    free_both();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -772,6 +792,7 @@ int main(void)
         cmocka_unit_test(test_making_and_receiving),
         cmocka_unit_test(test_a_crash_at_every_operation),
         cmocka_unit_test(test_a_failure_at_every_operation),
+        cmocka_unit_test(test_a_snapshot_of_a_newer_version_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

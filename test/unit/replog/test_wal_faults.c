@@ -240,6 +240,34 @@ static void test_disk_full_at_every_operation(void **state)
     fail_everywhere(ERR_NO_SPACE);
 }
 
+/* Recovery can't know which of two files with one segment number is the right one, so it must not choose. */
+static void test_a_duplicate_segment_number(void **state)
+{
+    (void)state;
+    wal_fixture_init(&fixture, 1, 64 * KIB);
+    wal_fixture_recover_ok(&fixture, WAL_CLEAN);
+    for (unsigned i = 0; i < 10; i++) wal_fixture_append(&fixture, 1, 20 * KIB);
+    wal_fixture_restart(&fixture, false);
+    assert_true(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(2)));
+
+    char name[WAL_SEGMENT_NAME_BYTES], path[128];
+    wal_segment_name((struct wal_file){.number = 2, .created_as = 1}, name);
+    snprintf(path, sizeof path, LOG_DIRECTORY "/%s", name);
+    struct disk *disk = &fixture.disk_fixture.disk.disk;
+    struct disk_file *file;
+    assert_int_equal(disk_open(disk, path, DISK_WRITE | DISK_CREATE, &file), ERR_OK);
+    disk_close(disk, file);
+    assert_int_equal(wal_fixture_recover(&fixture), ERR_IO);
+    assert_non_null(strstr(fixture.text, "another file has the same segment number"));
+
+    /* The operator removes the duplicate, and no entry is lost. */
+    disk_fixture_remove(&fixture.disk_fixture, path);
+    wal_fixture_restart(&fixture, false);
+    wal_fixture_recover_ok(&fixture, WAL_CLEAN);
+    assert_int_equal(fixture.found.last_index, 10);
+    wal_fixture_free(&fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -248,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_killed_processes),
         cmocka_unit_test(test_a_failure_at_every_operation),
         cmocka_unit_test(test_disk_full_at_every_operation),
+        cmocka_unit_test(test_a_duplicate_segment_number),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

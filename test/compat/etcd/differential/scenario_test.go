@@ -180,7 +180,10 @@ func (s *sequence) fragments(t *testing.T) {
 	// One revision whose events are far larger than the limit, with their previous values.
 	s.one(&call{method: deleteRange, request: &pb.DeleteRangeRequest{Key: []byte("fragment/"), RangeEnd: []byte("fragment0")}})
 	w.both(func(stream *watchStream) {
-		stream.await("the deletes", func() bool { return len(stream.told[later]) >= 9 && len(stream.told[whole]) >= 17 })
+		// The watchers of a stream are served in any order, so each must be awaited.
+		for id, count := range map[int64]int{whole: 17, inFragments: 17, later: 9} {
+			stream.await("the deletes", func() bool { return len(stream.told[id]) >= count })
+		}
 	})
 	expected, got := w.streams[0].takeTold(), w.streams[1].takeTold()
 	for _, id := range []int64{whole, inFragments, later} {

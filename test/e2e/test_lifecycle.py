@@ -588,7 +588,8 @@ class CommandsTest(e2e.TestCase):
                     connection, _ = server.accept()
                 except OSError:
                     return
-                with connection:
+                # A client resets the connection if its timeout expires during an attempt.
+                with connection, contextlib.suppress(ConnectionError):
                     connection.recv(4096)
                     connection.sendall(response)
 

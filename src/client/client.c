@@ -181,12 +181,21 @@ static bool is_call_in_flight(const struct client_call *call)
     return call->http2 != NULL && call->connection->got_preface;
 }
 
+/* Returns true if the connection's silence is the best explanation for a timeout. An attempt that has only just begun
+   says less about its endpoint than the failure of the previous attempt. */
+static bool is_silence_significant(const struct endpoint_connection *connection)
+{
+    const struct client *client = connection->client;
+    return client->endpoints.last_failures[connection->endpoint] == CLIENT_UNTRIED ||
+           loop_now(client->loop) - connection->last_received_at >= CLIENT_CONNECT_TIMEOUT;
+}
+
 static void time_out_call(struct client_call *call)
 {
     struct client *client = call->client;
     inherit_login_error(call);
     struct endpoint_connection *current = client->current;
-    if (current != NULL && !current->got_preface) {
+    if (current != NULL && !current->got_preface && is_silence_significant(current)) {
         record_endpoint_failure(current, current->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
     }
     if (!is_call_in_flight(call) && call->error == ERR_NETWORK) {

@@ -373,9 +373,11 @@ class All(Together):
         follower.says("instances: a:1 b:1")
         self.kill_leader()
         killed.kill()
-        paused.signal_all(signal.SIGSTOP.value)
+        # Only the top-level process is paused. A child of the shell may be exiting, and a coverage build then holds a file lock for which
+        # every other `coracle` would wait.
+        paused.process.send_signal(signal.SIGSTOP)
         e2e.wait_until(lambda: follower.last() == "instances:", "both are gone")
-        paused.signal_all(signal.SIGCONT.value)
+        paused.process.send_signal(signal.SIGCONT)
         follower.says("instances: b:1")
 
     def test_counter(self):

@@ -2,8 +2,10 @@
 
 import atexit
 import base64
+import ctypes
 import json
 import os
+import shutil
 import subprocess
 import urllib.error
 import urllib.request
@@ -12,6 +14,17 @@ import cluster as e2e
 
 SHOWN_CHARACTERS = 500
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"  # WebDriver §12, 'web element identifier'
+CLONE_NEWNET = 0x40000000  # unshare(2)
+
+
+def isolate_network():
+    """Moves this thread and its future children to a new network namespace. Call it before opening any socket.
+
+    Chromium aborts its requests with ERR_NETWORK_CHANGED whenever an interface gains or loses an address, and tests that run at the same
+    time create interfaces. Without `ip` or the permission, this does nothing, but then those tests can't run either.
+    """
+    if shutil.which("ip") and ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
+        e2e.run_ip("link", "set", "lo", "up")
 
 
 class Browser:

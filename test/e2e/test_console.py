@@ -12,10 +12,14 @@ import time
 import unittest
 
 import cluster as e2e
-from browser import Browser
+from browser import Browser, isolate_network
 
 KEYS = 20_000 if e2e.QUICK else 1_000_000
 CHANGES_A_SECOND = 5000
+
+
+def setUpModule():
+    isolate_network()
 
 
 def encode(data):

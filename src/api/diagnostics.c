@@ -145,10 +145,8 @@ static void check_audit(const struct cluster_state *cluster, const struct member
         struct diagnostic *diagnostic = add_diagnostic(
             out, DIAGNOSTIC_WARNING, "The audit log of %s is missing %" PRIu64 " line%s", member_label(state),
             report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
-        WHY(diagnostic,
-            "The audit log's disk was full or too slow; the node's own log has the cause. In the audit log, "
-            "a line with the action \"lines_missing\" marks each gap. This warning remains until the node is "
-            "restarted.");
+        WHY(diagnostic, "The audit log's disk was full or too slow; the node's own log has the cause. The action "
+                        "lines_missing marks each gap in the audit log. This warning remains until a restart.");
         COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
     }
     if (report->audit_gap_count > 0) {

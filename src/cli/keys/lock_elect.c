@@ -493,8 +493,8 @@ static int run_elect(struct call_run *run)
 
 #define TTL_ROW                                                                                                        \
     OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
-               "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.",           \
-               .low = 1, .high = 86400)
+               "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.", .low = 1, \
+               .high = 86400)
 #define WAIT_ROW                                                                                                       \
     OPT_NUMBER("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",        \
                .high = 1000000000)

@@ -241,8 +241,8 @@ int main(int argc, char **argv)
     for (uint64_t i = 0; i < keys; i++) put(store, key_of(i, key));
     report("put, new keys in random order", keys, start);
     report_memory("memory", keys, before);
-    printf("%-32s %7.1f bytes a key above the payload\n", "memory by store_memory_bytes",
-           (double)store_memory_bytes(store) / (double)keys - KEY_BYTES - VALUE_BYTES);
+    printf("%-32s %7.1f bytes a key above the payload\n", "memory by store_logical_bytes",
+           (double)store_logical_bytes(store) / (double)keys - KEY_BYTES - VALUE_BYTES);
 
     read_all(store, keys);
     scrub(store, keys);

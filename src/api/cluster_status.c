@@ -44,7 +44,7 @@ static uint64_t saturating_excess(uint64_t value, uint64_t over)
 static uint64_t state_bytes_of(const struct api *api)
 {
     const struct api_host *host = api->host;
-    if (!host->is_witness) return api->kv != NULL ? store_memory_bytes(kv_store(api->kv)) : 0;
+    if (!host->is_witness) return api->kv != NULL ? store_logical_bytes(kv_store(api->kv)) : 0;
     uint64_t largest = host->member.snapshot_bytes;
     for (uint32_t i = 0; i < host->member.peer_count; i++) {
         struct member_report report;
@@ -112,9 +112,9 @@ static struct member_report build_own_report(const struct api *api)
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
         .log_sync_us = (uint64_t)host->member.log_sync_recent_mean / 1000,
-        .data_bytes = host->is_witness ? 0 : store_memory_bytes(store),
+        .data_bytes = host->is_witness ? 0 : store_logical_bytes(store),
         .quota_bytes = host->quota_bytes,
-        .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),
+        .quota_used_bytes = store_logical_bytes(store) - store_history_bytes(store),
         .disk_free_bytes = headroom.free_bytes,
         .disk_needed_bytes = headroom.needed_bytes,
         .open_files = host->open_files,

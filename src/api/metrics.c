@@ -149,7 +149,7 @@ static void write_quota(struct buffer *out, uint64_t quota_bytes)
 static void write_store(struct buffer *out, const struct store *store)
 {
     metric_gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Total size of the key space in bytes, in memory.",
-                 store_memory_bytes(store));
+                 store_logical_bytes(store));
     metric_gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
                  "Total size of live keys and history in bytes, without compacted versions that are still in memory.",
                  store_used_bytes(store));

@@ -541,7 +541,7 @@ uint64_t store_delete_count(const struct store *store)
     return store->delete_count;
 }
 
-uint64_t store_memory_bytes(const struct store *store)
+uint64_t store_logical_bytes(const struct store *store)
 {
     return sizeof *store + store->record_bytes + store->index.memory_bytes + history_memory_bytes(&store->history) +
            store->skip_index.memory_bytes + hash_table_memory_bytes(&store->skip_index.keys) +
@@ -552,7 +552,7 @@ uint64_t store_used_bytes(const struct store *store)
 {
     uint64_t live_bytes = store->live_bytes + store->index.live * STORE_RECORD_COST_BYTES;
     uint64_t compacted_bytes = store->record_bytes - live_bytes - store_history_bytes(store);
-    return store_memory_bytes(store) - compacted_bytes;
+    return store_logical_bytes(store) - compacted_bytes;
 }
 
 /* ---- digests ---- */

@@ -169,8 +169,8 @@ uint64_t store_key_count(const struct store *store);
 uint64_t store_put_count(const struct store *store);
 uint64_t store_delete_count(const struct store *store);
 /* Returns an estimate of the memory that the store has allocated. O(1). */
-uint64_t store_memory_bytes(const struct store *store);
-/* Returns store_memory_bytes minus compacted data that hasn't been freed yet. O(1). */
+uint64_t store_logical_bytes(const struct store *store);
+/* Returns store_logical_bytes minus compacted data that hasn't been freed yet. O(1). */
 uint64_t store_used_bytes(const struct store *store);
 
 /* ---- digests ---- */

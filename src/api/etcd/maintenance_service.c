@@ -85,7 +85,7 @@ static enum api_wait status_begin(struct etcd_call *call)
     Etcdserverpb__DowngradeInfo no_downgrade = ETCDSERVERPB__DOWNGRADE_INFO__INIT;
     Etcdserverpb__StatusResponse response = ETCDSERVERPB__STATUS_RESPONSE__INIT;
     response.version = (char *)ETCD_VERSION;
-    response.dbsize = has_data ? (int64_t)store_memory_bytes(store) : 0;
+    response.dbsize = has_data ? (int64_t)store_logical_bytes(store) : 0;
     response.leader = log->raft.leader;
     response.raftindex = log->raft.commit;
     response.raftterm = log->raft.term;

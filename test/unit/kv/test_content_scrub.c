@@ -307,8 +307,8 @@ static void test_when_members_free_makes_no_difference(void **state)
     harness_run(harness, 3 * HARNESS_HEARTBEAT);
     /* Confirms that the blocked member still holds dead records that the others have freed. */
     assert_true(store_compacted_revision(kv_store(harness->members[leader].kv)) > compacted);
-    assert_true(store_memory_bytes(kv_store(harness->members[slow].kv)) >
-                store_memory_bytes(kv_store(harness->members[leader].kv)) + 10000);
+    assert_true(store_logical_bytes(kv_store(harness->members[slow].kv)) >
+                store_logical_bytes(kv_store(harness->members[leader].kv)) + 10000);
     while (!harness_snapshot_step(harness, slow)) {}
     for (member_id id = 1; id <= 3; id++) assert_false(diverged(harness, id));
     harness_check_end(harness);

@@ -37,7 +37,7 @@ static void test_lost_when_it_keeps_too_much(void **state)
     struct kv_view view;
     kv_view_open(kv, revision, &view);
     const struct store_record *first = value_at(store, 0, revision);
-    uint64_t before = store_memory_bytes(store), rounds = 0;
+    uint64_t before = store_logical_bytes(store), rounds = 0;
     while (kv_view_store(kv, &view) != NULL) {
         assert_ptr_equal(kv_view_store(kv, &view), store);
         if (store_compacted_revision(store) <= revision) assert_ptr_equal(value_at(store, 0, revision), first);
@@ -47,13 +47,13 @@ static void test_lost_when_it_keeps_too_much(void **state)
         rounds++;
     }
     assert_true(store_compacted_revision(store) > revision);
-    uint64_t kept = store_memory_bytes(store) - before;
+    uint64_t kept = store_logical_bytes(store) - before;
     assert_in_range(kept, KV_VIEW_BYTES_MAX, KV_VIEW_BYTES_MAX + 3 * KEYS * VALUE_BYTES);
     assert_in_range(rounds, KV_VIEW_BYTES_MAX / (KEYS * VALUE_BYTES), 30);
     /* Closing the view frees the records that it kept, without another compaction. */
     kv_view_close(kv, &view);
     harness_run(harness, HARNESS_HEARTBEAT);
-    assert_true(store_memory_bytes(store) < before + 2 * KEYS * VALUE_BYTES);
+    assert_true(store_logical_bytes(store) < before + 2 * KEYS * VALUE_BYTES);
     requests_end(harness);
 }
 

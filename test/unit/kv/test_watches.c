@@ -118,11 +118,11 @@ static void test_compacted_before_delivery(void **state)
     }
     harness_command(harness, leader, command_compact(store_current_revision(store)));
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
-    assert_true(store_memory_bytes(store) > 99 * sizeof value);
+    assert_true(store_logical_bytes(store) > 99 * sizeof value);
     pump(harness, leader);
     assert_int_equal(delivered, store_current_revision(store));
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
-    assert_true(store_memory_bytes(store) < 10 * sizeof value);
+    assert_true(store_logical_bytes(store) < 10 * sizeof value);
     end(harness, leader);
 }
 

@@ -366,7 +366,7 @@ static void check_history_bytes(const struct model *model, const struct store *s
     store_revision cut = store_revision_within_budget(store, wanted);
     assert_true(cut >= compacted && history_bytes(model, cut) <= wanted);
     assert_true(cut == compacted || history_bytes(model, cut - 1) > wanted);
-    assert_in_range(store_used_bytes(store), store_live_bytes(store) + total, store_memory_bytes(store));
+    assert_in_range(store_used_bytes(store), store_live_bytes(store) + total, store_logical_bytes(store));
 }
 
 void model_check(const struct model *model, const struct store *store, struct random *random, bool thorough)

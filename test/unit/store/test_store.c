@@ -553,7 +553,7 @@ static void a_rolling_history_stays_small(void **state)
         while (store_compact_step(store, 50)) continue;
         store_verify(store);
         assert_int_equal(store_history_bytes(store), 100 * record_bytes("k", "v"));
-        assert_true(store_memory_bytes(store) < 20000);
+        assert_true(store_logical_bytes(store) < 20000);
     }
     uint64_t position = 0;
     const struct store_record *records[200];
@@ -613,7 +613,7 @@ static void compaction_gives_memory_back(void **state)
 {
     (void)state;
     struct store *store = store_with_numbers(5000);
-    uint64_t before = store_memory_bytes(store);
+    uint64_t before = store_logical_bytes(store);
     for (int round = 0; round < 3; round++) {
         store_begin(store);
         struct buffer key = {.data = NULL};
@@ -625,28 +625,28 @@ static void compaction_gives_memory_back(void **state)
         buffer_free(&key);
         store_end(store);
     }
-    assert_true(store_memory_bytes(store) > 3 * before);
+    assert_true(store_logical_bytes(store) > 3 * before);
     assert_int_equal(store_compact(store, store_current_revision(store)), ERR_OK);
     size_t steps = 1;
     while (store_compact_step(store, 100)) steps++;
     assert_int_equal(steps, 200); /* 20000 changes, 100 at a time */
     /* The array of history blocks has grown, and the skip index may randomly be larger. The slots of the last revision
        stay. */
-    assert_in_range(store_memory_bytes(store), before / 2, before + 8192);
+    assert_in_range(store_logical_bytes(store), before / 2, before + 8192);
     store_begin(store);
     store_delete_range(store, TEXT(""), TEXT(""));
     store_end(store);
     assert_int_equal(store_compact(store, store_current_revision(store)), ERR_OK);
     while (store_compact_step(store, 999)) store_verify(store);
     /* The tombstones stay for watchers of this revision, but the deleted versions are freed. */
-    uint64_t tombstones = store_memory_bytes(store);
+    uint64_t tombstones = store_logical_bytes(store);
     assert_true(tombstones < before);
     store_begin(store);
     store_put(store, TEXT("k"), TEXT("v"), 0, NULL);
     store_end(store);
     assert_int_equal(store_compact(store, store_current_revision(store)), ERR_OK);
     while (store_compact_step(store, 999)) store_verify(store);
-    assert_true(store_memory_bytes(store) < 10000);
+    assert_true(store_logical_bytes(store) < 10000);
     store_free(store);
 }
 
@@ -663,20 +663,20 @@ static void pins_hold_compaction_up(void **state)
         for (int j = 0; j < i; j++) assert_int_not_equal(more[i], more[j]);
     }
     assert_int_equal(store_compact(store, 9), ERR_OK);
-    uint64_t full = store_memory_bytes(store);
+    uint64_t full = store_logical_bytes(store);
     uint64_t version = STORE_RECORD_COST_BYTES + 2;
     assert_false(store_compact_step(store, 100)); /* frees slots 2 and 3, with the version of revision 2 */
-    assert_int_equal(store_memory_bytes(store), full - version);
+    assert_int_equal(store_logical_bytes(store), full - version);
     store_unpin(store, at3);
     assert_false(store_compact_step(store, 100));
-    assert_int_equal(store_memory_bytes(store), full - 3 * version);
+    assert_int_equal(store_logical_bytes(store), full - 3 * version);
     store_verify(store);
     /* The free handle is reused. */
     assert_int_equal(store_pin(store, 9), at3);
     store_unpin(store, at3);
     for (int i = 0; i < 20; i++) store_unpin(store, more[i]);
     assert_false(store_compact_step(store, 100));
-    assert_int_equal(store_memory_bytes(store), full - 3 * version);
+    assert_int_equal(store_logical_bytes(store), full - 3 * version);
 
     const struct store_record *records[2];
     struct store_cursor cursor;
@@ -687,7 +687,7 @@ static void pins_hold_compaction_up(void **state)
     store_unpin(store, at5);
     assert_true(store_compact_step(store, 1));
     assert_false(store_compact_step(store, 100));
-    assert_int_equal(store_memory_bytes(store), full - 7 * version);
+    assert_int_equal(store_logical_bytes(store), full - 7 * version);
     store_free(store);
 }
 
@@ -697,7 +697,7 @@ static void tombstones_are_freed_in_order(void **state)
 {
     (void)state;
     struct store *store = store_new();
-    uint64_t empty = store_memory_bytes(store);
+    uint64_t empty = store_logical_bytes(store);
     put(store, "a", "1");   /* 2 */
     put(store, "b", "1");   /* 3 */
     delete_key(store, "a"); /* 4 */
@@ -710,7 +710,7 @@ static void tombstones_are_freed_in_order(void **state)
     assert_int_equal(store_key_count(store), 1);
     delete_key(store, "b"); /* 7 */
     compact_all(store, 7);
-    assert_in_range(store_memory_bytes(store), empty, empty + 2500); /* one block of history remains */
+    assert_in_range(store_logical_bytes(store), empty, empty + 2500); /* one block of history remains */
     assert_int_equal(put(store, "a", "3"), 8);
     assert_value(store, "a", 8, "3");
     assert_value(store, "a", 7, NULL);
@@ -877,7 +877,7 @@ static void many_keys_are_deleted_without_visiting_each(void **state)
     assert_int_equal(store_live_bytes(store), 200 * strlen("k00000value"));
     uint64_t history_bytes = store_history_bytes(store);
     assert_int_equal(history_bytes, (MANY - 200) * (record_bytes("k00000", "value") + record_bytes("k00000", "")));
-    uint64_t memory_bytes = store_memory_bytes(store);
+    uint64_t memory_bytes = store_logical_bytes(store);
     /* The same holds in the middle of the history, where only the sizes of blocks are known. */
     assert_int_equal(store_revision_within_budget(store, history_bytes / 2), deleted_at);
     assert_int_equal(store_revision_within_budget(store, 0), deleted_at);
@@ -903,7 +903,8 @@ static void many_keys_are_deleted_without_visiting_each(void **state)
     }
     assert_int_equal(seen, MANY - 200);
     store_verify(store);
-    assert_in_range(store_memory_bytes(store), memory_bytes, memory_bytes + 100000); /* only the skip index has grown */
+    assert_in_range(store_logical_bytes(store), memory_bytes,
+                    memory_bytes + 100000); /* only the skip index has grown */
     compact_all_in_large_steps(store);
     assert_int_equal(store_key_count(store), 201);
     assert_int_equal(store_history_bytes(store), 0);
@@ -928,7 +929,7 @@ static void operations_directly_after_a_bulk_deletion(void **state)
             for (int i = 0; i < 50; i++) store_compact_step(store, 50);
             store_verify(store);
             compact_all_in_large_steps(store);
-            assert_int_equal(store_memory_bytes(store) < 13000 * 250, true);
+            assert_int_equal(store_logical_bytes(store) < 13000 * 250, true);
         }
         if (next == 3) {
             /* The keys are detached from their lease at once. */

@@ -223,7 +223,7 @@ static void the_memory_of_sets_is_counted(void **state)
         put(with, key, "", 1);
         put(without, key, "", 0);
     }
-    uint64_t more = store_memory_bytes(with) - store_memory_bytes(without);
+    uint64_t more = store_logical_bytes(with) - store_logical_bytes(without);
     assert_in_range(more, 1000 * sizeof(void *), 4000 * sizeof(void *));
     /* The other store gets the same tombstones, so that the stores differ only in the set. */
     assert_int_equal(store_lease_revoke(with, 1, NULL), ERR_OK);
@@ -232,7 +232,7 @@ static void the_memory_of_sets_is_counted(void **state)
     store_delete_range(without, TEXT(""), TEXT(""));
     store_end(without);
     store_verify(without); /* looks up each key, so all needed memory is allocated */
-    assert_int_equal(store_memory_bytes(with), store_memory_bytes(without));
+    assert_int_equal(store_logical_bytes(with), store_logical_bytes(without));
     store_free(with);
     store_free(without);
 }

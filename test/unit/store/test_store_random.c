@@ -197,11 +197,11 @@ static void wind_up(struct run *run)
     while (store_compact_step(run->store, 7)) continue;
     model_check(model, run->store, &run->random, true);
     struct store *fresh = store_new();
-    uint64_t fixed = store_memory_bytes(fresh);
+    uint64_t fixed = store_logical_bytes(fresh);
     store_free(fresh);
     uint64_t live = store_live_bytes(run->store) + store_key_count(run->store) * STORE_RECORD_COST_BYTES;
     /* In addition to the live records: one or two leaves more than in an empty store, and one block of history. */
-    assert_in_range(store_memory_bytes(run->store), live, live + fixed + 16384);
+    assert_in_range(store_logical_bytes(run->store), live, live + fixed + 16384);
 }
 
 static void run_seed(uint64_t seed, uint32_t key_count, unsigned steps)

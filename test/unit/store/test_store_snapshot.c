@@ -208,7 +208,7 @@ static void a_long_chain_spans_several_chunks(void **state)
     /* The pin is gone, so versions that only the snapshot needed can be freed. */
     while (store_compact_step(store, 100)) continue;
     store_verify(store);
-    assert_true(store_memory_bytes(store) < 50000);
+    assert_true(store_logical_bytes(store) < 50000);
     buffer_free(&slice);
     store_free(loaded);
     store_free(store);
@@ -226,10 +226,10 @@ static void giving_up_early_unpins(void **state)
     assert_false(writer.done);
     assert_int_equal(store_compact(store, 10), ERR_OK);
     while (store_compact_step(store, 1)) continue;
-    uint64_t pinned = store_memory_bytes(store);
+    uint64_t pinned = store_logical_bytes(store);
     store_snapshot_end(store, &writer);
     while (store_compact_step(store, 1)) continue;
-    assert_true(store_memory_bytes(store) < pinned - 8 * STORE_RECORD_COST_BYTES);
+    assert_true(store_logical_bytes(store) < pinned - 8 * STORE_RECORD_COST_BYTES);
     store_verify(store);
     buffer_free(&out);
     store_free(store);

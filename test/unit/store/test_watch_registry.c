@@ -373,9 +373,9 @@ static void no_live_event_is_lost_to_a_compaction(void **state)
     expect(ahead, "+a=3@5 +a=4(3)@6");
     expect_nothing();
     /* Now the versions can be freed. */
-    uint64_t before = store_memory_bytes(store);
+    uint64_t before = store_logical_bytes(store);
     while (store_compact_step(store, 10)) continue;
-    assert_true(store_memory_bytes(store) < before);
+    assert_true(store_logical_bytes(store) < before);
     watch_remove(registry, watcher);
     watch_remove(registry, ahead);
 }

@@ -20,7 +20,7 @@ subdir('cli')
 # The sources of each library, its third-party dependencies, and the libraries of ours that it may use. test/unit/layers checks that.
 libraries = {
     'base': [base_sources, base_dependencies, []],
-    'store': [store_sources, [], ['base']],
+    'store': [store_sources, [lz4], ['base']],
     'codec': [codec_sources, codec_dependencies, ['base']],
     'http': [http_sources, http_dependencies, ['codec', 'base']],
     'replog': [replog_sources, replog_dependencies, ['base']],

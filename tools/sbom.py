@@ -30,6 +30,7 @@ PACKAGES = {
     "libgcc": (r"libgcc(_eh)?\.a|crt(begin|end)S\.o", "GPL-3.0-or-later WITH GCC-exception-3.1"),
     "libisal": (r"libisal\.a", "BSD-3-Clause"),
     "libjansson-dev": (r"libjansson\.a", "MIT"),
+    "liblz4-dev": (r"liblz4\.a", "BSD-2-Clause"),
     "libnghttp2-dev": (r"libnghttp2\.a", "MIT"),
     "libprotobuf-c-dev": (r"libprotobuf-c\.a", "BSD-2-Clause"),
     "libssl-dev": (r"lib(ssl|crypto)\.a", "Apache-2.0"),

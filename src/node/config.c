@@ -156,6 +156,10 @@ const struct setting settings_table[SETTING_COUNT] = {
         "history_bytes", "history-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, MIB, 1024 * GIB, NULL,
         "Maximum size of the history, which counts toward the quota. The smallest value among the members "
         "applies to the whole cluster. Unless set, capped at a quarter of the process's memory limit."},
+    [SETTING_COMPRESSION] = {
+        "compression", "compression", NULL, NULL, SETTING_IS_CHOICE, "lz4", 0, 0, "lz4|off",
+        "How this node compresses large values in memory and on disk. Clients see no difference, and the "
+        "members of a cluster may differ. A node reads compressed files even if this is off."},
     [SETTING_COMPACTION_MODE] = {
         "auto_compaction_mode", "auto-compaction-mode", NULL, NULL, SETTING_IS_CHOICE, "periodic", 0, 0, "periodic|revision",
         "Whether auto_compaction_retention is a duration (periodic) or a number of revisions."},

@@ -74,6 +74,7 @@ void member_config_defaults(struct member_config *config)
         .segment_bytes = 16ull * 1024 * 1024,
         .snapshot_log_bytes_min = 64ull * 1024 * 1024,
         .snapshot_state_percent = 50,
+        .compresses = true,
         .cache_bytes_max = 8ull * 1024 * 1024,
         .log_tail_bytes = 64ull * 1024 * 1024,
         .witness_log_bytes_max = 64ull * 1024 * 1024,

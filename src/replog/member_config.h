@@ -37,6 +37,7 @@ struct member_config {
     uint64_t segment_bytes; /* the size of a full WAL segment; the first segments are smaller */
     uint64_t snapshot_log_bytes_min;
     uint32_t snapshot_state_percent;
+    bool compresses; /* compress what this member stores; compressed data is read in either case */
     uint64_t cache_bytes_max;
     uint64_t log_tail_bytes;        /* how much WAL from before the latest snapshot is kept for lagging peers */
     uint64_t witness_log_bytes_max; /* a witness with a larger WAL requests a snapshot */

@@ -76,7 +76,7 @@ protobuf_c = dependency('libprotobuf-c')
 libcrypt = dependency('libcrypt')
 nghttp2 = dependency('libnghttp2', version: '>=1.52')
 jansson = dependency('jansson', version: '>=2.14')
-lz4 = dependency('liblz4', version: '>=1.9')
+lz4 = dependency('liblz4', version: '>=1.9.4')
 zstd = dependency('libzstd')
 expat = compiler.find_library('expat', has_headers: 'expat.h') # its pkg-config file would make -lm static
 libcurl = dependency('libcurl', version: '>=7.87')

@@ -23,7 +23,7 @@ libexpat1-dev        expat-devel         expat-dev           pkg-config expat
 libfuse3-dev         fuse3-devel         fuse3-dev           pkg-config fuse3
 libisal-dev          isa-l-devel         isa-l-dev           pkg-config libisal >= 2.30
 libjansson-dev       jansson-devel       jansson-dev         pkg-config jansson >= 2.14
-liblz4-dev           lz4-devel           lz4-dev             pkg-config liblz4 >= 1.9
+liblz4-dev           lz4-devel           lz4-dev             pkg-config liblz4 >= 1.9.4
 libnghttp2-dev       libnghttp2-devel    nghttp2-dev         pkg-config libnghttp2 >= 1.52
 libprotobuf-c-dev    protobuf-c-devel    protobuf-c-dev      pkg-config libprotobuf-c
 libssl-dev           openssl-devel       openssl-dev         pkg-config openssl >= 3.0

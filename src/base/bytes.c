@@ -36,6 +36,25 @@ int bytes_compare(struct bytes a, struct bytes b)
     return (a.size > b.size) - (a.size < b.size);
 }
 
+/* 128 random bytes have 101 distinct values on average, with a standard deviation below 4. Text, JSON and base64 have
+   fewer than 70. */
+#define RANDOMNESS_SAMPLES 128u
+#define RANDOMNESS_DISTINCT_MIN 80
+
+bool bytes_look_random(struct bytes bytes)
+{
+    uint64_t seen[4] = {0};
+    size_t stride = bytes.size / RANDOMNESS_SAMPLES;
+    for (size_t i = 0; stride > 0 && i < RANDOMNESS_SAMPLES; i++) {
+        uint8_t byte = bytes.data[i * stride];
+        seen[byte / 64] |= 1ull << (byte % 64);
+    }
+
+    int distinct = 0;
+    for (size_t i = 0; i < 4; i++) distinct += __builtin_popcountll(seen[i]);
+    return distinct >= RANDOMNESS_DISTINCT_MIN;
+}
+
 uint64_t bytes_hash(struct bytes bytes, uint64_t seed)
 {
     uint64_t hash = seed ^ bytes.size;

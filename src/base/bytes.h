@@ -41,6 +41,10 @@ int bytes_compare(struct bytes a, struct bytes b);
    hashes are never written to disk or sent over the network. */
 uint64_t bytes_hash(struct bytes bytes, uint64_t seed);
 
+/* Returns true if the bytes are probably encrypted or compressed, so that compressing them would be wasted time. Looks
+   at only 128 bytes, and returns false for a shorter string. */
+bool bytes_look_random(struct bytes bytes);
+
 static inline uint16_t get_u16(const uint8_t *p)
 {
     uint16_t v;

@@ -26,11 +26,16 @@ struct exported_version {
     store_revision revision;
     uint32_t sub_revision;
     uint32_t item_bytes, key_bytes;
-    uint32_t checksum; /* CRC-32C of the item and its key, to verify them when they are reread */
+    uint32_t checksum; /* CRC-32C of the item, its key and its base, to verify them when they are reread */
     uint64_t item_at, key_at;
     uint64_t message_bytes; /* the encoded size of the version as an mvccpb.KeyValue */
     bool is_deletion;
+    /* The base of a compressed value, if an earlier item of the chunk contains it. Otherwise these are 0. */
+    uint8_t base_slot;
+    uint16_t base_bytes;
+    uint64_t base_at;
 };
+_Static_assert(VALUE_BASE_BYTES_MAX <= UINT16_MAX, "the size of a base must fit into base_bytes");
 
 enum export_phase { READ, SORT_LEASES, SORT_VERSIONS, MEASURE, WRITE, DONE };
 
@@ -134,12 +139,16 @@ static Mvccpb__KeyValue export_key_value(const struct snapshot_item *item, struc
 
 static bool export_index_keys(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk)
 {
-    struct reader reader = reader_of(chunk->payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, chunk->payload);
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) {
         struct exported_version *version = arena_alloc(&writer->arena, sizeof *version);
         const struct exported_version *key = writer->last_key;
-        if (item.same_key && key == NULL) return false;
+        if (item.same_key && key == NULL) {
+            reader.input.failed = true;
+            break;
+        }
         uint64_t payload_at = chunk->offset + SNAPSHOT_CHUNK_HEADER_BYTES;
         *version = (struct exported_version){
             .revision = item.mod_revision,
@@ -159,11 +168,18 @@ static bool export_index_keys(struct etcd_db_writer *writer, const struct snapsh
         }
         uint32_t checksum = crc32c(0, item.bytes.data, item.bytes.size);
         version->checksum = crc32c(checksum, writer->key.data, writer->key.size);
+        if (item.base_slot > 0 && !item.contains_base) {
+            struct bytes base = item.compressed.base;
+            version->base_slot = item.base_slot;
+            version->base_bytes = (uint16_t)base.size;
+            version->base_at = payload_at + (uint64_t)(base.data - chunk->payload.data);
+            version->checksum = crc32c(version->checksum, base.data, base.size);
+        }
         Mvccpb__KeyValue message = export_key_value(&item, buffer_bytes(&writer->key));
         version->message_bytes = protobuf_c_message_get_packed_size(&message.base);
         append_pointer(&writer->versions, version);
     }
-    return !reader.failed;
+    return snapshot_item_reader_close(&reader);
 }
 
 static enum error export_read_chunk(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk, char *text)
@@ -423,17 +439,27 @@ static enum error export_version(struct etcd_db_writer *writer, const struct exp
     buffer_clear(&writer->item);
     enum error error = export_read_range(writer, disk, file, version->item_at, version->item_bytes);
     if (error == ERR_OK) error = export_read_range(writer, disk, file, version->key_at, version->key_bytes);
+    if (error == ERR_OK && version->base_bytes > 0)
+        error = export_read_range(writer, disk, file, version->base_at, version->base_bytes);
     if (error != ERR_OK) return error;
-    struct reader reader = reader_of(bytes_of(writer->item.data, version->item_bytes));
+    if (writer->item.size != (size_t)version->item_bytes + version->key_bytes + version->base_bytes ||
+        crc32c(0, writer->item.data, writer->item.size) != version->checksum) {
+        return export_set_corrupt(writer, version->item_at, "the file has changed since it was verified", text);
+    }
+
+    struct bytes version_key = bytes_of(writer->item.data + version->item_bytes, version->key_bytes);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, bytes_of(writer->item.data, version->item_bytes));
+    if (version->base_bytes > 0)
+        reader.bases[version->base_slot] = bytes_of(version_key.data + version_key.size, version->base_bytes);
     struct snapshot_item item;
-    bool same = writer->item.size == (size_t)version->item_bytes + version->key_bytes &&
-                crc32c(0, writer->item.data, writer->item.size) == version->checksum &&
-                snapshot_item_next(&reader, &item);
-    if (!same) return export_set_corrupt(writer, version->item_at, "the file has changed since it was verified", text);
-    Mvccpb__KeyValue message =
-        export_key_value(&item, bytes_of(writer->item.data + version->item_bytes, version->key_bytes));
-    protobuf_c_message_pack(&message.base, at);
-    return ERR_OK;
+    bool is_valid = snapshot_item_next(&reader, &item);
+    if (is_valid) {
+        Mvccpb__KeyValue message = export_key_value(&item, version_key);
+        protobuf_c_message_pack(&message.base, at);
+    }
+    snapshot_item_reader_close(&reader);
+    return is_valid ? ERR_OK : export_set_corrupt(writer, version->item_at, "invalid item", text);
 }
 
 /* Writes the next batch of key versions to the bbolt bucket "key". Buckets must be written in name order, so the first

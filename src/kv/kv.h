@@ -29,6 +29,7 @@
 struct kv_config {
     uint64_t snapshot_step_bytes;     /* approximate bytes written per snapshot step; 0 for the default */
     uint64_t quota_bytes;             /* see quota.h; 0 for no limit */
+    bool compresses;                  /* see store_set_compression */
     time_ns history_age;              /* the leader compacts history older than this (retention.h); 0 if unset */
     store_revision history_revisions; /* the leader keeps only this many revisions; 0 if unset */
     /* The limits of the content scrub. They must be the same on all members. Loading a snapshot replaces them with the

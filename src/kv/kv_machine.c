@@ -25,6 +25,7 @@ static void kv_attach(void *machine, struct replog *replog)
     kv->time = replog_current(replog);
     kv->replog_config = replog_settings(replog);
     kv->store = store_new_seeded(kv_hash_seed(kv));
+    store_set_compression(kv->store, kv->config.compresses);
     kv->watch_registry = watch_registry_new(kv->store, kv_hash_seed(kv));
     replog_set_machine_number(replog, KV_HISTORY_BYTES_BUDGET);
 }

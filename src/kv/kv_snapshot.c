@@ -106,6 +106,7 @@ void kv_load_begin(void *machine, const struct snapshot_header *header)
     kv->load_alarms = (struct alarms){.count = 0};
     memset(&kv->load_backups, 0, sizeof kv->load_backups);
     kv->load_store = store_new_seeded(kv_hash_seed(kv));
+    store_set_compression(kv->load_store, kv->config.compresses);
     kv->loader = store_loader_new(kv->load_store, header->position, header->floor);
 }
 

@@ -115,6 +115,7 @@ enum setting_id {
 
 /* The values of the SETTING_IS_CHOICE settings, in the order of their `choices` strings. */
 enum cluster_mode { CLUSTER_MODE_STATIC, CLUSTER_MODE_CLUSTER_FILE, CLUSTER_MODE_K8S };
+enum compression { COMPRESSION_LZ4, COMPRESSION_OFF };
 enum compaction_mode { COMPACTION_MODE_PERIODIC, COMPACTION_MODE_REVISION };
 
 enum setting_kind {

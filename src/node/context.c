@@ -109,7 +109,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->connections_max = (uint32_t)config_number(config, SETTING_MAX_CONNECTIONS);
     out->quota_bytes = config_number(config, SETTING_QUOTA);
     out->member.memory_budget = config_number(config, SETTING_HISTORY);
-    out->member.compresses = strcmp(config_text(config, SETTING_COMPRESSION), "off") != 0;
+    out->member.compresses = config_number(config, SETTING_COMPRESSION) != COMPRESSION_OFF;
     uint64_t retention = config_number(config, SETTING_COMPACTION_RETENTION);
     if (config_number(config, SETTING_COMPACTION_MODE) == COMPACTION_MODE_REVISION) {
         out->history_revisions = (store_revision)retention;

@@ -538,6 +538,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .wall_clock_start = loop_wall_clock(ports->loop)};
     struct kv_config kv = {.snapshot_step_bytes = config->snapshot_step_bytes,
                            .quota_bytes = config->quota_bytes,
+                           .compresses = config->member.compresses,
                            .history_age = config->history_age,
                            .history_revisions = config->history_revisions,
                            .content_scrub = config->content_scrub};

@@ -735,6 +735,12 @@ struct store_record *index_path_record(const struct index *index, struct index_p
     return path->leaf->records[0];
 }
 
+struct store_record *index_path_neighbor(const struct index_path *path, int distance)
+{
+    int slot = (int)path->slot + distance;
+    return slot >= 0 && slot < path->leaf->count ? path->leaf->records[slot] : NULL;
+}
+
 void index_path_next(struct index_path *path)
 {
     path->slot++;

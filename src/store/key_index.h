@@ -102,6 +102,9 @@ void index_prefetch(const struct index *index, const struct bytes *keys, unsigne
 void index_seek(const struct index *index, struct bytes key, struct index_path *path);
 /* Returns the record at the path, or NULL at the end. */
 struct store_record *index_path_record(const struct index *index, struct index_path *path);
+/* Returns the record `distance` slots after the path, or before it if `distance` is negative. Returns NULL if that slot
+   isn't in the path's leaf. The path must come from index_seek. */
+struct store_record *index_path_neighbor(const struct index_path *path, int distance);
 /* Moves to the next slot. Call it only after index_path_record has returned a record. */
 void index_path_next(struct index_path *path);
 /* Advances to the first live record at or after the path, and returns it. Returns NULL and invalidates the path if

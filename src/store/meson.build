@@ -12,6 +12,7 @@ store_sources = files(
     'treap.c',
     'txn_cost.c',
     'txn_evaluation.c',
+    'value_compression.c',
     'watch_cursor.c',
     'watch_registry.c',
     'watched_ranges.c',

@@ -85,7 +85,7 @@ static int range_compare_by(enum range_target target, const struct store_record 
     case RANGE_BY_MOD:
         return compare_field_values(a->mod_revision, b->mod_revision);
     case RANGE_BY_VALUE:
-        return bytes_compare(store_record_value(a), store_record_value(b));
+        return store_record_compare_values(a, b);
     case RANGE_BY_KEY:
         break;
     }

@@ -14,6 +14,8 @@
 #define CURSOR_KEYS_PER_RECORD 8u
 /* The cost of lazily deleting a leaf, in key visits (base/work.h). */
 #define LEAF_DELETION_VISITS 8u
+/* A new value is compressed against at most this many different bases, before it becomes a base itself. */
+#define BASES_TRIED_MAX 3u
 
 /* ---- records ---- */
 
@@ -26,13 +28,64 @@ static struct store_record *record_alloc_charged(struct bytes key, struct bytes 
     return store_record_alloc(key, value, numbers);
 }
 
-struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
-                                      const struct store_record_numbers *numbers)
+struct value_base *store_candidate_base(struct bytes key, const struct store_record *record)
 {
-    struct store_record *record = record_alloc_charged(key, value, numbers);
+    if (record != NULL && store_record_is_tombstone(record)) record = store_record_previous(record);
+    if (record == NULL) return NULL;
+    return bytes_equal(value_base_scope(key), value_base_scope(store_record_key(record))) ? store_record_base(record)
+                                                                                          : NULL;
+}
+
+/* Returns the first base that the value fits, with the result in `block`. Otherwise returns a new base, and leaves
+   `block` empty. */
+static struct value_base *choose_base(struct bytes key, struct bytes value, const struct store_record *const *similar,
+                                      size_t similar_count, struct buffer *block)
+{
+    const struct value_base *tried[BASES_TRIED_MAX];
+    size_t tried_count = 0;
+    for (size_t i = 0; i < similar_count && tried_count < BASES_TRIED_MAX; i++) {
+        struct value_base *base = store_candidate_base(key, similar[i]);
+        bool is_new = base != NULL;
+        for (size_t j = 0; j < tried_count; j++) is_new = is_new && tried[j] != base;
+        if (!is_new) continue;
+        if (value_compress(value, base, block)) return base;
+        tried[tried_count++] = base;
+    }
+    return value_base_new(value);
+}
+
+static uint64_t base_memory_bytes(const struct value_base *base)
+{
+    return sizeof *base + base->size;
+}
+
+struct store_record *store_adopt_record(struct store *store, struct store_record *record)
+{
     store->record_bytes += store_record_bytes(record);
     store->record_count++;
+    if (!record->is_compressed) return record;
+
+    struct value_base *base = store_record_base(record);
+    store->compressed_value_bytes += record->value_bytes;
+    store->compressed_memory_bytes += store_record_stored_value_bytes(record);
+    if (base != NULL && base->stored_count++ == 0) store->compressed_memory_bytes += base_memory_bytes(base);
     return record;
+}
+
+struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
+                                      const struct store_record_numbers *numbers,
+                                      const struct store_record *const *similar, size_t similar_count)
+{
+    struct store_record *record = NULL;
+    if (store->compresses && value_may_compress(value)) {
+        struct buffer block = {0};
+        struct value_base *base = NULL;
+        if (value.size <= VALUE_BASE_BYTES_MAX) base = choose_base(key, value, similar, similar_count, &block);
+        if (base != NULL || value_compress(value, NULL, &block))
+            record = store_record_alloc_compressed(key, (uint32_t)value.size, base, buffer_bytes(&block), numbers);
+        buffer_free(&block);
+    }
+    return store_adopt_record(store, record != NULL ? record : record_alloc_charged(key, value, numbers));
 }
 
 /* Drops the store's reference. The record must already be unlinked from its version chain. */
@@ -41,6 +94,12 @@ static void record_drop(struct store *store, struct store_record *record)
     CHECK(!store_record_previous(record));
     store->record_bytes -= store_record_bytes(record);
     store->record_count--;
+    if (record->is_compressed) {
+        struct value_base *base = store_record_base(record);
+        store->compressed_value_bytes -= record->value_bytes;
+        store->compressed_memory_bytes -= store_record_stored_value_bytes(record);
+        if (base != NULL && --base->stored_count == 0) store->compressed_memory_bytes -= base_memory_bytes(base);
+    }
     store_record_unref(record);
 }
 
@@ -86,7 +145,13 @@ struct store *store_new_seeded(uint64_t seed)
     store->leases.seed = seed;
     store->skip_index.seed = random_mix(seed);
     store->revision = 1;
+    store->compresses = true;
     return store;
+}
+
+void store_set_compression(struct store *store, bool compresses)
+{
+    store->compresses = compresses;
 }
 
 void store_free(struct store *store)
@@ -109,7 +174,7 @@ void store_free(struct store *store)
             record = previous;
         }
     }
-    CHECK(store->record_bytes == 0 && store->record_count == 0);
+    CHECK(store->record_bytes == 0 && store->record_count == 0 && store->compressed_memory_bytes == 0);
     index_free(&store->index);
     skip_index_free(&store->skip_index);
     history_free(&store->history);
@@ -165,7 +230,10 @@ void store_put(struct store *store, struct bytes key, struct bytes value, uint64
     numbers.lease = lease;
     numbers.version = was_live ? store_record_version(newest) + 1 : 1;
     numbers.create_revision = was_live ? store_record_create_revision(newest) : numbers.mod_revision;
-    struct store_record *record = store_record_new(store, key, value, &numbers);
+    int next = path.found ? 1 : 0; /* if the key is new, the path is at the following key */
+    const struct store_record *similar[] = {newest, index_path_neighbor(&path, -1), index_path_neighbor(&path, next),
+                                            index_path_neighbor(&path, -2), index_path_neighbor(&path, next + 1)};
+    struct store_record *record = store_record_new(store, key, value, &numbers, similar, ARRAY_COUNT(similar));
     store_link_newest(store, record, newest);
     if (newest) {
         index_replace(&store->index, &path, record);
@@ -181,7 +249,8 @@ void store_put(struct store *store, struct bytes key, struct bytes value, uint64
 static void store_delete_at(struct store *store, struct index_path *path, struct store_record *newest)
 {
     struct store_record_numbers numbers = store_next_change(store);
-    struct store_record *tombstone = store_record_new(store, store_record_key(newest), bytes_of(NULL, 0), &numbers);
+    struct store_record *tombstone =
+        store_record_new(store, store_record_key(newest), bytes_of(NULL, 0), &numbers, NULL, 0);
     store_link_newest(store, tombstone, newest);
     index_replace(&store->index, path, tombstone);
     lease_table_key_changed(&store->leases, newest, NULL);
@@ -548,6 +617,11 @@ uint64_t store_logical_bytes(const struct store *store)
            lease_table_memory_bytes(&store->leases) + store->pin_capacity * sizeof store->pins[0];
 }
 
+uint64_t store_memory_bytes(const struct store *store)
+{
+    return store_logical_bytes(store) - store->compressed_value_bytes + store->compressed_memory_bytes;
+}
+
 uint64_t store_used_bytes(const struct store *store)
 {
     uint64_t live_bytes = store->live_bytes + store->index.live * STORE_RECORD_COST_BYTES;
@@ -584,7 +658,7 @@ static uint64_t digest_add_record(uint64_t digest, const struct store *store, co
     put_u32(fields + 36, record->value_bytes);
     put_u32(fields + 40, store_record_sub_revision(record));
     uint32_t crc = crc32c(0, fields, sizeof fields);
-    digest = random_mix(digest ^ crc32c(crc, store_record_key(record).data, store_payload_bytes(record)));
+    digest = random_mix(digest ^ store_record_checksum(record, crc));
     return store_record_lease(record) == 0
                ? digest
                : digest_add_lease(digest, lease_table_find(&store->leases, store_record_lease(record)));
@@ -603,7 +677,7 @@ static uint32_t digest_read_batch(const struct store *store, struct index_path *
         index_path_next(path);
     }
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t bytes = min_u64(STORE_RECORD_COST_BYTES + store_payload_bytes(records[i]), DIGEST_PREFETCH_BYTES_MAX);
+        uint64_t bytes = min_u64(store_record_bytes(records[i]), DIGEST_PREFETCH_BYTES_MAX);
         for (uint64_t at = CACHE_LINE_BYTES; at < bytes; at += CACHE_LINE_BYTES) {
             __builtin_prefetch((const uint8_t *)records[i] + at);
         }

@@ -7,6 +7,7 @@
  *
  *     index       a counted B+tree; each leaf slot points to a key's newest record
  *     records     one allocation per version, containing key and value; `previous` links to the next older version
+ *     bases       large values that are similar share one base, and store only their difference (value_compression.h)
  *     history     the records in revision order, from the compacted revision on; used by watchers and compaction
  *     skip index  shortcuts into the long version chains of frequently updated keys
  *
@@ -35,6 +36,9 @@ static inline struct store *store_new(void)
 {
     return store_new_seeded(0);
 }
+/* Chooses whether values are compressed from now on (value_compression.h). A new store compresses. This affects no
+   result, except that of store_memory_bytes, and the encoding of snapshots. */
+void store_set_compression(struct store *store, bool compresses);
 void store_free(struct store *store);
 
 /* ---- writes; a transaction creates one revision if it changes anything ---- */
@@ -168,8 +172,12 @@ uint64_t store_key_count(const struct store *store);
 /* These return the number of puts, and of deleted keys, since the store was created or loaded. For metrics. */
 uint64_t store_put_count(const struct store *store);
 uint64_t store_delete_count(const struct store *store);
-/* Returns an estimate of the memory that the store has allocated. O(1). */
+/* Returns an estimate of the memory that the store would use without compression. This is the size that clients see,
+   and that the quota limits. O(1). */
 uint64_t store_logical_bytes(const struct store *store);
+/* Returns an estimate of the memory that the store has allocated. It depends on the content of values, so clients may
+   only see it rounded (SECURITY.md). O(1). */
+uint64_t store_memory_bytes(const struct store *store);
 /* Returns store_logical_bytes minus compacted data that hasn't been freed yet. O(1). */
 uint64_t store_used_bytes(const struct store *store);
 

@@ -28,14 +28,26 @@ struct store {
     uint64_t live_bytes;   /* keys and values of all live versions */
     uint64_t record_bytes; /* store_record_bytes of all records in the store */
     uint64_t record_count;
+    bool compresses;
+    uint64_t compressed_value_bytes;  /* the uncompressed size of all values that are stored compressed */
+    uint64_t compressed_memory_bytes; /* the memory that these values occupy, with their bases */
     uint64_t put_count, delete_count; /* since the store was created */
     store_revision *pins;             /* indexed by handle; STORE_PIN_NONE if unused */
     uint32_t pin_capacity;
 };
 
-/* Allocates an unlinked record with one reference, and adds it to the store's totals. */
+/* Adds a new, unlinked record to the store's totals, and returns it. The store takes over the caller's reference. */
+struct store_record *store_adopt_record(struct store *store, struct store_record *record);
+
+/* Returns the base of `record` if `key` may share it, and otherwise NULL. `record` may be NULL. A tombstone stands for
+   the version that it deleted. */
+struct value_base *store_candidate_base(struct bytes key, const struct store_record *record);
+
+/* Allocates an unlinked record, and adopts it. If the value is compressed, it uses the base of the first of the
+   `similar` records that fits. Those are borrowed, and each may be NULL. */
 struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
-                                      const struct store_record_numbers *numbers);
+                                      const struct store_record_numbers *numbers,
+                                      const struct store_record *const *similar, size_t similar_count);
 
 /* Returns a key's newest version at or below `revision`, or NULL if there is none. The search starts at `record`, which
    may be NULL, and follows the links to older versions. The revision must be readable. If it is 0 or less, `record`

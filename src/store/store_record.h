@@ -6,7 +6,10 @@
  *
  *     header │ sub revision (1 word) │ origin (2 or 4 words) │ lease (2 words) │ key │ value
  *
- * The *origin* is the pair of version and create revision.
+ * The *origin* is the pair of version and create revision. A compressed record (value_compression.h) has this in place
+ * of the value:
+ *
+ *     address of the base, or NULL │ size of the block (4 bytes) │ block
  *
  * A record is immutable, except for its link to the previous version and its reference count. The count isn't atomic:
  * only the core thread may use it. The store holds one reference. A caller that keeps a record across changes of the
@@ -17,6 +20,7 @@
 
 #include "base/bytes.h"
 #include "base/types.h"
+#include "store/value_compression.h"
 
 #define STORE_KEY_BYTES_MAX 65536u
 
@@ -35,8 +39,9 @@ struct store_record {
     uint64_t previous_address : 47;
     uint64_t key_bytes : 17;
     store_revision mod_revision;
-    uint32_t value_bytes;
-    uint32_t refs : 24;
+    uint32_t value_bytes; /* uncompressed */
+    uint32_t refs : 23;
+    uint32_t is_compressed : 1;
     uint32_t number_words : 3; /* number of 4-byte words before the key */
     uint32_t is_tombstone : 1;
     uint32_t has_sub_revision : 1; /* otherwise the sub revision is 0 */
@@ -55,11 +60,6 @@ struct store_record {
 static inline struct bytes store_record_key(const struct store_record *record)
 {
     return bytes_of(record->tail + 4u * record->number_words, record->key_bytes);
-}
-
-static inline struct bytes store_record_value(const struct store_record *record)
-{
-    return bytes_of(record->tail + 4u * record->number_words + record->key_bytes, record->value_bytes);
 }
 
 static inline bool store_record_is_tombstone(const struct store_record *record)
@@ -123,6 +123,26 @@ static inline bool store_record_is_older(const struct store_record *a, const str
                                               : store_record_sub_revision(a) < store_record_sub_revision(b);
 }
 
+/* ---- the value. These functions abort if a compressed value has been corrupted in memory ---- */
+
+/* Returns the value. A compressed value may be decompressed into `scratch`, which the caller frees. The view is valid
+   until the record is freed, or `scratch` is changed. `scratch` may be NULL if the record isn't compressed. */
+struct bytes store_record_value(const struct store_record *record, struct buffer *scratch);
+/* Writes the value to `out`, which must have space for record->value_bytes. */
+void store_record_copy_value(const struct store_record *record, uint8_t *out);
+/* These compare values like bytes_compare. They take time in proportion to the common prefix, not to the whole value. */
+int store_record_compare_value(const struct store_record *record, struct bytes value);
+int store_record_compare_values(const struct store_record *a, const struct store_record *b);
+/* Continues the CRC-32C `crc` with the key and then the value. */
+uint32_t store_record_checksum(const struct store_record *record, uint32_t crc);
+
+/* Returns the record's base, or NULL if it has none. The base is borrowed from the record. */
+struct value_base *store_record_base(const struct store_record *record);
+/* Requires record->is_compressed. */
+struct compressed_value store_record_compressed_value(const struct store_record *record);
+/* Returns the bytes that the value occupies in the record's allocation. That excludes the base. */
+size_t store_record_stored_value_bytes(const struct store_record *record);
+
 /* ---- allocation and references ---- */
 
 struct store_record_numbers {
@@ -136,9 +156,12 @@ struct store_record_numbers {
 /* Allocates a record with copies of key and value. The caller owns the only reference. */
 struct store_record *store_record_alloc(struct bytes key, struct bytes value,
                                         const struct store_record_numbers *numbers);
+/* Allocates a record for a value of `value_bytes`, with a copy of `block` and a reference to `base`, which may be NULL. */
+struct store_record *store_record_alloc_compressed(struct bytes key, uint32_t value_bytes, struct value_base *base,
+                                                   struct bytes block, const struct store_record_numbers *numbers);
 void store_record_set_previous(struct store_record *record, struct store_record *previous);
 
-/* Takes a reference. The count saturates at 2^24 - 1, after which the record is never freed. */
+/* Takes a reference. The count saturates at 2^23 - 1, after which the record is never freed. */
 struct store_record *store_record_ref(struct store_record *record);
 void store_record_unref(struct store_record *record);
 

@@ -13,12 +13,49 @@
 
 #define FLAG_SAME_KEY 1u
 #define FLAG_DELETION 2u
+#define FLAG_COMPRESSED 4u
 
 #define FIXED_BYTES_MAX (1u + 4u + 4u + 4u * 8u + 4u)
 #define ABSENT_KEY_BYTES 5u
 
-bool snapshot_item_next(struct reader *chunk, struct snapshot_item *out)
+void snapshot_item_reader_open(struct snapshot_item_reader *reader, struct bytes payload)
 {
+    *reader = (struct snapshot_item_reader){.input = reader_of(payload)};
+}
+
+bool snapshot_item_reader_close(struct snapshot_item_reader *reader)
+{
+    buffer_free(&reader->value);
+    return !reader->input.failed;
+}
+
+/* Reads and decompresses a value of `value_bytes`. Returns false if it is malformed. */
+static bool item_read_compressed_value(struct snapshot_item_reader *reader, uint32_t value_bytes,
+                                       struct snapshot_item *out)
+{
+    struct reader *chunk = &reader->input;
+    uint8_t slot = reader_u8(chunk);
+    uint32_t base_bytes = reader_u32(chunk), block_bytes = reader_u32(chunk);
+    if (slot >= SNAPSHOT_BASE_SLOTS || (slot == 0 && base_bytes > 0)) return false;
+    if (base_bytes > 0) reader->bases[slot] = reader_bytes(chunk, base_bytes);
+    if (slot > 0 && reader->bases[slot].size == 0) return false;
+
+    out->is_compressed = true;
+    out->base_slot = slot;
+    out->contains_base = base_bytes > 0;
+    out->compressed = (struct compressed_value){value_bytes, reader->bases[slot], reader_bytes(chunk, block_bytes)};
+    reader->decompressed_bytes += value_bytes;
+    if (chunk->failed || !value_sizes_are_valid(&out->compressed)) return false;
+    if (reader->decompressed_bytes > SNAPSHOT_DECOMPRESSED_BYTES_MAX) return false;
+
+    buffer_reserve(&reader->value, value_bytes);
+    out->value = bytes_of(reader->value.data, value_bytes);
+    return value_decompress(&out->compressed, reader->value.data, value_bytes);
+}
+
+bool snapshot_item_next(struct snapshot_item_reader *reader, struct snapshot_item *out)
+{
+    struct reader *chunk = &reader->input;
     if (chunk->failed || reader_left(chunk) == 0) return false;
     const uint8_t *begin = chunk->at;
     uint8_t flags = reader_u8(chunk);
@@ -33,25 +70,31 @@ bool snapshot_item_next(struct reader *chunk, struct snapshot_item *out)
     }
     out->sub_revision = reader_u32(chunk);
     out->key = reader_bytes(chunk, key_bytes);
-    out->value = reader_bytes(chunk, value_bytes);
     /* Version 0 denotes a tombstone in the store, so it is invalid in a put. */
-    bool valid = (flags & ~(FLAG_SAME_KEY | FLAG_DELETION)) == 0 && (out->is_deletion || out->version != 0);
+    bool valid =
+        (flags & ~(FLAG_SAME_KEY | FLAG_DELETION | FLAG_COMPRESSED)) == 0 && (out->is_deletion || out->version != 0);
+    if (flags & FLAG_COMPRESSED) {
+        valid = valid && item_read_compressed_value(reader, value_bytes, out);
+    } else {
+        out->value = reader_bytes(chunk, value_bytes);
+    }
     chunk->failed = chunk->failed || !valid;
     out->bytes = bytes_of(begin, (size_t)(chunk->at - begin));
     return !chunk->failed;
 }
 
-void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item)
+/* Appends everything that precedes the value. */
+static void item_append_head(struct buffer *chunk, const struct snapshot_item *item, uint8_t flags, size_t value_bytes)
 {
-    buffer_reserve(chunk, FIXED_BYTES_MAX + item->key.size + item->value.size);
+    buffer_reserve(chunk, FIXED_BYTES_MAX + item->key.size);
     uint8_t *at = chunk->data + chunk->size;
-    *at++ = (uint8_t)((item->same_key ? FLAG_SAME_KEY : 0) | (item->is_deletion ? FLAG_DELETION : 0));
+    *at++ = (uint8_t)(flags | (item->same_key ? FLAG_SAME_KEY : 0) | (item->is_deletion ? FLAG_DELETION : 0));
     if (!item->same_key) {
         put_u32(at, (uint32_t)item->key.size);
         at += 4;
     }
     if (!item->is_deletion) {
-        put_u32(at, (uint32_t)item->value.size);
+        put_u32(at, (uint32_t)value_bytes);
         put_u64(at + 4, (uint64_t)item->create_revision);
         at += 12;
     }
@@ -66,7 +109,45 @@ void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item
     at += 4;
     chunk->size = (size_t)(at - chunk->data);
     buffer_append(chunk, item->key.data, item->key.size);
+}
+
+void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item)
+{
+    item_append_head(chunk, item, 0, item->value.size);
     buffer_append(chunk, item->value.data, item->value.size);
+}
+
+/* Returns the slot that has the base, or 0 if none does. */
+static uint8_t written_base_slot(const struct snapshot_written_bases *bases, struct bytes base)
+{
+    for (uint8_t slot = 1; slot < SNAPSHOT_BASE_SLOTS; slot++) {
+        if (bases->sources[slot] == base.data) return slot;
+    }
+    return 0;
+}
+
+void snapshot_item_append_compressed(struct buffer *chunk, struct snapshot_written_bases *bases,
+                                     const struct snapshot_item *item)
+{
+    if (!item->is_compressed) {
+        snapshot_item_append(chunk, item);
+        return;
+    }
+
+    const struct compressed_value *value = &item->compressed;
+    uint8_t slot = value->base.size > 0 ? written_base_slot(bases, value->base) : 0;
+    size_t base_bytes = slot == 0 ? value->base.size : 0;
+    if (base_bytes > 0) {
+        slot = bases->last_slot = (uint8_t)(bases->last_slot % (SNAPSHOT_BASE_SLOTS - 1) + 1);
+        bases->sources[slot] = value->base.data;
+    }
+
+    item_append_head(chunk, item, FLAG_COMPRESSED, value->size);
+    buffer_append_byte(chunk, slot);
+    buffer_append_u32(chunk, (uint32_t)base_bytes);
+    buffer_append_u32(chunk, (uint32_t)value->block.size);
+    buffer_append(chunk, value->base.data, base_bytes);
+    buffer_append(chunk, value->block.data, value->block.size);
 }
 
 /* Builds a placeholder key, whose deletion stands in for a lost change (see snapshot_absent_key_is_next). The key is a
@@ -120,20 +201,40 @@ void store_snapshot_end(struct store *store, struct store_snapshot_writer *write
     writer->done = true;
 }
 
-static void snapshot_append_record(struct buffer *out, const struct store_record *record, bool same_key)
+/* The output of one store_snapshot_next. */
+struct snapshot_step {
+    struct buffer *out;
+    size_t limit_bytes; /* the size of `out` at which the step ends */
+    uint64_t decompressed_bytes;
+    struct snapshot_written_bases bases;
+};
+
+static bool snapshot_step_is_full(const struct snapshot_step *step)
+{
+    return step->out->size >= step->limit_bytes ||
+           step->decompressed_bytes > SNAPSHOT_DECOMPRESSED_BYTES_MAX - VALUE_COMPRESSED_MAX;
+}
+
+static void snapshot_append_record(struct snapshot_step *step, const struct store_record *record, bool same_key)
 {
     struct snapshot_item item = {
         .same_key = same_key,
         .is_deletion = store_record_is_tombstone(record),
         .key = same_key ? bytes_of(NULL, 0) : store_record_key(record),
-        .value = store_record_value(record),
+        .is_compressed = record->is_compressed,
         .create_revision = store_record_create_revision(record),
         .mod_revision = record->mod_revision,
         .version = store_record_version(record),
         .lease = store_record_lease(record),
         .sub_revision = store_record_sub_revision(record),
     };
-    snapshot_item_append(out, &item);
+    if (record->is_compressed) {
+        item.compressed = store_record_compressed_value(record);
+        step->decompressed_bytes += record->value_bytes;
+    } else {
+        item.value = store_record_value(record, NULL);
+    }
+    snapshot_item_append_compressed(step->out, &step->bases, &item);
 }
 
 /* Returns true unless the record is a tombstone below the compacted revision. No reader or watcher can see such a
@@ -158,12 +259,11 @@ static const struct store_record *snapshot_next_version(const struct store_snaps
     return snapshot_includes(writer, previous) ? previous : NULL;
 }
 
-/* Appends versions, starting at writer->version, until the chain ends or `out` reaches `limit_bytes`. */
-static void snapshot_append_versions(struct store_snapshot_writer *writer, bool same_key, size_t limit_bytes,
-                                     struct buffer *out)
+/* Appends versions, starting at writer->version, until the chain ends or the step is full. */
+static void snapshot_append_versions(struct store_snapshot_writer *writer, bool same_key, struct snapshot_step *step)
 {
-    while (writer->version && out->size < limit_bytes) {
-        snapshot_append_record(out, writer->version, same_key);
+    while (writer->version && !snapshot_step_is_full(step)) {
+        snapshot_append_record(step, writer->version, same_key);
         same_key = true;
         writer->version = snapshot_next_version(writer, writer->version);
     }
@@ -174,14 +274,14 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
 {
     CHECK(target_bytes > 0);
     if (writer->done) return;
-    size_t limit_bytes = out->size + target_bytes;
+    struct snapshot_step step = {.out = out, .limit_bytes = out->size + target_bytes};
     size_t keys_left = target_bytes / TARGET_BYTES_PER_KEY + KEYS_MIN;
-    snapshot_append_versions(writer, true, limit_bytes, out);
+    snapshot_append_versions(writer, true, &step);
 
     struct index_path path;
     const struct store_record *last = NULL;
     index_seek(&store->index, buffer_bytes(&writer->next_key), &path);
-    for (; keys_left > 0 && !writer->version && out->size < limit_bytes; keys_left--) {
+    for (; keys_left > 0 && !writer->version && !snapshot_step_is_full(&step); keys_left--) {
         struct store_record *newest = index_path_record(&store->index, &path);
         if (!newest) break;
         index_path_prefetch_value(&path);
@@ -190,7 +290,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
         const struct store_record *version = store_version_at(store, newest, writer->revision);
         if (!version || !snapshot_includes(writer, version)) continue;
         writer->version = version;
-        snapshot_append_versions(writer, false, limit_bytes, out);
+        snapshot_append_versions(writer, false, &step);
     }
     if (!writer->version && !index_path_record(&store->index, &path)) {
         writer->done = true;
@@ -204,12 +304,22 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
 
 /* ---- loading ---- */
 
+/* A base that has been loaded. Each chunk that uses a base has a copy of it, and the loader merges these copies.
+   Otherwise every restart would increase the number of bases. */
+struct loaded_base {
+    struct hash_link link;
+    uint64_t hash; /* of the content */
+    const struct store_record *first_user;
+};
+
 struct store_loader {
     struct store *store;
     store_revision revision;
     store_revision compacted_revision;
     struct store_record *last; /* The last record loaded, or NULL. A key's versions are loaded newest first. */
     uint64_t slots;            /* number of loaded records that need a history slot */
+    struct hash_table bases;   /* of struct loaded_base */
+    const struct store_record *base_users[SNAPSHOT_BASE_SLOTS]; /* a record that uses each base of the current chunk */
     bool failed;
 };
 
@@ -228,7 +338,60 @@ struct store_loader *store_loader_new(struct store *store, store_revision revisi
 
 void store_loader_free(struct store_loader *loader)
 {
+    struct hash_cursor cursor = {0};
+    for (struct hash_link *link; (link = hash_table_next(&loader->bases, &cursor)) != NULL;)
+        mem_free(CONTAINER_OF(link, struct loaded_base, link));
+    hash_table_free(&loader->bases);
     mem_free(loader);
+}
+
+static uint64_t loaded_base_hash(const struct hash_link *link, uint64_t seed)
+{
+    (void)seed;
+    return CONTAINER_OF(link, struct loaded_base, link)->hash;
+}
+
+/* Returns the base that an earlier chunk has loaded with this content, and that the key may use. Returns NULL if there
+   is none. */
+static struct value_base *loader_find_base(const struct store_loader *loader, struct bytes key, struct bytes content,
+                                           uint64_t hash)
+{
+    for (struct hash_link *link = hash_table_chain(&loader->bases, hash); link != NULL; link = link->next) {
+        const struct loaded_base *loaded = CONTAINER_OF(link, struct loaded_base, link);
+        struct value_base *base = loaded->hash == hash ? store_candidate_base(key, loaded->first_user) : NULL;
+        if (base != NULL && bytes_equal(value_base_bytes(base), content)) return base;
+    }
+    return NULL;
+}
+
+/* Creates the record for an item whose value is compressed, without compressing it again. */
+static struct store_record *loader_compressed_record(struct store_loader *loader, struct bytes key,
+                                                     const struct snapshot_item *item,
+                                                     const struct store_record_numbers *numbers)
+{
+    const struct compressed_value *value = &item->compressed;
+    struct value_base *base = NULL;
+    struct loaded_base *loaded = NULL;
+    if (item->contains_base) {
+        /* The scope is hashed, too, so that chains stay short when many scopes have equal bases. */
+        uint64_t hash = bytes_hash(value->base, bytes_hash(value_base_scope(key), loader->store->leases.seed));
+        base = loader_find_base(loader, key, value->base, hash);
+        if (base == NULL) {
+            base = value_base_new(value->base);
+            loaded = mem_alloc(sizeof *loaded);
+            loaded->hash = hash;
+        }
+    } else if (item->base_slot > 0) {
+        base = store_record_base(loader->base_users[item->base_slot]);
+    }
+
+    struct store_record *record = store_record_alloc_compressed(key, value->size, base, value->block, numbers);
+    loader->base_users[item->base_slot] = record;
+    if (loaded != NULL) {
+        loaded->first_user = record;
+        hash_table_insert(&loader->bases, &loaded->link, loaded_base_hash, 0);
+    }
+    return store_adopt_record(loader->store, record);
 }
 
 /* Returns true if this record is allowed to be its key's oldest version in the snapshot. The record must then be the
@@ -274,7 +437,10 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
                                            .version = item->version,
                                            .lease = item->lease,
                                            .sub_revision = item->sub_revision};
-    struct store_record *record = store_record_new(store, key, item->value, &numbers);
+    const struct store_record *similar = last;
+    struct store_record *record = item->is_compressed && store->compresses
+                                      ? loader_compressed_record(loader, key, item, &numbers)
+                                      : store_record_new(store, key, item->value, &numbers, &similar, 1);
     if (item->same_key) {
         /* Reject a version that compaction would have removed: one that was written before the compacted revision, and
            superseded at or before that revision. */
@@ -295,10 +461,11 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
 
 enum error store_loader_feed(struct store_loader *loader, struct bytes payload)
 {
-    struct reader reader = reader_of(payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
     struct snapshot_item item;
     while (!loader->failed && snapshot_item_next(&reader, &item)) loader->failed = !loader_add_item(loader, &item);
-    loader->failed = loader->failed || reader.failed;
+    if (!snapshot_item_reader_close(&reader)) loader->failed = true;
     return loader->failed ? ERR_CORRUPT_FILE : ERR_OK;
 }
 

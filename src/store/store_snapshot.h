@@ -6,22 +6,32 @@
  * writing can pause within a long chain, and loading needn't reverse it. An item is:
  *
  *     offset  size
- *          0  1   flags: 1 = same key as the previous item (no key follows), 2 = tombstone
+ *          0  1   flags: 1 = same key as the previous item (no key follows), 2 = tombstone, 4 = compressed
  *          1  4   key length          (absent with flag 1)
- *          5  4   value length        (absent with flag 2)
+ *          5  4   value length        (absent with flag 2); if compressed, the length when decompressed
  *          …  8   create revision     (absent with flag 2)
  *          …  8   mod revision
  *          …  8   version             (absent with flag 2)
  *          …  8   lease               (absent with flag 2)
  *          …  4   sub revision
- *          …      key, value
+ *          …      key
+ *          …      value
+ *
+ * With flag 4, the value is replaced by its compressed form (value_compression.h):
+ *
+ *          0  1   the slot of its base, below SNAPSHOT_BASE_SLOTS; 0 if it has no base
+ *          1  4   base length; 0 if an earlier item of this chunk has put the base into the slot
+ *          5  4   block length
+ *          9      base, block
+ *
+ * A chunk contains all the bases that it uses, so it can be read without the other chunks. Release 0.4 has no flag 4.
  *
  * An item never spans chunks, but the versions of a key may.
  *
  * A snapshot is written in steps while the store changes. It excludes versions that are written after
  * store_snapshot_begin, and everything that was compacted before it, whether freed or not. A pin retains what is
  * compacted later. The items thus depend only on the store's contents at store_snapshot_begin, and are the same on
- * every member. Chunk boundaries may differ.
+ * every member. Chunk boundaries, and how values are compressed, may differ.
  *
  * The loader accepts only states that a store can reach, and returns ERR_CORRUPT_FILE for any other:
  *
@@ -38,11 +48,20 @@
 
 /* ---- items ---- */
 
+#define SNAPSHOT_BASE_SLOTS 64u
+/* The compressed values of one chunk may have at most this total size when decompressed. This bounds the time that a
+   hostile chunk takes to read. */
+#define SNAPSHOT_DECOMPRESSED_BYTES_MAX (16u * 1024 * 1024)
+
 struct snapshot_item {
-    struct bytes bytes; /* the encoded item; set only by snapshot_item_next */
-    bool same_key;      /* an older version of the previous item's key; `key` is empty */
-    bool is_deletion;   /* a tombstone: only the key, mod_revision and sub_revision are set */
-    struct bytes key, value;
+    struct bytes bytes;      /* the encoded item; set only by snapshot_item_next */
+    bool same_key;           /* an older version of the previous item's key; `key` is empty */
+    bool is_deletion;        /* a tombstone: only the key, mod_revision and sub_revision are set */
+    struct bytes key, value; /* the value is always uncompressed */
+    bool is_compressed;      /* the chunk stores the value as `compressed` */
+    struct compressed_value compressed;
+    uint8_t base_slot;  /* these two are set only by snapshot_item_next */
+    bool contains_base; /* the item puts a new base into that slot */
     store_revision create_revision, mod_revision;
     int64_t version;
     uint64_t lease;
@@ -55,11 +74,33 @@ static inline bool snapshot_item_exists(const struct snapshot_item *item)
     return !item->same_key && !item->is_deletion;
 }
 
-/* Decodes the next item, whose views point into the chunk. Returns false at the end of the chunk, or on malformed
-   input, which also sets chunk->failed. */
-bool snapshot_item_next(struct reader *chunk, struct snapshot_item *out);
+/* Reads the items of one chunk, whose payload it borrows. */
+struct snapshot_item_reader {
+    struct reader input;
+    struct bytes bases[SNAPSHOT_BASE_SLOTS];
+    struct buffer value; /* the last item's value, if it was decompressed */
+    uint64_t decompressed_bytes;
+};
 
+void snapshot_item_reader_open(struct snapshot_item_reader *reader, struct bytes payload);
+/* Decodes and validates the next item. Its `value` is valid until the reader is used again, and its other views point
+   into the chunk. Returns false at the end of the chunk, or on malformed input. */
+bool snapshot_item_next(struct snapshot_item_reader *reader, struct snapshot_item *out);
+/* Frees the reader's memory. Returns false if it has found malformed input. */
+bool snapshot_item_reader_close(struct snapshot_item_reader *reader);
+
+/* Appends an item with its uncompressed value. */
 void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item);
+
+/* The bases that a chunk already contains, identified by the addresses that they were copied from. Zero it for each
+   chunk. The memory of those bases must stay unchanged until the chunk is complete. */
+struct snapshot_written_bases {
+    const uint8_t *sources[SNAPSHOT_BASE_SLOTS];
+    uint8_t last_slot;
+};
+/* Appends an item, with its compressed value if it has one. */
+void snapshot_item_append_compressed(struct buffer *chunk, struct snapshot_written_bases *bases,
+                                     const struct snapshot_item *item);
 
 /*
  * The snapshot loader rejects a history with missing changes. A tool that builds a snapshot therefore represents each
@@ -90,7 +131,7 @@ struct store_snapshot_writer {
 /* Starts a snapshot of the current revision, and pins its history. No transaction may be open. */
 void store_snapshot_begin(struct store *store, struct store_snapshot_writer *writer);
 /* Appends about `target_bytes` of items to `out`, or more if a single item is larger. Sets writer->done at the end. A
-   step visits a limited number of keys, so it may append less, or nothing, before the end. */
+   step visits a limited number of keys and uncompressed bytes, so it may append less, or nothing, before the end. */
 void store_snapshot_next(struct store *store, struct store_snapshot_writer *writer, size_t target_bytes,
                          struct buffer *out);
 /* Releases the pin. Also call it to abort a snapshot. */
@@ -99,7 +140,7 @@ void store_snapshot_end(struct store *store, struct store_snapshot_writer *write
 /* store_loader_new begins to load a snapshot into `store`, which must be fresh from store_new. */
 struct store_loader;
 struct store_loader *store_loader_new(struct store *store, store_revision revision, store_revision compacted_revision);
-/* Loads the payload of one chunk. After ERR_CORRUPT_FILE, the store must be discarded. */
+/* Loads the payload of one chunk. Values are compressed or decompressed as the store's setting requires. After ERR_CORRUPT_FILE, the store must be discarded. */
 enum error store_loader_feed(struct store_loader *loader, struct bytes payload);
 /* Builds the history, and frees the loader, even on error. After ERR_CORRUPT_FILE, the store must be discarded. */
 enum error store_loader_finish(struct store_loader *loader);

@@ -47,7 +47,7 @@ static bool compare_record(const struct txn_compare *compare, const struct store
     case COMPARE_VALUE:
         /* As in etcd, every value comparison fails for a missing key. */
         if (record == NULL) return false;
-        return compare_result_holds(compare->result, bytes_compare(store_record_value(record), compare->value));
+        return compare_result_holds(compare->result, store_record_compare_value(record, compare->value));
     case COMPARE_VERSION:
         number = record != NULL ? store_record_version(record) : 0;
         break;
@@ -228,13 +228,15 @@ static void txn_execute_put(struct txn_evaluation *evaluation, const struct put_
     struct bytes value = put->value;
     uint64_t lease = put->lease;
     const struct store_record *previous = NULL;
+    struct buffer kept_value = {0};
     if (put->keep_value || put->keep_lease) {
         /* txn_check_put found the key, but an earlier operation of the same transaction might have deleted it since. */
         bool found = store_get(store, put->key, 0, &previous) == ERR_OK;
-        if (put->keep_value && found) value = store_record_value(previous);
+        if (put->keep_value && found) value = store_record_value(previous, &kept_value);
         if (put->keep_lease && found) lease = store_record_lease(previous);
     }
     store_put(store, put->key, value, lease, &previous);
+    buffer_free(&kept_value);
     if (evaluation->arena == NULL) return;
     response->count = previous != NULL;
     if (put->want_previous && previous != NULL) txn_collect_records(evaluation, response, &previous, 1);

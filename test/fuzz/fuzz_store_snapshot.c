@@ -1,6 +1,6 @@
 /*
- * Loads any bytes as the store's part of a snapshot. An accepted input must give a valid store that writes the same
- * bytes again, and stays valid after changes and a compaction.
+ * Loads any bytes as the store's part of a snapshot. With or without compression, an accepted input must give a valid
+ * store that writes the same items again, and stays valid after changes and a compaction.
  *
  * Input: 1 byte revision, 1 byte compacted revision, then the payload.
  */
@@ -8,20 +8,61 @@
 #include <stdint.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "store/store_snapshot.h"
 #include "test/unit/store/store_invariants.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+/* Returns NULL if the payload is rejected. */
+static struct store *load(const uint8_t *revisions, struct bytes payload, bool compresses)
+{
+    struct store *store = store_new();
+    store_set_compression(store, compresses);
+    struct store_loader *loader = store_loader_new(store, revisions[0], revisions[1]);
+    store_loader_feed(loader, payload);
+    if (store_loader_finish(loader) != ERR_OK) {
+        store_free(store);
+        return NULL;
+    }
+    store_verify(store);
+    return store;
+}
+
+/* Appends the items with their values decompressed. */
+static void append_uncompressed(struct bytes payload, struct buffer *out)
+{
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
+    for (struct snapshot_item item; snapshot_item_next(&reader, &item);) {
+        snapshot_item_append(out, &item);
+        if (!item.is_compressed) continue;
+
+        /* Comparisons decompress only a prefix, which must succeed for every block that was accepted. */
+        size_t size = 1 + out->size % item.value.size;
+        uint8_t *prefix = mem_alloc(size);
+        CHECK(value_decompress(&item.compressed, prefix, size) && memcmp(prefix, item.value.data, size) == 0);
+        mem_free(prefix);
+    }
+    CHECK(snapshot_item_reader_close(&reader));
+}
+
 static void check_writes_the_same(struct store *store, struct bytes payload)
 {
-    struct buffer out = {.data = NULL};
+    struct buffer expected = {0}, written = {0}, chunk = {0};
+    append_uncompressed(payload, &expected);
     struct store_snapshot_writer writer;
     store_snapshot_begin(store, &writer);
-    while (!writer.done) store_snapshot_next(store, &writer, 100, &out);
+    while (!writer.done) {
+        buffer_clear(&chunk);
+        store_snapshot_next(store, &writer, 100, &chunk);
+        append_uncompressed(buffer_bytes(&chunk), &written);
+    }
     store_snapshot_end(store, &writer);
-    CHECK(bytes_equal(buffer_bytes(&out), payload));
-    buffer_free(&out);
+    CHECK(bytes_equal(buffer_bytes(&written), buffer_bytes(&expected)));
+    buffer_free(&expected);
+    buffer_free(&written);
+    buffer_free(&chunk);
 }
 
 static void change_and_compact(struct store *store)
@@ -41,14 +82,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2) return 0;
     struct bytes payload = bytes_of(data + 2, size - 2);
-    struct store *store = store_new();
-    struct store_loader *loader = store_loader_new(store, data[0], data[1]);
-    store_loader_feed(loader, payload);
-    if (store_loader_finish(loader) == ERR_OK) {
-        store_verify(store);
-        check_writes_the_same(store, payload);
-        change_and_compact(store);
+    struct store *stores[] = {load(data, payload, true), load(data, payload, false)};
+    CHECK((stores[0] == NULL) == (stores[1] == NULL));
+    for (size_t i = 0; i < ARRAY_COUNT(stores) && stores[i] != NULL; i++) {
+        check_writes_the_same(stores[i], payload);
+        change_and_compact(stores[i]);
+        store_free(stores[i]);
     }
-    store_free(store);
     return 0;
 }

@@ -216,6 +216,9 @@ static void node_start(struct sim_node *node)
     bool joins = cluster->nodes[node->member].joins;
     list_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
     config.member.priority = node->priority;
+    /* Members differ in whether they compress, and may change that at each restart. */
+    config.member.compresses =
+        random_mix(cluster->world->seed ^ (uint64_t)node->starts << 40 ^ (uint64_t)node->number << 56) % 2;
     config.member.force_start |= node->force_start;
     set_credentials(node, &config.member);
     config.member.learns = joins && config.serves_as_learner;

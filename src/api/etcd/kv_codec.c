@@ -34,7 +34,11 @@ uint8_t *etcd_put_kv(uint8_t *at, uint32_t number, const struct store_record *re
     at = protobuf_put_number(at, KV_CREATE, (uint64_t)store_record_create_revision(record));
     at = protobuf_put_number(at, KV_MOD, (uint64_t)record->mod_revision);
     at = protobuf_put_number(at, KV_VERSION, (uint64_t)store_record_version(record));
-    if (!keys_only) at = protobuf_put_bytes(at, KV_VALUE, store_record_value(record));
+    if (!keys_only && record->value_bytes > 0) {
+        at = protobuf_put_message_header(at, KV_VALUE, record->value_bytes);
+        store_record_copy_value(record, at);
+        at += record->value_bytes;
+    }
     return protobuf_put_number(at, KV_LEASE, store_record_lease(record));
 }
 

@@ -188,7 +188,7 @@ static size_t hash_record(struct hash_call *call, const struct store_record *rec
                           (uint64_t)store_record_version(record), store_record_lease(record), record->key_bytes};
     size_t bytes = record->key_bytes + record->value_bytes;
     call->hash = crc32c(call->hash, numbers, sizeof numbers);
-    call->hash = crc32c(call->hash, store_record_key(record).data, bytes);
+    call->hash = store_record_checksum(record, call->hash);
     work_add_key_visits(1);
     work_add_bytes(2 * bytes);
     return bytes;

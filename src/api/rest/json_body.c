@@ -155,8 +155,10 @@ void rest_write_record(const struct store_record *record, bool without_value, st
     api_write_field(&key, out);
     if (!without_value) {
         work_add(record->value_bytes * WORK_JSON_BYTE);
-        struct api_field value = api_field(",\"v\":", ",\"v_base64\":", store_record_value(record));
+        struct buffer scratch = {0};
+        struct api_field value = api_field(",\"v\":", ",\"v_base64\":", store_record_value(record, &scratch));
         api_write_field(&value, out);
+        buffer_free(&scratch);
     } else {
         buffer_append_string(out, ",\"v_bytes\":");
         buffer_append_decimal(out, record->value_bytes);

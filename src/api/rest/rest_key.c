@@ -214,10 +214,9 @@ static bool etag_matches(const struct api_etag *tag, const struct store_record *
  * The response is marked as not cacheable, for two reasons. A cached read isn't linearizable. Also, the raw and JSON
  * forms have the same ETag, so a cache could confuse them even with Vary.
  */
-static void reply_value(const struct api_call *call, const struct store_record *record)
+static void reply_value(const struct api_call *call, const struct store_record *record, struct bytes value)
 {
     struct buffer *out = call->out;
-    struct bytes value = store_record_value(record);
     struct http_response response = {.status = etag_matches(&call->condition.none_match, record) ? 304 : 200,
                                      .content_type = RAW,
                                      .body_bytes = value.size,
@@ -264,7 +263,9 @@ static enum api_wait finish_get(struct api_call *call, const struct kv_result *r
         error = ERR_PRECONDITION;
     }
     if (error != ERR_OK) return api_fail(call, error, &why);
-    reply_value(call, record);
+    struct buffer scratch = {0};
+    reply_value(call, record, store_record_value(record, &scratch));
+    buffer_free(&scratch);
     return API_DONE;
 }
 

@@ -566,7 +566,11 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
         Mvccpb__KeyValue *kv = response->kvs[i] = arena_alloc(&state->response, sizeof *kv);
         mvccpb__key_value__init(kv);
         kv->key = proto_binary(store_record_key(record));
-        if (!request->keys_only) kv->value = proto_binary(store_record_value(record));
+        if (!request->keys_only) {
+            uint8_t *value = arena_alloc(&state->response, record->value_bytes + 1);
+            store_record_copy_value(record, value);
+            kv->value = proto_binary(bytes_of(value, record->value_bytes));
+        }
         kv->create_revision = store_record_create_revision(record);
         kv->mod_revision = record->mod_revision;
         kv->version = store_record_version(record);

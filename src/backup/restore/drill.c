@@ -305,12 +305,15 @@ static bool drill_comparison_feed(struct drill_comparison *comparison, const str
     if (chunk->type == SNAPSHOT_CHUNK_END) skip_missing_keys(comparison, NULL);
     if (chunk->type != KV_CHUNK_KEYS) return !comparison->live.failed;
 
-    struct reader reader = reader_of(chunk->payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, chunk->payload);
     struct snapshot_item item;
-    while (snapshot_item_next(&reader, &item)) {
-        if (snapshot_item_exists(&item) && !compare_restored_key(comparison, &item)) return false;
+    bool is_readable = true;
+    while (is_readable && snapshot_item_next(&reader, &item)) {
+        if (snapshot_item_exists(&item)) is_readable = compare_restored_key(comparison, &item);
     }
-    return true;
+    snapshot_item_reader_close(&reader);
+    return is_readable;
 }
 
 /* ---- results ---- */

@@ -154,11 +154,13 @@ static void read_snapshot_metadata(struct snapshot_search *search)
 
 static void infer_revision_from_keys(struct bytes payload, struct snapshot_header *header)
 {
-    struct reader reader = reader_of(payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) {
         if (item.mod_revision > header->position) header->position = item.mod_revision;
     }
+    snapshot_item_reader_close(&reader);
 }
 
 /* Reads the entire file to determine whether it is intact. If its header is corrupt, the metadata file is used instead.
@@ -280,7 +282,8 @@ static void report_key_gap(struct snapshot_salvage *salvage, const struct snapsh
 
 static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes payload)
 {
-    struct reader reader = reader_of(payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
     struct snapshot_item item;
     buffer_clear(&salvage->kept);
     while (snapshot_item_next(&reader, &item)) {
@@ -295,7 +298,7 @@ static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes pa
         while (salvage->subs.size <= item.sub_revision) buffer_append_byte(&salvage->subs, 0);
         salvage->subs.data[item.sub_revision] = 1;
     }
-    if (reader.failed) return ERR_CORRUPT_FILE;
+    if (!snapshot_item_reader_close(&reader)) return ERR_CORRUPT_FILE;
     return replog_load_chunk(salvage->replog, KV_CHUNK_KEYS, buffer_bytes(&salvage->kept));
 }
 

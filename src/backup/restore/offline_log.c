@@ -18,7 +18,7 @@ void offline_log_open(struct offline_log *log, const struct snapshot_header *hea
     config->memory_budget = KV_HISTORY_BYTES_BUDGET;
     config->apply_work_max = KV_APPLY_VISITS_MAX;
     config->requests_max = REPLOG_REQUESTS_LIMIT;
-    struct kv_config kv = {.content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT};
+    struct kv_config kv = {.compresses = true, .content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT};
     log->kv = kv_new(&kv, &logger_none);
     log->replog = replog_new(config, &kv_machine, log->kv, &logger_none);
     mem_free(config);

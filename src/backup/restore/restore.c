@@ -129,16 +129,20 @@ static void flush_kept_keys(struct restore *restore, struct buffer *kept)
 static void write_live_keys(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
-    struct reader reader = reader_of(payload);
+    struct snapshot_written_bases bases = {0};
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) {
         if (!snapshot_item_exists(&item)) continue;
         if (!restore->has_bump_deletion && snapshot_absent_key_is_next(&restore->bump_key, item.key)) {
             flush_kept_keys(restore, &kept);
+            bases = (struct snapshot_written_bases){0};
             write_bump_deletion(restore);
         }
-        buffer_append(&kept, item.bytes.data, item.bytes.size);
+        snapshot_item_append_compressed(&kept, &bases, &item);
     }
+    snapshot_item_reader_close(&reader);
     flush_kept_keys(restore, &kept);
     buffer_free(&kept);
 }

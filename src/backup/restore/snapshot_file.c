@@ -15,10 +15,11 @@
 
 bool snapshot_count_keys(uint64_t *count, struct bytes payload)
 {
-    struct reader reader = reader_of(payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) *count += snapshot_item_exists(&item);
-    return !reader.failed;
+    return snapshot_item_reader_close(&reader);
 }
 
 struct snapshot_file_reader {

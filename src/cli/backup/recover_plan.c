@@ -39,10 +39,13 @@ static bool measure_chunk(void *user, const struct snapshot_header *header, cons
         source->restored_bytes += chunk->payload.size;
         return true;
     }
-    struct reader reader = reader_of(chunk->payload);
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, chunk->payload);
     for (struct snapshot_item item; snapshot_item_next(&reader, &item);) {
-        if (snapshot_item_exists(&item)) source->restored_bytes += item.bytes.size;
+        /* The base of a dropped version is counted, because a live one may use it, too. */
+        if (snapshot_item_exists(&item) || item.contains_base) source->restored_bytes += item.bytes.size;
     }
+    snapshot_item_reader_close(&reader);
     return true;
 }
 

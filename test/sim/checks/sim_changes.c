@@ -38,11 +38,14 @@ bool sim_version_is(const struct sim_version *version, const Mvccpb__KeyValue *r
 static struct sim_version version_of(const struct store_record *record)
 {
     if (store_record_is_tombstone(record)) return (struct sim_version){.revision = record->mod_revision};
+    struct buffer scratch = {0};
+    uint64_t value_hash = sim_value_hash(store_record_value(record, &scratch));
+    buffer_free(&scratch);
     return (struct sim_version){.revision = record->mod_revision,
                                 .create_revision = store_record_create_revision(record),
                                 .version = store_record_version(record),
                                 .lease = store_record_lease(record),
-                                .value_hash = sim_value_hash(store_record_value(record))};
+                                .value_hash = value_hash};
 }
 
 static void append_change(struct sim_changes *changes, const struct store_record *record)

@@ -40,9 +40,8 @@ static struct record_text text_of(const struct store_record *record)
 
 static bool same_record(const struct store_record *a, const struct store_record *b)
 {
-    return bytes_equal(store_record_key(a), store_record_key(b)) &&
-           bytes_equal(store_record_value(a), store_record_value(b)) && a->mod_revision == b->mod_revision &&
-           store_record_create_revision(a) == store_record_create_revision(b) &&
+    return bytes_equal(store_record_key(a), store_record_key(b)) && store_record_compare_values(a, b) == 0 &&
+           a->mod_revision == b->mod_revision && store_record_create_revision(a) == store_record_create_revision(b) &&
            store_record_version(a) == store_record_version(b) && store_record_lease(a) == store_record_lease(b);
 }
 
@@ -217,8 +216,10 @@ static bool read_record(struct explain *explain, const struct store_record *reco
     *value = 0;
     bool good = explain->reader->key(store_record_key(record), key) && *key < explain->key_count;
     if (good && !store_record_is_tombstone(record)) {
-        good = explain->reader->value(store_record_value(record), value) && *value <= explain->value_max &&
+        struct buffer scratch = {0};
+        good = explain->reader->value(store_record_value(record, &scratch), value) && *value <= explain->value_max &&
                explain->put_of[*value] != 0 && explain->history->operations[explain->put_of[*value] - 1].key == *key;
+        buffer_free(&scratch);
     }
     if (!good) violated(explain->verdict, "the store contains a record that no client wrote: %s", text_of(record).text);
     return good;

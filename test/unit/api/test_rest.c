@@ -58,7 +58,7 @@ static void assert_stored(struct bytes key, struct bytes value)
 {
     const struct store_record *record;
     assert_int_equal(store_get(fixture_store(&fixture), key, 0, &record), ERR_OK);
-    assert_true(bytes_equal(store_record_value(record), value));
+    assert_int_equal(store_record_compare_value(record, value), 0);
 }
 
 static void test_put_get_delete(void **state)

@@ -235,7 +235,7 @@ static void test_a_lease_that_is_gone(void **state)
     struct loaded loaded;
     load(buffer_bytes(&db), &loaded);
     assert_int_equal(store_get(loaded.store, TEXT("key"), 0, &record), ERR_OK);
-    assert_true(bytes_equal(store_record_value(record), TEXT("value")));
+    assert_int_equal(store_record_compare_value(record, TEXT("value")), 0);
     assert_int_equal(store_record_lease(record), 0);
     loaded_free(&loaded);
     buffer_free(&snapshot);

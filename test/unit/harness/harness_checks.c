@@ -187,7 +187,7 @@ bool harness_is_applied(const struct harness *harness, uint64_t number)
         const struct store_record *record;
         uint64_t position = 0, value;
         while (store_history_next(kv_store(member->kv), 0, &position, &record, 1) == 1) {
-            if (read_value(store_record_value(record), &value) && value == number) return true;
+            if (read_value(store_record_value(record, NULL), &value) && value == number) return true;
         }
     }
     return false;
@@ -219,7 +219,7 @@ static void record_response(struct harness *harness, const struct harness_member
     harness_key_text(request->key, key);
     const struct store_record *record;
     if (request->kind == HARNESS_READ && store_get(store, bytes_of_string(key), 0, &record) == ERR_OK) {
-        read_value(store_record_value(record), &request->value);
+        read_value(store_record_value(record, NULL), &request->value);
     }
     if (outcome == SIM_UNKNOWN || request->lease != 0) return;
     struct sim_operation *operation = sim_history_respond(&harness->history, request->operation, outcome, harness->now);

@@ -72,7 +72,7 @@ static const struct harness_request *put(struct harness *harness, member_id id, 
 static void assert_record(const struct store_record *record, const char *key, const char *value)
 {
     assert_true(bytes_equal(store_record_key(record), TEXT(key)));
-    assert_true(bytes_equal(store_record_value(record), TEXT(value)));
+    assert_int_equal(store_record_compare_value(record, TEXT(value)), 0);
 }
 
 /* ---- puts and deletes ---- */

@@ -63,9 +63,7 @@ static void test_the_state_at_its_index(void **state)
         enum error error = store_get(kv_store(member->kv), name, revision, &old);
         assert_int_equal(store_get(kv_store(loaded_kv), name, revision, &copy), error);
         if (error != ERR_OK) continue;
-        struct bytes a = store_record_value(old), b = store_record_value(copy);
-        assert_int_equal(a.size, b.size);
-        assert_memory_equal(a.data, b.data, a.size);
+        assert_int_equal(store_record_compare_values(old, copy), 0);
     }
     replog_free(loaded);
     kv_free(loaded_kv);

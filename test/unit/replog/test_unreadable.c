@@ -48,7 +48,7 @@ static void assert_all_agree(struct harness *harness, const char *value)
         assert_true(status.apply_hash == first.apply_hash);
         assert_false(status.diverged);
         assert_int_equal(store_get(kv_store(harness->members[id].kv), TEXT("key"), 0, &record), ERR_OK);
-        assert_true(bytes_equal(store_record_value(record), TEXT(value)));
+        assert_int_equal(store_record_compare_value(record, TEXT(value)), 0);
     }
 }
 

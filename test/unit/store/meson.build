@@ -10,6 +10,7 @@ store_tests = [
     'store_snapshot',
     'txn_cost',
     'txn_evaluation',
+    'value_compression',
     'watch_random',
     'watch_registry',
     'watched_ranges',

@@ -10,6 +10,7 @@ struct store_verify_totals {
     uint64_t live_bytes;
     uint64_t record_bytes;
     uint64_t record_count;
+    uint64_t compressed_value_bytes;
     uint64_t slots; /* number of records that must have a slot in the history */
     uint64_t skip_index;
     uint64_t attached; /* number of keys on leases */
@@ -26,6 +27,8 @@ static void store_verify_record(const struct store *store, const struct store_re
         CHECK(store_record_version(record) >= 1 && store_record_create_revision(record) <= record->mod_revision);
         CHECK(store_record_version(record) > 1 || store_record_create_revision(record) == record->mod_revision);
     }
+    const struct value_base *base = store_record_base(record);
+    CHECK(base == NULL || (base->stored_count > 0 && base->stored_count <= base->refs));
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return;
     CHECK(store_record_is_older(previous, record));
@@ -58,6 +61,7 @@ void store_verify(const struct store *store)
             store_verify_record(store, record);
             totals.record_bytes += store_record_bytes(record);
             totals.record_count++;
+            if (record->is_compressed) totals.compressed_value_bytes += record->value_bytes;
             bool has_slot = oldest && !store_record_is_older(record, oldest);
             totals.slots += has_slot;
             totals.skip_index += has_slot && skip_index_selects(&store->skip_index, record);
@@ -69,6 +73,7 @@ void store_verify(const struct store *store)
     CHECK(totals.live_bytes == store->live_bytes);
     CHECK(totals.record_bytes == store->record_bytes);
     CHECK(totals.record_count == store->record_count);
+    CHECK(totals.compressed_value_bytes == store->compressed_value_bytes);
     CHECK(totals.slots == history->end - history->begin);
     CHECK(totals.skip_index == store->skip_index.count);
     lease_table_verify(&store->leases, totals.attached);

@@ -115,7 +115,7 @@ void model_check_record(const struct model *model, const struct model_version *v
     uint8_t value[MODEL_VALUE_BYTES_MAX];
     assert_non_null(record);
     assert_true(bytes_equal(store_record_key(record), model->keys[version->key]));
-    assert_true(bytes_equal(store_record_value(record), model_value(version, value)));
+    assert_int_equal(store_record_compare_value(record, model_value(version, value)), 0);
     assert_int_equal(store_record_create_revision(record), version->create_revision);
     assert_int_equal(record->mod_revision, version->mod_revision);
     assert_int_equal(store_record_sub_revision(record), version->sub_revision);

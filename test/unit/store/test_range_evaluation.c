@@ -342,7 +342,9 @@ static void sorting_costs_what_is_compared(void **state)
     assert_true(steps > 5);
     const struct store_record *first;
     assert_int_equal(range_scan_next(&scan, store, &first, 1), 1);
-    assert_int_equal(store_record_value(first).data[VALUE_BYTES - 1], 1);
+    struct buffer scratch = {0};
+    assert_int_equal(store_record_value(first, &scratch).data[VALUE_BYTES - 1], 1);
+    buffer_free(&scratch);
     range_scan_end(&scan);
     store_free(store);
 }
@@ -389,7 +391,7 @@ static void a_scan_sees_one_revision(void **state)
                 assert_in_range(records[i]->mod_revision, 2, revision);
                 assert_int_equal(records[i]->value_bytes, 5);
                 if (last == NULL) continue;
-                int order = kind == 1 ? bytes_compare(store_record_value(records[i]), store_record_value(last))
+                int order = kind == 1 ? store_record_compare_values(records[i], last)
                                       : bytes_compare(store_record_key(last), store_record_key(records[i]));
                 assert_true(order < 0);
             }

@@ -42,7 +42,7 @@ static void assert_value(const struct store *store, const char *key, store_revis
     }
     assert_int_equal(error, ERR_OK);
     assert_true(bytes_equal(store_record_key(record), TEXT(key)));
-    assert_true(bytes_equal(store_record_value(record), TEXT(value)));
+    assert_int_equal(store_record_compare_value(record, TEXT(value)), 0);
 }
 
 static void compact_all(struct store *store, store_revision revision)
@@ -129,12 +129,12 @@ static void a_record_has_its_create_revision_and_version(void **state)
 
     store_begin(store);
     store_put(store, TEXT("k"), TEXT("two"), 0, &previous);
-    assert_true(bytes_equal(store_record_value(previous), TEXT("one")));
+    assert_int_equal(store_record_compare_value(previous, TEXT("one")), 0);
     store_put(store, TEXT("k"), TEXT("three"), 8, &previous);
-    assert_true(bytes_equal(store_record_value(previous), TEXT("two")));
+    assert_int_equal(store_record_compare_value(previous, TEXT("two")), 0);
     store_end(store);
     assert_int_equal(store_get(store, TEXT("k"), 4, &record), ERR_OK);
-    assert_true(bytes_equal(store_record_value(record), TEXT("three")));
+    assert_int_equal(store_record_compare_value(record, TEXT("three")), 0);
     assert_int_equal(store_record_create_revision(record), 3);
     assert_int_equal(record->mod_revision, 4);
     assert_int_equal(store_record_version(record), 3);
@@ -144,7 +144,7 @@ static void a_record_has_its_create_revision_and_version(void **state)
     /* A deleted key starts again at version 1, also within one transaction. */
     store_begin(store);
     assert_true(store_delete(store, TEXT("k"), &previous));
-    assert_true(bytes_equal(store_record_value(previous), TEXT("three")));
+    assert_int_equal(store_record_compare_value(previous, TEXT("three")), 0);
     assert_false(store_delete(store, TEXT("k"), &previous));
     assert_null(previous);
     store_put(store, TEXT("k"), TEXT("four"), 0, &previous);
@@ -198,7 +198,7 @@ static void a_put_may_take_its_bytes_from_the_store(void **state)
     const struct store_record *record;
     assert_int_equal(store_get(store, TEXT("k"), 0, &record), ERR_OK);
     store_begin(store);
-    store_put(store, store_record_key(record), store_record_value(record), 0, NULL);
+    store_put(store, store_record_key(record), store_record_value(record, NULL), 0, NULL);
     store_end(store);
     assert_value(store, "k", 0, "value");
     assert_value(store, "k", 2, "value");
@@ -390,11 +390,11 @@ static void a_cursor_resumes_by_key(void **state)
     assert_false(store_compact_step(store, 100));
     assert_int_equal(store_cursor_next(store, &now, records, 4), 2);
     assert_true(bytes_equal(store_record_key(records[0]), TEXT("d")));
-    assert_true(bytes_equal(store_record_value(records[1]), TEXT("2")));
+    assert_int_equal(store_record_compare_value(records[1], TEXT("2")), 0);
     assert_true(now.done);
     assert_int_equal(store_cursor_next(store, &then, records, 4), 2);
     assert_true(bytes_equal(store_record_key(records[0]), TEXT("c")));
-    assert_true(bytes_equal(store_record_value(records[1]), TEXT("1")));
+    assert_int_equal(store_record_compare_value(records[1], TEXT("1")), 0);
     assert_true(then.done);
     store_cursor_close(&now);
     store_cursor_close(&then);
@@ -682,7 +682,7 @@ static void pins_hold_compaction_up(void **state)
     struct store_cursor cursor;
     store_cursor_open(&cursor, TEXT(""), TEXT(""), 5);
     assert_int_equal(store_cursor_next(store, &cursor, records, 2), 1);
-    assert_true(bytes_equal(store_record_value(records[0]), TEXT("5")));
+    assert_int_equal(store_record_compare_value(records[0], TEXT("5")), 0);
     store_cursor_close(&cursor);
     store_unpin(store, at5);
     assert_true(store_compact_step(store, 1));
@@ -734,12 +734,12 @@ static void a_held_record_outlives_compaction_and_store(void **state)
     compact_all(store, 4);
     assert_null(store_record_previous(third));
     assert_null(store_record_previous(second));
-    assert_true(bytes_equal(store_record_value(second), TEXT("2")));
+    assert_int_equal(store_record_compare_value(second, TEXT("2")), 0);
     store_record_unref(second);
     put(store, "k", "4");
     store_free(store);
     assert_null(store_record_previous(third));
-    assert_true(bytes_equal(store_record_value(third), TEXT("3")));
+    assert_int_equal(store_record_compare_value(third, TEXT("3")), 0);
     store_record_ref(third);
     store_record_unref(third);
     store_record_unref(third);

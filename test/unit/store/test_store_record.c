@@ -26,7 +26,7 @@ static void assert_fields(const struct store_record_numbers *numbers, uint32_t n
     assert_int_equal(store_record_sub_revision(record), numbers->sub_revision);
     assert_int_equal(store_record_is_tombstone(record), numbers->version == 0);
     assert_true(bytes_equal(store_record_key(record), bytes_of_string("key")));
-    assert_true(bytes_equal(store_record_value(record), bytes_of_string("value")));
+    assert_int_equal(store_record_compare_value(record, bytes_of_string("value")), 0);
     assert_null(store_record_previous(record));
     store_record_unref(record);
 }
@@ -95,7 +95,7 @@ static void leads_to_the_version_before(void **state)
 static void the_reference_count_saturates(void **state)
 {
     (void)state;
-    const uint32_t most = (1u << 24) - 1;
+    const uint32_t most = (1u << 23) - 1;
     struct store_record *record = record_of(&(struct store_record_numbers){2, 2, 1, 0, 0});
     for (uint32_t i = 1; i < most + 10; i++) store_record_ref(record);
     for (uint32_t i = 0; i < most + 10; i++) store_record_unref(record);

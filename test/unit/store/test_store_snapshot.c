@@ -203,7 +203,7 @@ static void a_long_chain_spans_several_chunks(void **state)
     for (store_revision revision = 3; revision <= 1002; revision++) {
         assert_int_equal(store_get(loaded, TEXT("m"), revision, &record), ERR_OK);
         assert_int_equal(store_record_version(record), revision - 2);
-        assert_true(bytes_equal(store_record_value(record), TEXT(revision % 2 ? "even" : "odd")));
+        assert_int_equal(store_record_compare_value(record, TEXT(revision % 2 ? "even" : "odd")), 0);
     }
     /* The pin is gone, so versions that only the snapshot needed can be freed. */
     while (store_compact_step(store, 100)) continue;

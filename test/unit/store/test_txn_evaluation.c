@@ -35,7 +35,8 @@
 static void show_records(struct buffer *out, const struct txn_response *response)
 {
     for (uint32_t i = 0; i < response->record_count; i++) {
-        struct bytes key = store_record_key(response->records[i]), value = store_record_value(response->records[i]);
+        struct bytes key = store_record_key(response->records[i]),
+                     value = store_record_value(response->records[i], NULL);
         buffer_append_format(out, "%.*s=%.*s ", (int)key.size, (const char *)key.data, (int)value.size,
                              (const char *)value.data);
     }
@@ -605,7 +606,7 @@ static enum error world_check(const struct world *world, const struct txn *txn)
 static void check_record(const struct version *version, const struct store_record *record)
 {
     assert_true(bytes_equal(version->key, store_record_key(record)));
-    assert_true(bytes_equal(version->value, store_record_value(record)));
+    assert_int_equal(store_record_compare_value(record, version->value), 0);
     assert_int_equal(version->create_revision, store_record_create_revision(record));
     assert_int_equal(version->mod_revision, record->mod_revision);
     assert_int_equal(version->version, store_record_version(record));

@@ -85,11 +85,11 @@ static void append_event(struct buffer *out, const struct watch_event *event)
     append(out, store_record_key(record));
     if (!store_record_is_tombstone(record)) {
         buffer_append_string(out, "=");
-        append(out, store_record_value(record));
+        append(out, store_record_value(record, NULL));
     }
     if (event->previous) {
         buffer_append_string(out, "(");
-        append(out, store_record_value(event->previous));
+        append(out, store_record_value(event->previous, NULL));
         buffer_append_string(out, ")");
     }
     buffer_append_format(out, "@%lld", (long long)record->mod_revision);

@@ -1,0 +1,78 @@
+#include "store/value_compression.h"
+
+#include <lz4.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/work.h"
+
+/* A block is kept if it is at most 1/N of the value. With a base, the limit is strict, because a base that fits only
+   roughly would be inherited by all later versions and neighbors, instead of being replaced by a better one. */
+#define GAIN_MIN_WITH_BASE 8u
+#define GAIN_MIN_WITHOUT_BASE 2u
+/* A base may be at most this many times as large as a value that uses it. This bounds the memory that a value retains
+   once the base's other users are gone. */
+#define BASE_TO_VALUE_RATIO_MAX 2u
+
+struct value_base *value_base_new(struct bytes value)
+{
+    CHECK(value.size > 0 && value.size <= VALUE_BASE_BYTES_MAX);
+    struct value_base *base = mem_alloc(sizeof *base + value.size);
+    *base = (struct value_base){.size = (uint32_t)value.size};
+    memcpy(base->data, value.data, value.size);
+    return base;
+}
+
+bool value_may_compress(struct bytes value)
+{
+    return value.size >= VALUE_COMPRESSED_MIN && value.size <= VALUE_COMPRESSED_MAX && !bytes_look_random(value);
+}
+
+bool value_compress(struct bytes value, const struct value_base *base, struct buffer *block)
+{
+    buffer_clear(block);
+    if (base != NULL && base->size > BASE_TO_VALUE_RATIO_MAX * value.size) return false;
+    if (bytes_equal(value, value_base_bytes(base))) return true;
+
+    size_t size_max = value.size / (base != NULL ? GAIN_MIN_WITH_BASE : GAIN_MIN_WITHOUT_BASE);
+    buffer_reserve(block, size_max);
+    LZ4_stream_t stream;
+    LZ4_initStream(&stream, sizeof stream);
+    if (base != NULL) LZ4_loadDict(&stream, (const char *)base->data, (int)base->size);
+    /* LZ4 stops, and returns 0, as soon as the output is full. */
+    int size = LZ4_compress_fast_continue(&stream, (const char *)value.data, (char *)block->data, (int)value.size,
+                                          (int)size_max, 1);
+    work_add(value.size);
+    block->size = (size_t)size;
+    return size > 0;
+}
+
+bool value_sizes_are_valid(const struct compressed_value *value)
+{
+    if (value->size == 0 || value->size > VALUE_COMPRESSED_MAX || value->base.size > VALUE_BASE_BYTES_MAX) return false;
+    return value->block.size > 0 ? value->block.size <= value->size : value->base.size == value->size;
+}
+
+bool value_decompress(const struct compressed_value *value, uint8_t *out, size_t size)
+{
+    CHECK(size <= value->size);
+    if (value->block.size == 0) {
+        memcpy(out, value->base.data, size);
+        return true;
+    }
+
+    const char *block = (const char *)value->block.data, *base = (const char *)value->base.data;
+    int block_size = (int)value->block.size, base_size = (int)value->base.size, wanted = (int)size;
+    if (size < value->size) {
+        return LZ4_decompress_safe_partial_usingDict(block, (char *)out, block_size, wanted, wanted, base, base_size) ==
+               wanted;
+    }
+    return LZ4_decompress_safe_usingDict(block, (char *)out, block_size, wanted, base, base_size) == wanted;
+}
+
+struct bytes value_base_scope(struct bytes key)
+{
+    size_t size = key.size;
+    while (size > 0 && key.data[size - 1] != '/') size--;
+    return size > 0 ? bytes_of(key.data, size) : key;
+}

@@ -1,0 +1,79 @@
+/*
+ * value_compression.h - compresses a value against a similar one.
+ *
+ * The versions of a key, and the values of neighboring keys, are often nearly the same. So one of them is kept
+ * uncompressed as a *base*, and each of the others is an LZ4 *block* that uses the base as its dictionary:
+ *
+ *     /pods/a, revision 7 ── block ──┐
+ *     /pods/a, revision 5 ───────────┼──> base
+ *     /pods/b, revision 6 ── block ──┘
+ *
+ * A base is never compressed, so there are no chains: reading any version decompresses at most one block. A value that
+ * fits none of its candidate bases becomes a new base, and has an empty block. A base is freed with the last record
+ * that uses it, which may be long after the version that it came from was compacted.
+ *
+ *     size of the value               how it is stored
+ *     below VALUE_COMPRESSED_MIN      as it is
+ *     up to VALUE_BASE_BYTES_MAX      against a base, or as a new base
+ *     up to VALUE_COMPRESSED_MAX      as a block without a base, if that halves it. LZ4 can't refer back further than
+ *                                     64 KiB, so a base would be of no use
+ *     larger, or looks random         as it is
+ *
+ * How a member stores a value isn't replicated state. Nothing that a client can observe may depend on it.
+ *
+ * Source: the LZ4 Block Format Description, and lz4.h of LZ4 1.9.4.
+ */
+#ifndef CORACLE_STORE_VALUE_COMPRESSION_H
+#define CORACLE_STORE_VALUE_COMPRESSION_H
+
+#include "base/bytes.h"
+
+/* Sizes of values, in bytes; see the table above. The upper limit keeps one compression to a few milliseconds. */
+#define VALUE_COMPRESSED_MIN 1024u
+#define VALUE_BASE_BYTES_MAX 65535u
+#define VALUE_COMPRESSED_MAX (4u * 1024 * 1024)
+
+/* Only the core thread may use the counts. */
+struct value_base {
+    uint64_t refs;         /* records that use the base, in the store or outside of it */
+    uint64_t stored_count; /* those of them that are in the store, which counts the base's memory while there is one */
+    uint32_t size;
+    uint8_t data[];
+};
+
+static inline struct bytes value_base_bytes(const struct value_base *base)
+{
+    return base != NULL ? bytes_of(base->data, base->size) : bytes_of(NULL, 0);
+}
+
+/* Returns a base with a copy of `value` and no references. Pass it to store_record_alloc_compressed, which takes the
+   first one. */
+struct value_base *value_base_new(struct bytes value);
+
+/* A view of a compressed value. */
+struct compressed_value {
+    uint32_t size;      /* when decompressed */
+    struct bytes base;  /* empty if the block has no base */
+    struct bytes block; /* empty if the value equals the base */
+};
+
+/* Returns true if the value has a size that is compressed, and doesn't look random. */
+bool value_may_compress(struct bytes value);
+
+/* Compresses `value` against `base`, which may be NULL, and replaces the content of `block` with the result. Returns
+   false if the block would be too large to be worth keeping. Requires value_may_compress(value). */
+bool value_compress(struct bytes value, const struct value_base *base, struct buffer *block);
+
+/* Returns true if the sizes are within the limits above. Check this before decompressing untrusted input. */
+bool value_sizes_are_valid(const struct compressed_value *value);
+
+/* Writes the first `size` bytes of the value to `out`. `size` must not exceed value->size. Returns false if the block
+   is corrupt; only decompressing the entire value validates the entire block. Never accesses memory outside the base,
+   the block and `out`. */
+bool value_decompress(const struct compressed_value *value, uint8_t *out, size_t size);
+
+/* Returns the key up to and including its last slash, or the whole key if it has no slash. Only keys with the same
+   scope may share a base. So the size of a value doesn't depend on secrets below other prefixes (SECURITY.md). */
+struct bytes value_base_scope(struct bytes key);
+
+#endif

@@ -1,0 +1,352 @@
+#include "store/value_compression.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "base/random.h"
+#include "store/store_snapshot.h"
+#include "test/unit/store/store_invariants.h"
+
+#define TEXT(text) bytes_of_string(text)
+#define OBJECT_BYTES 10000u
+
+/* Returns text that doesn't compress by itself. Values of one family differ in a few bytes, which `variant` chooses.
+   The view is valid until the next call. */
+static struct bytes object(uint64_t family, uint64_t variant, size_t size)
+{
+    static uint8_t value[2 * VALUE_BASE_BYTES_MAX];
+    for (size_t i = 0; i < size; i++) value[i] = (uint8_t)('0' + random_mix(family << 32 | i) % 64);
+    for (uint64_t i = 0; i < 4 && size > 0; i++) value[random_mix(variant << 8 | i) % size] = '~';
+    return bytes_of(value, size);
+}
+
+static void put(struct store *store, const char *key, struct bytes value)
+{
+    store_begin(store);
+    store_put(store, TEXT(key), value, 0, NULL);
+    store_end(store);
+}
+
+static const struct store_record *get(const struct store *store, const char *key)
+{
+    const struct store_record *record;
+    assert_int_equal(store_get(store, TEXT(key), 0, &record), ERR_OK);
+    return record;
+}
+
+static void compact_all(struct store *store)
+{
+    store_compact(store, store_current_revision(store));
+    while (store_compact_step(store, 100)) continue;
+}
+
+static struct store *uncompressed_store(void)
+{
+    struct store *store = store_new();
+    store_set_compression(store, false);
+    return store;
+}
+
+/* Loads a snapshot of `from` into the empty store `to`, chunk by chunk. Returns the size of the snapshot. */
+static size_t transfer(struct store *from, struct store *to, size_t chunk_bytes)
+{
+    struct store_snapshot_writer writer;
+    store_snapshot_begin(from, &writer);
+    struct store_loader *loader = store_loader_new(to, writer.revision, writer.compacted_revision);
+    size_t size = 0;
+    while (!writer.done) {
+        struct buffer chunk = {0};
+        store_snapshot_next(from, &writer, chunk_bytes, &chunk);
+        assert_int_equal(store_loader_feed(loader, buffer_bytes(&chunk)), ERR_OK);
+        size += chunk.size;
+        buffer_free(&chunk);
+    }
+    store_snapshot_end(from, &writer);
+    assert_int_equal(store_loader_finish(loader), ERR_OK);
+    store_verify(to);
+    return size;
+}
+
+static uint64_t digest_of(const struct store *store)
+{
+    struct buffer next = {0};
+    uint64_t digest = store_digest(store, &next, UINT32_MAX, UINT64_MAX);
+    buffer_free(&next);
+    return digest;
+}
+
+/* Compares every change in the histories, and the sizes that clients see. `plain` must not compress. */
+static void assert_same_for_clients(const struct store *store, const struct store *plain)
+{
+    assert_int_equal(digest_of(store), digest_of(plain));
+    assert_int_equal(store_live_bytes(store), store_live_bytes(plain));
+    assert_int_equal(store_history_bytes(store), store_history_bytes(plain));
+    uint64_t position = 0, plain_position = 0;
+    const struct store_record *record, *expected;
+    struct buffer scratch = {0};
+    while (store_history_next(plain, 0, &plain_position, &expected, 1) == 1) {
+        assert_int_equal(store_history_next(store, 0, &position, &record, 1), 1);
+        assert_true(bytes_equal(store_record_value(record, &scratch), store_record_value(expected, NULL)));
+    }
+    buffer_free(&scratch);
+}
+
+static void put_pods(struct store *store, unsigned pods, unsigned versions)
+{
+    for (unsigned version = 0; version < versions; version++) {
+        for (unsigned pod = 0; pod < pods; pod++) {
+            char key[32];
+            snprintf(key, sizeof key, "/pods/%04u", pod);
+            put(store, key, object(pod / 20, pod * versions + version, OBJECT_BYTES));
+        }
+    }
+}
+
+static void similar_values_are_kept_once(void **state)
+{
+    (void)state;
+    struct store *store = store_new(), *plain = uncompressed_store();
+    put_pods(store, 100, 3);
+    put_pods(plain, 100, 3);
+
+    assert_same_for_clients(store, plain);
+    assert_int_equal(store_logical_bytes(store), store_logical_bytes(plain));
+    assert_int_equal(store_memory_bytes(plain), store_logical_bytes(plain));
+    assert_in_range(store_memory_bytes(store), 5 * OBJECT_BYTES, store_logical_bytes(store) / 10);
+    store_verify(store);
+    store_free(store);
+    store_free(plain);
+}
+
+static void small_random_and_huge_values_stay_as_they_are(void **state)
+{
+    (void)state;
+    static uint8_t noise[OBJECT_BYTES], zeros[VALUE_COMPRESSED_MAX + 1];
+    for (size_t i = 0; i < sizeof noise; i++) noise[i] = (uint8_t)random_mix(i);
+    struct store *store = store_new();
+    put(store, "/small", bytes_of(zeros, VALUE_COMPRESSED_MIN - 1));
+    put(store, "/random", bytes_of(noise, sizeof noise));
+    put(store, "/long text", object(1, 1, VALUE_BASE_BYTES_MAX + 1));
+    put(store, "/huge", bytes_of(zeros, sizeof zeros));
+    assert_int_equal(store_memory_bytes(store), store_logical_bytes(store));
+
+    put(store, "/large", bytes_of(zeros, VALUE_COMPRESSED_MAX));
+    assert_null(store_record_base(get(store, "/large")));
+    assert_true(store_memory_bytes(store) < store_logical_bytes(store) - VALUE_COMPRESSED_MAX / 2);
+    assert_int_equal(store_record_compare_value(get(store, "/large"), bytes_of(zeros, VALUE_COMPRESSED_MAX)), 0);
+    store_free(store);
+}
+
+static void a_base_is_not_shared_across_parent_prefixes(void **state)
+{
+    (void)state;
+    const char *keys[] = {"/a/secret", "/a/secret/below", "/a0", "/b/guess", "alice", "bob"};
+    struct store *store = store_new(), *loaded = store_new();
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) put(store, keys[i], object(1, 1, OBJECT_BYTES));
+    transfer(store, loaded, 1);
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        assert_int_equal(store_record_base(get(store, keys[i]))->refs, 1);
+        assert_int_equal(store_record_base(get(loaded, keys[i]))->refs, 1);
+    }
+
+    put(store, "/a/other", object(1, 2, OBJECT_BYTES));
+    assert_ptr_equal(store_record_base(get(store, "/a/other")), store_record_base(get(store, "/a/secret")));
+    put(store, "bob", object(1, 2, OBJECT_BYTES));
+    assert_int_equal(store_record_base(get(store, "bob"))->refs, 2);
+    store_free(store);
+    store_free(loaded);
+}
+
+static void a_base_lives_as_long_as_a_record_uses_it(void **state)
+{
+    (void)state;
+    struct store *store = store_new();
+    put(store, "/pods/a", object(1, 1, OBJECT_BYTES));
+    put(store, "/pods/a", object(1, 2, OBJECT_BYTES));
+    compact_all(store);
+    assert_true(store_memory_bytes(store) > store_logical_bytes(store));
+    struct store_record *held = store_record_ref((struct store_record *)(uintptr_t)get(store, "/pods/a"));
+
+    put(store, "/pods/a", TEXT("small"));
+    compact_all(store);
+    assert_int_equal(store_memory_bytes(store), store_logical_bytes(store));
+    store_free(store);
+    assert_int_equal(store_record_compare_value(held, object(1, 2, OBJECT_BYTES)), 0);
+    store_record_unref(held);
+}
+
+static void a_small_value_does_not_retain_a_large_base(void **state)
+{
+    (void)state;
+    struct store *store = store_new();
+    put(store, "/a", object(1, 1, OBJECT_BYTES));
+    put(store, "/a", object(1, 1, OBJECT_BYTES / 3));
+    assert_int_equal(store_record_base(get(store, "/a"))->size, OBJECT_BYTES / 3);
+    store_free(store);
+}
+
+static int sign(int order)
+{
+    return (order > 0) - (order < 0);
+}
+
+static void values_compare_as_their_bytes_do(void **state)
+{
+    (void)state;
+    const size_t sizes[] = {0, 255, 256, 257, 1023, 1024, 1025, 4095, 4096, 4097, 6000};
+    struct store *store = store_new(), *plain = uncompressed_store();
+    char keys[2 * ARRAY_COUNT(sizes)][16];
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        /* Each value is a prefix of the longer ones, except that every second one differs in its last byte. */
+        struct buffer value = {0};
+        buffer_append(&value, object(1, 1, OBJECT_BYTES).data, sizes[i / 2]);
+        if (i % 2 == 1 && value.size > 0) value.data[value.size - 1] ^= 1;
+        snprintf(keys[i], sizeof keys[i], "/k/%02zu", i);
+        put(store, keys[i], object(1, 1, 6000));
+        put(store, keys[i], buffer_bytes(&value));
+        put(plain, keys[i], buffer_bytes(&value));
+        buffer_free(&value);
+    }
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(keys); j++) {
+            struct bytes right = store_record_value(get(plain, keys[j]), NULL);
+            int expected = sign(bytes_compare(store_record_value(get(plain, keys[i]), NULL), right));
+            assert_int_equal(sign(store_record_compare_values(get(store, keys[i]), get(store, keys[j]))), expected);
+            assert_int_equal(sign(store_record_compare_value(get(store, keys[i]), right)), expected);
+        }
+    }
+    store_free(store);
+    store_free(plain);
+}
+
+static void members_with_any_setting_load_each_others_snapshots(void **state)
+{
+    (void)state;
+    struct store *store = store_new(), *plain = uncompressed_store(), *again = store_new();
+    put_pods(store, 100, 3);
+
+    assert_true(transfer(store, plain, 256 * 1024) < store_logical_bytes(store) / 10);
+    assert_int_equal(store_memory_bytes(plain), store_logical_bytes(plain));
+    assert_same_for_clients(store, plain);
+
+    assert_true(transfer(plain, again, 256 * 1024) > 300 * OBJECT_BYTES);
+    assert_true(store_memory_bytes(again) < store_logical_bytes(again) / 10);
+    assert_same_for_clients(again, plain);
+    store_free(store);
+    store_free(plain);
+    store_free(again);
+}
+
+static void restarts_do_not_multiply_bases(void **state)
+{
+    (void)state;
+    struct store *store = store_new();
+    put_pods(store, 100, 2);
+    uint64_t saved_bytes = store_logical_bytes(store) - store_memory_bytes(store);
+    for (size_t chunk_bytes = 1; chunk_bytes < 100000; chunk_bytes *= 23) {
+        struct store *loaded = store_new();
+        transfer(store, loaded, chunk_bytes);
+        store_free(store);
+        store = loaded;
+        assert_int_equal(store_logical_bytes(store) - store_memory_bytes(store), saved_bytes);
+    }
+    store_free(store);
+}
+
+static void a_chunk_may_have_more_bases_than_slots(void **state)
+{
+    (void)state;
+    struct store *store = store_new(), *loaded = store_new();
+    for (unsigned version = 0; version < 3 * SNAPSHOT_BASE_SLOTS; version++) {
+        put(store, "/pods/a", object(version, 0, VALUE_COMPRESSED_MIN));
+        put(store, "/pods/b", object(version, 1, VALUE_COMPRESSED_MIN));
+    }
+    transfer(store, loaded, 1024 * 1024);
+
+    struct store *plain = uncompressed_store();
+    transfer(store, plain, 1);
+    assert_same_for_clients(loaded, plain);
+    assert_int_equal(store_logical_bytes(loaded) - store_memory_bytes(loaded),
+                     store_logical_bytes(store) - store_memory_bytes(store));
+    store_free(store);
+    store_free(loaded);
+    store_free(plain);
+}
+
+static bool items_are_valid(struct bytes payload)
+{
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, payload);
+    for (struct snapshot_item item; snapshot_item_next(&reader, &item);) continue;
+    return snapshot_item_reader_close(&reader);
+}
+
+static bool value_is_valid(struct compressed_value value, unsigned copies)
+{
+    struct snapshot_item item = {.key = TEXT("k"), .version = 1, .is_compressed = true, .compressed = value};
+    struct snapshot_written_bases bases = {0};
+    struct buffer chunk = {0};
+    for (unsigned i = 0; i < copies; i++) snapshot_item_append_compressed(&chunk, &bases, &item);
+    bool is_valid = items_are_valid(buffer_bytes(&chunk));
+    buffer_free(&chunk);
+    return is_valid;
+}
+
+static void a_hostile_block_is_an_error(void **state)
+{
+    (void)state;
+    struct store *store = store_new();
+    put(store, "/a", object(1, 1, OBJECT_BYTES));
+    put(store, "/a", object(1, 2, OBJECT_BYTES));
+    const struct compressed_value good = store_record_compressed_value(get(store, "/a"));
+    struct bytes none = bytes_of(NULL, 0), cut = bytes_of(good.block.data, good.block.size - 1);
+    assert_true(value_is_valid(good, 1));
+
+    assert_false(value_is_valid((struct compressed_value){good.size + 1, good.base, good.block}, 1));
+    assert_false(value_is_valid((struct compressed_value){good.size - 1, good.base, good.block}, 1));
+    assert_false(value_is_valid((struct compressed_value){UINT32_MAX, good.base, good.block}, 1));
+    assert_false(value_is_valid((struct compressed_value){good.size, good.base, cut}, 1));
+    assert_false(value_is_valid((struct compressed_value){good.size, none, good.block}, 1));
+    assert_false(value_is_valid((struct compressed_value){good.size, bytes_of(good.base.data, 10), good.block}, 1));
+    assert_false(value_is_valid((struct compressed_value){good.size + 1, good.base, none}, 1));
+    assert_false(value_is_valid((struct compressed_value){0, none, none}, 1));
+
+    /* A small chunk can't make its reader decompress without limit. */
+    assert_true(value_is_valid(good, SNAPSHOT_DECOMPRESSED_BYTES_MAX / OBJECT_BYTES));
+    assert_false(value_is_valid(good, SNAPSHOT_DECOMPRESSED_BYTES_MAX / OBJECT_BYTES + 1));
+    store_free(store);
+}
+
+static void the_writer_stays_within_the_readers_limit(void **state)
+{
+    (void)state;
+    static uint8_t zeros[VALUE_COMPRESSED_MAX];
+    struct store *store = store_new(), *loaded = store_new();
+    for (int i = 0; i < 6; i++) put(store, "/a", bytes_of(zeros, sizeof zeros));
+    assert_true(transfer(store, loaded, 256 * 1024) < 256 * 1024);
+    assert_int_equal(digest_of(loaded), digest_of(store));
+    store_free(store);
+    store_free(loaded);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(similar_values_are_kept_once),
+        cmocka_unit_test(small_random_and_huge_values_stay_as_they_are),
+        cmocka_unit_test(a_base_is_not_shared_across_parent_prefixes),
+        cmocka_unit_test(a_base_lives_as_long_as_a_record_uses_it),
+        cmocka_unit_test(a_small_value_does_not_retain_a_large_base),
+        cmocka_unit_test(values_compare_as_their_bytes_do),
+        cmocka_unit_test(members_with_any_setting_load_each_others_snapshots),
+        cmocka_unit_test(restarts_do_not_multiply_bases),
+        cmocka_unit_test(a_chunk_may_have_more_bases_than_slots),
+        cmocka_unit_test(a_hostile_block_is_an_error),
+        cmocka_unit_test(the_writer_stays_within_the_readers_limit),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

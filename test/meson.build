@@ -42,6 +42,7 @@ if unit_tests
             'cert',
             'cli',
             'compare',
+            'compression',
             'config',
             'console',
             'coordination',

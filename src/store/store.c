@@ -15,7 +15,7 @@
 /* The cost of lazily deleting a leaf, in key visits (base/work.h). */
 #define LEAF_DELETION_VISITS 8u
 /* A new value is compressed against at most this many different bases, before it becomes a base itself. */
-#define BASES_TRIED_MAX 3u
+#define BASES_TRIED_MAX 2u
 
 /* ---- records ---- */
 

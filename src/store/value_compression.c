@@ -8,7 +8,7 @@
 
 /* A block is kept if it is at most 1/N of the value. With a base, the limit is strict, because a base that fits only
    roughly would be inherited by all later versions and neighbors, instead of being replaced by a better one. */
-#define GAIN_MIN_WITH_BASE 8u
+#define GAIN_MIN_WITH_BASE 6u
 #define GAIN_MIN_WITHOUT_BASE 2u
 /* A base may be at most this many times as large as a value that uses it. This bounds the memory that a value retains
    once the base's other users are gone. */

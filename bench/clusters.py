@@ -151,6 +151,7 @@ class Coracle:
         ports = free_ports(2 * size)
         self.api, self.rpc = ports[:size], ports[size:]
         self.processes = [None] * size
+        self.prefixes = [[]] * size  # for each member, a command that runs its command
         os.makedirs(directory)
         members = [{"node_id": f"n{i}", "rpc_url": f"127.0.0.1:{self.rpc[i]}", "api_url": f"127.0.0.1:{self.api[i]}"}
                    for i in range(size)]
@@ -161,14 +162,20 @@ class Coracle:
         with open(os.open(self.secret, os.O_CREAT | os.O_WRONLY, 0o600), "w") as f:
             f.write(os.urandom(32).hex())
 
+    def launch(self, i, command):
+        with open(f"{self.directory}/n{i}.log", "a") as log:
+            self.processes[i] = subprocess.Popen([*self.prefixes[i], *command], stderr=log, stdout=log)
+
+    def member_flags(self, i):
+        return [f"--id=n{i}", f"--api-port={self.api[i]}", f"--rpc-port={self.rpc[i]}", f"--data-dir={self.directory}/n{i}",
+                f"--cluster-secret-file={self.secret}", *self.flags, *self.tls_flags(i)]
+
     def start(self, i):
-        command = [self.binary, "serve", f"--id=n{i}", f"--api-port={self.api[i]}", f"--rpc-port={self.rpc[i]}",
-                   f"--data-dir={self.directory}/n{i}", f"--cluster-secret-file={self.secret}", *self.flags, *self.tls_flags(i)]
-        if self.size > 1:
-            command.append(f"--cluster-config-path={self.members}")
-        log = open(f"{self.directory}/n{i}.log", "a")
-        self.processes[i] = subprocess.Popen(command, stderr=log, stdout=log)
-        log.close()
+        members = [f"--cluster-config-path={self.members}"] if self.size > 1 else []
+        self.launch(i, [self.binary, "serve", *self.member_flags(i), *members])
+
+    def join(self, i, by):
+        self.launch(i, [self.binary, "serve", *self.member_flags(i), f"--join=127.0.0.1:{self.rpc[by]}"])
 
     def tls_flags(self, i):
         return self.certificates.member_flags(f"n{i}") if self.certificates else []
@@ -239,12 +246,7 @@ class Coracle:
             return json.loads(self.request(by, "GET", "/v1/cluster")[1])["members"]
         old = {member["member_id"] for member in members()}
         self.set_aside(dead)
-        log = open(f"{self.directory}/n{dead}.log", "a")
-        self.processes[dead] = subprocess.Popen(
-            [self.binary, "serve", f"--id=n{dead}", f"--api-port={self.api[dead]}", f"--rpc-port={self.rpc[dead]}",
-             f"--data-dir={self.directory}/n{dead}", f"--join=127.0.0.1:{self.rpc[by]}", f"--cluster-secret-file={self.secret}",
-             *self.flags], stderr=log, stdout=log)
-        log.close()
+        self.join(dead, by)
         wait_for(lambda: any(m["member_id"] not in old and not m["learner"] and "joining" not in m for m in members()), 300, "a vote")
 
     def get(self, i, key):
@@ -259,17 +261,15 @@ class Etcd(Coracle):
 
     def start(self, i, state="new"):
         cluster = ",".join(f"n{j}={self.scheme}://127.0.0.1:{self.rpc[j]}" for j in range(self.size))
-        log = open(f"{self.directory}/n{i}.log", "a")
-        self.processes[i] = subprocess.Popen(
+        self.launch(
+            i,
             [self.binary, "--name", f"n{i}", "--data-dir", f"{self.directory}/n{i}",
              "--listen-client-urls", self.url(i),
              "--advertise-client-urls", self.url(i),
              "--listen-peer-urls", f"{self.scheme}://127.0.0.1:{self.rpc[i]}",
              "--initial-advertise-peer-urls", f"{self.scheme}://127.0.0.1:{self.rpc[i]}",
              "--initial-cluster", cluster, "--initial-cluster-state", state, "--quota-backend-bytes", "8589934592", "--log-level", "error",
-             *self.tls_flags(i)],
-            stderr=log, stdout=log)
-        log.close()
+             *self.tls_flags(i)])
 
     def wait_ready(self):
         wait_for(lambda: self.try_put(0, "ready", "1"), 30, "etcd's leader")

@@ -4,9 +4,10 @@
     bench/run.py [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all sections run. Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets,
-watches and latency measure only Coracle). Everything runs on loopback, in a directory that is removed at the end. The sections
-cables and far need root, for network namespaces.
+Without names, all of these run. The sections kubernetes, kubernetes-30g and kubernetes-join need Go, and run only if they are named.
+Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
+Coracle, and kubernetes builds the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed at the
+end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.
 """
 
 import argparse
@@ -17,6 +18,7 @@ import re
 import subprocess
 import sys
 
+import kubernetes
 from sections import Bench
 
 SECTIONS = {
@@ -39,6 +41,11 @@ SECTIONS = {
     "archive": Bench.archive,
     "tls": Bench.tls,
 }
+NAMED_ONLY = {
+    "kubernetes": kubernetes.mix,
+    "kubernetes-30g": kubernetes.large,
+    "kubernetes-join": kubernetes.join,
+}
 
 
 def machine():
@@ -49,20 +56,42 @@ def machine():
 
 def main():
     parser = argparse.ArgumentParser(description="Measures Coracle, and etcd beside it.")
-    parser.add_argument("sections", nargs="*", choices=[[], *SECTIONS], metavar="SECTION",
-                        help="sections to run; all by default: " + ", ".join(SECTIONS))
+    parser.add_argument("sections", nargs="*", choices=[[], *SECTIONS, *NAMED_ONLY], metavar="SECTION",
+                        help="sections to run; all by default: " + ", ".join(SECTIONS) + "; only by name: " + ", ".join(NAMED_ONLY))
     parser.add_argument("--quick", action="store_true", help="shorter runs, for a rough result")
     parser.add_argument("--json", metavar="FILE", help="also write all results to FILE")
+    parser.add_argument("--no-etcd", action="store_true", help="measure only Coracle")
+    group = parser.add_argument_group("all kubernetes sections")
+    group.add_argument("--memory-limit", type=int, metavar="MIB", help="run each member in a cgroup with this limit; 0 is none [none; 8 GB for the long runs]")
+    group.add_argument("--opaque", action="store_true", help="encrypt the values, so that they don't compress")
+    group.add_argument("--replicas", type=int, default=30, metavar="N", help="pods of a deployment [30]")
+    group.add_argument("--coracle-flag", action="append", default=[], metavar="FLAG", help="a flag for Coracle's members: --coracle-flag=--compression=off")
+    group = parser.add_argument_group("kubernetes")
+    group.add_argument("--members", type=int, metavar="N", help="the size of the cluster [1, then 3]")
+    group.add_argument("--pods", type=int, metavar="N", help="pods [30,000; 3,000 with --quick]")
+    group.add_argument("--versions", type=int, default=4, metavar="N", help="puts of each pod; at least 2 [4]")
+    group.add_argument("--watchers", type=int, default=3, metavar="N", help="watchers of all pods [3]")
+    group.add_argument("--nodes", type=int, metavar="N", help="nodes, each with a heartbeat every ten seconds [one for 30 pods]")
+    group.add_argument("--events", type=int, default=1, metavar="N", help="events of each pod [1]")
+    group.add_argument("--compact-every", type=float, default=300, metavar="SECONDS", help="the interval between compactions [300]")
+    group = parser.add_argument_group("kubernetes-30g and kubernetes-join")
+    group.add_argument("--scale", type=float, default=1, metavar="FACTOR", help="multiplies the data and the default memory limit [1]")
     options = parser.parse_args()
+    sections = options.sections or SECTIONS
     bench = Bench(options)
+    if options.no_etcd:
+        bench.etcd_binary = None
+    elif "kubernetes" in sections and not os.environ.get("ETCD_BINARY"):
+        bench.etcd_binary = kubernetes.build_etcd()  # Debian's has no RangeStream
     bench.say(f"machine: {machine()}")
     if bench.etcd_binary:
         bench.say(subprocess.run([bench.etcd_binary, "--version"], capture_output=True, text=True, check=True).stdout.splitlines()[0])
     try:
-        sync, trip, sync_p99 = bench.floor()
-        bench.say(f"floor: sync of 4 KiB with three writers {sync:.0f} µs (99th percentile {sync_p99:.0f}), loopback round trip {trip:.0f} µs")
-        for name in options.sections or SECTIONS:
-            SECTIONS[name](bench)
+        if any(name in SECTIONS for name in sections):
+            sync, trip, sync_p99 = bench.floor()
+            bench.say(f"floor: sync of 4 KiB with three writers {sync:.0f} µs (99th percentile {sync_p99:.0f}), loopback round trip {trip:.0f} µs")
+        for name in sections:
+            (SECTIONS | NAMED_ONLY)[name](bench)
     finally:
         bench.cleanup()
     if options.json:

@@ -45,6 +45,8 @@ RESULTS = {
     "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],
+    "kubernetes": [(r"^\| ((?:peak resident memory of|written|CPU|restart)[^|]*) \| (\S+) \| (\S+) \| \S+ \|$", r"\1: \2 and \3"), ETCD],
+    "kubernetes-30g": [(r"^\| (\w+)[^|]* \| ([\d.]+) \| [\d.]+ \| ([\d,]+) \|", r"\1 \2 s, \3 MB")],
     "witness": [(r"^the witness of \S+ keys, (.*): resident at most (\S+ MB)", r"\2 \1")],
 }
 FAILURE = (

@@ -340,7 +340,7 @@ paths:
                   role: {enum: [leader, follower, candidate, pre-candidate]}
                   term: {type: integer}
                   witness: {const: true, description: 'This member is a witness. Only then `revision` and `alarms` are missing'}
-                  catching_up: {const: true, description: This member hasn't caught up since its start. It serves no data until then}
+                  catching_up: {const: true, description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
                   admission: {$ref: '#/components/schemas/Admission'}

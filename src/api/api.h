@@ -160,6 +160,9 @@ enum api_needs {
     API_NEEDS_NOTHING,
 };
 
+/* Returns false if the node has no replog yet, or has released its store in order to load a snapshot. */
+bool api_has_store(const struct api *api);
+
 /*
  * Checks whether the node's state allows serving a request. Every request passes this check before it starts.
  *
@@ -169,7 +172,7 @@ enum api_needs {
  * has applied, even while it is partitioned.
  *
  * Errors, which all mean that the request had no effect:
- *    ERR_NO_LEADER, ERR_NOT_READY     the node is waiting for a leader, a replog or entries
+ *    ERR_NO_LEADER, ERR_NOT_READY     the node is waiting for a leader, a replog or entries, or is loading a snapshot
  *    ERR_SHUTTING_DOWN, ERR_DIVERGED  the node will never catch up
  */
 enum error api_check_state(const struct api *api, enum api_needs needs);

@@ -438,7 +438,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
-    if (!api->caught_up) json_append_format(out, ",'catching_up':true");
+    if (!api->caught_up || !api_has_store(api)) json_append_format(out, ",'catching_up':true");
     if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
     /* The ports that other hosts can reach without TLS. */
     buffer_append_string(out, ",\"unencrypted_ports\":[");

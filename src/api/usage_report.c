@@ -146,6 +146,7 @@ static void end_level(struct api *api)
 bool api_scan_prefixes(struct api *api)
 {
     struct largest_prefixes *prefixes = api->largest_prefixes;
+    if (!api_has_store(api)) return false;
     uint64_t begun = work_done();
     while (prefixes->depth > 0 && work_done() - begun < WORK_STEP_MAX) {
         if (usage_scan_step(&prefixes->running, kv_store(api->kv))) end_level(api);

@@ -79,6 +79,8 @@
     X(SNAPSHOT_NOT_NEEDED, "a received snapshot was discarded because the log had caught up")                          \
     X(SNAPSHOT_IN_STEPS, "writing a snapshot took several steps")                                                      \
     X(SNAPSHOT_OVER_CONFLICT, "a snapshot was installed over a log that conflicts with it")                            \
+    X(STATE_RELEASED, "a member released its state in order to load a leader's snapshot")                              \
+    X(CRASH_WITHOUT_STATE, "a member crashed between releasing its state and installing a leader's snapshot")          \
     X(SNAPSHOT_INSTALLED, "a leader's snapshot was installed")                                                         \
     X(SNAPSHOT_ABORTED, "writing a snapshot was aborted")                                                              \
     X(FULL_DISK_TRANSFER, "a leader with a full disk transferred leadership")                                          \

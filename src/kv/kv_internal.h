@@ -183,7 +183,10 @@ struct kv {
     struct buffer snapshot_secret;
     struct buffer snapshot_scratch;
 
-    /* The snapshot that is being loaded. Requests are served from the old state until kv_load_commit. */
+    /* The old store, while it is being freed. `store` is a placeholder from then until kv_load_commit. */
+    struct store *released_store;
+
+    /* The snapshot that is being loaded. */
     struct store *load_store;
     struct store_loader *loader;
     struct content_scrub load_scrub;

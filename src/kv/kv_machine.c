@@ -40,6 +40,7 @@ void kv_free(struct kv *kv)
     if (kv->store != NULL) {
         watch_registry_free(kv->watch_registry);
         store_free(kv->store);
+        store_free(kv->released_store);
     }
     content_scrub_free(&kv->scrub);
     users_free(kv->users);
@@ -142,6 +143,26 @@ static uint64_t kv_state_bytes(const void *machine)
     return store_live_bytes(kv->store) + store_history_bytes(kv->store);
 }
 
+/* Each step of releasing the store visits this many keys or versions, which takes a few milliseconds. */
+#define RELEASE_STEP_VISITS 16384u
+
+/* Frees the store, and keeps the rest of the state, which is small. The users still authorize status requests. */
+static bool kv_release(void *machine)
+{
+    struct kv *kv = machine;
+    if (kv->released_store == NULL) {
+        CHECK(!kv->lessor.leads); /* a running lessor would still point to the store's leases */
+        kv->released_store = kv->store;
+        kv->store = store_new_placeholder(kv->released_store);
+        kv->store_number++;
+        kv->changes_seen = store_change_count(kv->store);
+        watch_registry_store_replaced(kv->watch_registry, kv->store);
+    }
+    if (!store_free_step(kv->released_store, RELEASE_STEP_VISITS)) return false;
+    kv->released_store = NULL;
+    return true;
+}
+
 const struct replog_machine kv_machine = {
     .apply = apply_entry,
     .respond = kv_on_response,
@@ -149,7 +170,8 @@ const struct replog_machine kv_machine = {
                  .begin = kv_snapshot_begin,
                  .next = kv_snapshot_next,
                  .end = kv_snapshot_end},
-    .restore = {.begin = kv_load_begin,
+    .restore = {.release = kv_release,
+                .begin = kv_load_begin,
                 .chunk = kv_load_chunk,
                 .finish = kv_load_finish,
                 .commit = kv_load_commit,

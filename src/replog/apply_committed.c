@@ -120,6 +120,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(replog->raft);
     replog->apply_waits = false;
+    if (replog->installing) return; /* the state may be gone, and the snapshot covers these entries */
     raft_index last = status.commit;
     /* A snapshot can begin only when the applied index is durable on the local disk. If the other members' disks are
        faster, that might never happen. So while a snapshot is due, don't apply beyond the durable index. */

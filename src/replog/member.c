@@ -286,11 +286,9 @@ static void member_continue_install(struct member *member)
 static void member_on_snapshot_received(void *user, raft_index index, raft_term term, uint32_t chain)
 {
     struct member *member = user;
-    (void)index;
-    (void)term;
     (void)chain;
     if (member->failed || member->replog == NULL) return;
-    if (!replog_install_prepare(member->replog)) {
+    if (!replog_install_prepare(member->replog, index, term)) {
         if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
         replog_load_abort(member->replog);
         snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);

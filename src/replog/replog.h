@@ -51,6 +51,9 @@ struct replog_current {
     member_id leader; /* 0 if unknown */
     bool diverged;    /* this member's state differs from the other members', so it serves no requests */
     bool disk_full;   /* commands are rejected until there is free space */
+    /* The state was released (restore.release), and the snapshot that replaces it isn't installed yet. The host must
+       serve no data, not even for a read that has succeeded. */
+    bool released;
 };
 
 /* One entry that is being applied. */
@@ -117,9 +120,12 @@ struct replog_snapshot_callbacks {
     void (*end)(void *machine);
 };
 
-/* Required callbacks that load a snapshot, while requests are still served from the old state. They are called in this
-   order: begin, chunk (once for each chunk), finish, commit. */
+/* Callbacks that load a snapshot. They are called in this order: release (only on a running member), begin, chunk (once
+   for each chunk), finish, commit. All but `release` are required. */
 struct replog_restore_callbacks {
+    /* Frees a bounded part of the old state, and is called until it returns true. No entry is applied from the first
+       call until `commit`. If this callback is NULL, the old state keeps serving while the snapshot is loaded. */
+    bool (*release)(void *machine);
     void (*begin)(void *machine, const struct snapshot_header *header);
     enum error (*chunk)(void *machine, uint8_t type, struct bytes payload);
     /* Validates the restored state. Returns ERR_OK or ERR_CORRUPT_FILE. */
@@ -316,21 +322,29 @@ void replog_free(struct replog *replog);
 
 /*
  * Loads a snapshot, either at startup or when a running member has received one from the leader. The caller passes the
- * chunks in order, except END. Requests are served from the old state until the load finishes. `header` is borrowed.
+ * chunks in order, except END. `header` is borrowed.
  * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
  */
 enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
 enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
+/* Validates the loaded state as a whole, after the last chunk. Call it before the snapshot becomes current. */
+enum error replog_load_validate(struct replog *replog);
 void replog_load_abort(struct replog *replog);
 /* Validates the loaded snapshot and replaces the state with it; on error, aborts the load. Call this only at startup,
    before replog_boot. A running member uses replog_install_finish instead. */
 enum error replog_load_finish(struct replog *replog);
 /* Returns the chained checksum (log/entry.h) of the last entry covered by the snapshot that is being loaded. */
 uint32_t replog_loaded_chain(const struct replog *replog);
-/* Begins to install a snapshot that was loaded from the leader. Call it before resetting the WAL. Returns false, and
-   changes nothing, if the log has caught up and the snapshot is no longer needed. After a result of true, this member
-   accepts no entries and issues no WAL write until replog_install_finish. */
-bool replog_install_prepare(struct replog *replog);
+/* Begins to install the leader's snapshot that ends with the entry (index, term). Call it before releasing the state or
+   resetting the WAL. Returns false, and changes nothing, if the log has caught up and the snapshot is no longer needed.
+   After a result of true, this member accepts and applies no entries, issues no WAL write, and doesn't campaign until
+   replog_install_finish. Repeating the call then returns true again. */
+bool replog_install_prepare(struct replog *replog, raft_index index, raft_term term);
+/* Returns true if the state machine has restore.release. */
+bool replog_can_release(const struct replog *replog);
+/* Frees a part of the state. Call it after replog_install_prepare, until it returns true, and then load the snapshot.
+   The snapshot must be durable and verified. There is no way back: if loading fails, the member must restart. */
+bool replog_install_release(struct replog *replog);
 /* Completes the installation of a snapshot: the loaded state replaces the old one, and the log restarts after the
    snapshot's index. Pending commands that the snapshot covers fail with ERR_TIMEOUT, because their results are unknown.
    The caller must treat an error as fatal. */

@@ -208,9 +208,10 @@ struct replog {
     time_ns witness_snapshot_after;
     bool witness_waits; /* a witness urgently needs a snapshot that doesn't exist yet */
 
-    /* True while a snapshot is being loaded. Meanwhile, requests are still served from the old state. */
+    /* The snapshot that is being loaded. */
     bool loading;
-    bool installing;
+    bool load_validated;
+    bool installing; /* from replog_install_prepare until replog_install_finish */
     struct snapshot_header load_header;
     struct sessions load_sessions;
     bool load_sessions_seen;

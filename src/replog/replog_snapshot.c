@@ -15,7 +15,7 @@ void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
     bool wanted = replog->log_bytes_since_snapshot >= due || replog->snapshot_waiter_count > 0 || replog->witness_waits;
     /* The previous snapshot is unfinished while it is being written, and until it is durable. */
     bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0;
-    replog->snapshot_waits = wanted && !is_making && !replog->loading;
+    replog->snapshot_waits = wanted && !is_making && !replog->loading && !replog->installing;
     if (!replog->snapshot_waits) return;
     effects->snapshot_due = replog->current.applied <= raft_status(replog->raft).durable_index;
 }
@@ -72,7 +72,7 @@ enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, st
     CHECK(!replog->config.raft.witness); /* a witness's empty state must never reach another member */
     /* A snapshot may only cover entries that are durable locally (durability rule 5 in raft/raft.h). */
     bool durable = current->applied <= status.durable_index;
-    if (!durable || replog->snapshot_active || replog->loading) return ERR_NOT_READY;
+    if (!durable || replog->snapshot_active || replog->loading || replog->installing) return ERR_NOT_READY;
     if (current->applied <= replog->snapshot_index || current->diverged || status.recovering) return ERR_NOT_READY;
     replog->snapshot_active = true;
     replog->log_bytes_at_begin = replog->log_bytes_since_snapshot;
@@ -133,6 +133,7 @@ enum error replog_load_begin(struct replog *replog, const struct snapshot_header
     if (header->cluster_id != replog->config.cluster_id) return ERR_WRONG_CLUSTER;
     if (header->members.count == 0 || header->index == 0) return ERR_CORRUPT_FILE;
     replog->loading = true;
+    replog->load_validated = false;
     replog->load_header = *header;
     replog->load_sessions_seen = false;
     sessions_init(&replog->load_sessions, 0);
@@ -149,6 +150,15 @@ enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes p
     return sessions_decode(&replog->load_sessions, payload);
 }
 
+enum error replog_load_validate(struct replog *replog)
+{
+    CHECK(replog->loading && !replog->load_validated);
+    enum error error =
+        replog->load_sessions_seen ? replog->functions->restore.finish(replog->machine) : ERR_CORRUPT_FILE;
+    replog->load_validated = error == ERR_OK;
+    return error;
+}
+
 /* Replaces the old state by the loaded one. */
 static void replog_commit_load(struct replog *replog)
 {
@@ -159,6 +169,7 @@ static void replog_commit_load(struct replog *replog)
     replog->sessions = replog->load_sessions;
     replog->loading = false;
     replog->installing = false;
+    replog->current.released = false;
     replog->current.applied = header->index;
     replog->current.applied_term = header->term;
     replog->applied_chain = header->chain;
@@ -174,8 +185,7 @@ static void replog_commit_load(struct replog *replog)
 enum error replog_load_finish(struct replog *replog)
 {
     CHECK(replog->loading);
-    enum error error =
-        replog->load_sessions_seen ? replog->functions->restore.finish(replog->machine) : ERR_CORRUPT_FILE;
+    enum error error = replog->load_validated ? ERR_OK : replog_load_validate(replog);
     if (error == ERR_OK) {
         replog_commit_load(replog);
     } else {
@@ -190,20 +200,35 @@ uint32_t replog_loaded_chain(const struct replog *replog)
     return replog->load_header.chain;
 }
 
-bool replog_install_prepare(struct replog *replog)
+/* ---- installing a snapshot from the leader ---- */
+
+bool replog_install_prepare(struct replog *replog, raft_index index, raft_term term)
 {
-    CHECK(replog->loading);
-    const struct snapshot_header *header = &replog->load_header;
+    if (replog->installing) return true;
     struct raft_status status = raft_status(replog->raft);
+    if (status.role == RAFT_LEADER) return false; /* elected since the transfer, so it has all committed entries */
     /* Don't install the snapshot if the log has reached the snapshot's index since the transfer began. Installing it
        would discard later entries that this member may have acknowledged. */
-    bool in_log = raft_term_at(replog->raft, header->index) == header->term;
-    if (status.commit >= header->index || in_log) PROBE(SNAPSHOT_NOT_NEEDED);
-    if (status.commit >= header->index || in_log) return false;
-    if (status.last_index >= header->index) PROBE(SNAPSHOT_OVER_CONFLICT);
+    bool in_log = raft_term_at(replog->raft, index) == term;
+    if (status.commit >= index || in_log) PROBE(SNAPSHOT_NOT_NEEDED);
+    if (status.commit >= index || in_log) return false;
+    if (status.last_index >= index) PROBE(SNAPSHOT_OVER_CONFLICT);
     replog->installing = true;
     struct replog_effects none = {0};
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_INSTALL_BEGIN}, &none);
     replog_effects_free(&none);
     return true;
+}
+
+bool replog_can_release(const struct replog *replog)
+{
+    return replog->functions->restore.release != NULL;
+}
+
+bool replog_install_release(struct replog *replog)
+{
+    CHECK(replog->installing && !replog->loading && !replog->snapshot_active);
+    if (!replog->current.released) PROBE(STATE_RELEASED);
+    replog->current.released = true;
+    return replog->functions->restore.release(replog->machine);
 }

@@ -75,6 +75,7 @@ struct server {
     struct largest_prefixes largest_prefixes;
     uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this iteration */
     bool awaits_read_index; /* CATCH_UP_REQUEST is in flight */
+    bool was_released;      /* the store was released when the last iteration ended */
 
     time_ns stop_deadline;
     bool was_leader;          /* this member was the leader when shutdown began */
@@ -188,6 +189,14 @@ static void on_startup_read(struct server *server, enum error error)
     connections_serve(server->clients);
 }
 
+/* Starts the requests that were deferred while a snapshot was being loaded. */
+static void serve_after_install(struct server *server)
+{
+    bool released = server->api.kv != NULL && !api_has_store(&server->api);
+    if (server->was_released && !released) connections_serve(server->clients);
+    server->was_released = released;
+}
+
 /* Delivers the store's results to the calls that await them. */
 static void deliver_kv_results(struct server *server)
 {
@@ -205,7 +214,7 @@ static void flush_clients(struct server *server)
 {
     bool more = true;
     while (more) {
-        bool pumps = server->api.kv != NULL && member_failure(server->member) == NULL && server->events_left > 0;
+        bool pumps = api_has_store(&server->api) && member_failure(server->member) == NULL && server->events_left > 0;
         uint64_t begun = work_done();
         more = pumps && etcd_watch_pump(&server->api);
         uint64_t work = work_done() - begun;
@@ -217,7 +226,7 @@ static void flush_clients(struct server *server)
 /* Sends missed events to watchers that are behind. */
 static void catch_up_watchers(struct server *server)
 {
-    if (server->api.kv == NULL || !watch_has_work(kv_watch_registry(server->kv))) return;
+    if (!api_has_store(&server->api) || !watch_has_work(kv_watch_registry(server->kv))) return;
     watch_iteration_begin(kv_watch_registry(server->kv));
     flush_clients(server);
 }
@@ -423,6 +432,7 @@ static void server_on_iteration_end(void *user)
         member_prepare(server->member);
         request_startup_read(server);
     }
+    serve_after_install(server);
     connections_resume_postponed(server->clients);
     server_run_effects(server);
     const char *failure = member_failure(server->member);
@@ -445,7 +455,7 @@ static void server_on_iteration_end(void *user)
     /* If work is left over, start the next iteration immediately. */
     server->events_left = EVENTS_WORK_MAX;
     bool clients_have_work = connections_iteration_end(server->clients);
-    bool watches_have_work = server->api.kv != NULL && watch_has_work(kv_watch_registry(server->kv));
+    bool watches_have_work = api_has_store(&server->api) && watch_has_work(kv_watch_registry(server->kv));
     bool scan_has_work = api_scan_prefixes(&server->api);
     server_set_timer(server,
                      member_was_stepped(server->member) || clients_have_work || watches_have_work || scan_has_work);

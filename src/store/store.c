@@ -154,26 +154,61 @@ void store_set_compression(struct store *store, bool compresses)
     store->compresses = compresses;
 }
 
+struct store *store_new_placeholder(const struct store *store)
+{
+    struct store *placeholder = store_new_seeded(store->leases.seed);
+    placeholder->revision = store->revision;
+    placeholder->compacted_revision = store->compacted_revision;
+    return placeholder;
+}
+
+/* Visits one key or drops one record. Returns false if no record is left. */
+static bool store_drop_next(struct store *store)
+{
+    struct index_path *path = &store->free_path;
+    if (store->free_phase == STORE_IN_USE) {
+        index_seek(&store->index, bytes_of(NULL, 0), path);
+        store->free_phase = STORE_CREATING_TOMBSTONES;
+    }
+    /* Visit every key once, so that all deferred tombstones (key_index.h) are created. That must happen first, because
+       creating them updates the history and the skip index. */
+    if (store->free_phase == STORE_CREATING_TOMBSTONES) {
+        if (index_path_record(&store->index, path) != NULL) {
+            index_path_next(path);
+            return true;
+        }
+        index_seek(&store->index, bytes_of(NULL, 0), path);
+        store->free_phase = STORE_DROPPING_RECORDS;
+    }
+
+    struct store_record *record = store->free_next;
+    if (record == NULL) {
+        record = index_path_record(&store->index, path);
+        if (record == NULL) return false;
+        index_path_next(path);
+    }
+    store->free_next = store_record_previous(record);
+    /* Clear the link to the previous version, which is about to be dropped. Another reference might keep this record
+       alive. */
+    store_record_set_previous(record, NULL);
+    record_drop(store, record);
+    return true;
+}
+
+bool store_free_step(struct store *store, uint64_t visits_max)
+{
+    for (uint64_t i = 0; i < visits_max; i++) {
+        if (store_drop_next(store)) continue;
+        store_free(store);
+        return true;
+    }
+    return false;
+}
+
 void store_free(struct store *store)
 {
     if (!store) return;
-    struct index_path path;
-    struct store_record *record;
-    /* Visit every key once, so that all deferred tombstones (key_index.h) are created. That must happen first, because
-       creating them updates the history and the skip index. */
-    index_seek(&store->index, bytes_of(NULL, 0), &path);
-    while (index_path_record(&store->index, &path) != NULL) index_path_next(&path);
-    index_seek(&store->index, bytes_of(NULL, 0), &path);
-    for (; (record = index_path_record(&store->index, &path)) != NULL; index_path_next(&path)) {
-        while (record) {
-            struct store_record *previous = store_record_previous(record);
-            /* Clear the link to the previous version, which is about to be dropped. Another reference might keep this
-               record alive. */
-            store_record_set_previous(record, NULL);
-            record_drop(store, record);
-            record = previous;
-        }
-    }
+    while (store_drop_next(store)) continue;
     CHECK(store->record_bytes == 0 && store->record_count == 0 && store->compressed_memory_bytes == 0);
     index_free(&store->index);
     skip_index_free(&store->skip_index);

@@ -40,6 +40,12 @@ static inline struct store *store_new(void)
    result, except that of store_memory_bytes, and the encoding of snapshots. */
 void store_set_compression(struct store *store, bool compresses);
 void store_free(struct store *store);
+/* Frees the store in steps, each of which visits about `visits_max` keys or versions. Returns true once the store is
+   freed. After the first step, only this function and store_free may be called. */
+bool store_free_step(struct store *store, uint64_t visits_max);
+/* Returns a new store with the revision and the compacted revision of `store`, but no keys, leases or history. It
+   stands in for a store that is being replaced, and must not be changed. */
+struct store *store_new_placeholder(const struct store *store);
 
 /* ---- writes; a transaction creates one revision if it changes anything ---- */
 

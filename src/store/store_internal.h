@@ -34,6 +34,10 @@ struct store {
     uint64_t put_count, delete_count; /* since the store was created */
     store_revision *pins;             /* indexed by handle; STORE_PIN_NONE if unused */
     uint32_t pin_capacity;
+    /* The progress of store_free_step. */
+    enum { STORE_IN_USE, STORE_CREATING_TOMBSTONES, STORE_DROPPING_RECORDS } free_phase;
+    struct index_path free_path;    /* the next key */
+    struct store_record *free_next; /* the next version of the previous key, or NULL */
 };
 
 /* Adds a new, unlinked record to the store's totals, and returns it. The store takes over the caller's reference. */

@@ -5,8 +5,11 @@ snapshot while writes continue.
 CORACLE_TEST_KEYS changes the number of keys. A run with 1,000,000 keys takes eight minutes on two cores.
 """
 
+import base64
 import json
 import os
+import re
+import socket
 import subprocess
 import threading
 import time
@@ -122,9 +125,7 @@ class SnapshotTest(e2e.TestCase):
             self.assertGreater(metrics["etcd_debugging_mvcc_compact_revision"], 0)
             self.assertGreater(metrics["coracle_raft_first_index"], KEYS)
             self.assertLess(metrics["coracle_store_history_bytes"], 64 * MIB)
-            # While a follower loads a leader's snapshot, it also holds its old state.
-            installing = STATE_BYTES_MAX if node is follower else 0
-            self.assert_memory(watch.resident[node.name], RESIDENT_BYTES_MAX + installing, node.name)
+            self.assert_memory(watch.resident[node.name], RESIDENT_BYTES_MAX, node.name)
             # The tail, the log since the last snapshot, the log written while the next one is made, and spare segments.
             self.assertLess(watch.log[node.name], 8 * LOG_MIB * MIB + 64 * MIB, node.name)
             self.assertLessEqual(len(list((node.data / "snapshot").glob("*.snap"))), 2)
@@ -138,6 +139,56 @@ class SnapshotTest(e2e.TestCase):
         cluster.wait_until_equal()
         for node in cluster.nodes:
             self.assertEqual(node.metrics()["etcd_debugging_mvcc_keys_total"], KEYS + 1)
+
+    def test_a_follower_never_holds_two_states(self):
+        keys, value_bytes = 40 if e2e.SANITIZED else 256, 256 * 1024
+        state_bytes = keys * value_bytes
+        settings = {**SETTINGS, "snapshot-log-bytes": "4MiB", "log-tail-bytes": "1MiB", "log-segment-bytes": "4MiB", "history-bytes": "4MiB"}
+        cluster = self.cluster(3, settings).start()
+        cluster.wait_until_writable()
+        leader = cluster.wait_for_leader()
+        follower = cluster.followers()[0]
+        client = leader.client()
+        self.addCleanup(client.close)
+
+        def write(key):
+            value = base64.b64encode(os.urandom(value_bytes * 3 // 4)).decode()  # doesn't compress
+            self.assertEqual(client.put(f"large/{key % keys}", value).status, 200)
+
+        for key in range(keys):
+            write(key)
+        cluster.wait_until_equal()
+        watch = socket.create_connection((follower.api_host, follower.api_port), 20 * e2e.WAIT_S)
+        self.addCleanup(watch.close)
+        watch.sendall(b"GET /v1/watch?prefix=watched HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        while b": watching" not in watch.recv(65536):
+            pass
+        one_state = follower.peak_bytes()
+
+        # The follower's socket buffers take some more entries, so the log must begin well after its last one.
+        needed_index = follower.cluster()["last_index"] + 100
+        follower.pause()
+        while leader.cluster()["first_index"] <= needed_index:
+            for key in range(20):
+                write(key)
+        self.assertEqual(client.put("watched", "missed").status, 200)
+        revision = leader.cluster()["revision"]
+        follower.resume()
+
+        def caught_up():
+            response = follower.request("GET", f"/v1/data/large/{keys - 1}?serializable=true")
+            self.assertIn(response.status, (200, 503), "a key must not be missing while the snapshot is loaded")
+            return follower.cluster()["revision"] >= revision
+
+        e2e.wait_until(caught_up, "it caught up", 20 * e2e.WAIT_S, 0.01)
+        self.assertIn("installed a snapshot from the leader", follower.log())
+        print(f"{state_bytes // MIB} MiB of data: at most {one_state // MIB} MiB before, {follower.peak_bytes() // MIB} MiB after the snapshot")
+        self.assert_memory(follower.peak_bytes(), one_state + state_bytes // 2, follower.name)
+        events = b""
+        while not re.search(b"missed|compacted", events):
+            more = watch.recv(65536)
+            self.assertTrue(more, events)
+            events += more
 
     def show(self, result, cluster, watch, seconds):
         print(f"{KEYS} keys, {OVERWRITES} times over: {seconds:.0f} s in all")

@@ -81,6 +81,7 @@
     X(INSTALLS_OVER_OLD_LOG, "a snapshot is installed without resetting the log that doesn't match it")                \
     X(INSTALLS_OVER_LONGER_LOG, "a snapshot is installed over a log that reaches further")                             \
     X(INSTALLS_OLDER_SNAPSHOT, "a leader's snapshot is installed although later entries are already applied")          \
+    X(APPENDS_WHILE_LOADING, "a member that has released its state still accepts entries")                             \
     X(SNAPSHOT_NAMES_A_LATER_INDEX, "a snapshot's index is one above the applied index")                               \
     X(SESSIONS_OF_A_LATER_INDEX, "a snapshot contains the deduplication window of a later index")                      \
     X(CONTENT_SCRUB_RESTARTS, "the content scrub restarts at the first key after a snapshot")                          \

@@ -73,6 +73,8 @@ static void node_take_down(struct sim_node *node)
     struct sim_cluster *cluster = node->cluster;
     bool power_lost = node->power_lost;
     sim_world_cancel(cluster->world, &node->end);
+    const struct replog *replog = node->server != NULL ? server_replog(node->server) : NULL;
+    if (replog != NULL && replog_current(replog)->released) PROBE(CRASH_WITHOUT_STATE);
     if (!is_copy(node)) sim_checker_stopped(&cluster->checker, node->number);
     /* Stops everything around the server first, so that its destructor can't send or save anything. */
     sim_net_host_down(cluster->network, node->number, power_lost);
@@ -141,6 +143,12 @@ static bool joined_too_early(const char *text)
     return strstr(text, "can't join the cluster") != NULL;
 }
 
+/* Returns true if injected corruption hit a leader's snapshot after its verification, when the state was released. */
+static bool load_was_corrupted(const struct sim_node *node, const char *text)
+{
+    return node->was_corrupted && strstr(text, "cannot load the leader's snapshot") != NULL;
+}
+
 static void sim_cluster_server_ended(void *user, int exit_code, const char *text)
 {
     struct sim_node *node = user;
@@ -149,7 +157,8 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     if (node->state == SIM_NODE_EXITING) return;
     report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
-    if (exit_code != 0 && !node->may_fail && !node->disk.dead && !is_copy(node) && !joined_too_early(text)) {
+    bool may_fail = node->may_fail || load_was_corrupted(node, text);
+    if (exit_code != 0 && !may_fail && !node->disk.dead && !is_copy(node) && !joined_too_early(text)) {
         sim_checker_violated(&cluster->checker, "node-%u exited unexpectedly with code %d: %s", node->number + 1,
                              exit_code, text);
     }

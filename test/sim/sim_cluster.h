@@ -28,6 +28,7 @@ struct sim_node {
     unsigned number;
     unsigned member; /* the node whose identity it uses: itself, unless it is a clone */
     enum sim_node_state state;
+    bool was_corrupted;       /* corruption was injected into its files or reads */
     bool may_fail;            /* an injected fault may make it exit or fail to start */
     bool power_lost;          /* the pending exit is a power loss, not just a process kill */
     bool stopping;            /* server_stop was called */

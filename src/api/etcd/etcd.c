@@ -204,10 +204,13 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
 /* Starts a call that was deferred to be authorized again after a read barrier. */
 static enum api_wait begin_after_barrier(struct etcd_call *call)
 {
+    enum etcd_error rejection;
+    call->awaits_recheck = false;
+    if (etcd_rejects_for_state(call->api, call->method, &rejection)) return etcd_fail(call, rejection);
+
     struct buffer message = call->message;
     call->message = (struct buffer){0};
     call->received = buffer_bytes(&message);
-    call->awaits_recheck = false;
     enum api_wait wait = begin_method(call);
     buffer_free(&message);
     return wait;

@@ -279,7 +279,7 @@ static void hash_on_request(struct etcd_stream *stream, const void *request)
 static void hash_on_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
 {
     (void)tag;
-    (void)result; /* API_YIELD can't fail */
+    (void)result; /* API_YIELD fails only if the store was released, which also invalidates the view */
     continue_hash(CONTAINER_OF(stream, struct hash_call, stream));
 }
 

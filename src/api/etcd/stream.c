@@ -56,6 +56,12 @@ static bool reauthorize_stream(struct etcd_stream *stream)
 static void deliver_stream_message(struct etcd_stream *stream, struct bytes message)
 {
     if (!reauthorize_stream(stream)) return;
+    /* The store may have been released since the call began. Watch and keep-alive streams outlast that. */
+    enum etcd_error rejection;
+    if (stream->method->one_request && etcd_rejects_for_state(stream->api, stream->method, &rejection)) {
+        etcd_stream_fail(stream, rejection);
+        return;
+    }
     if (stream->kind->message != NULL) {
         stream->kind->message(stream, message);
         return;

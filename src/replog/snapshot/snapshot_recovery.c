@@ -73,7 +73,7 @@ static enum error load_chunks(struct replog *replog, struct snapshot_reader *rea
                         snapshot_reader_corruption(reader));
 }
 
-/* Loads one file into the replog. If this fails, the replog is unchanged. */
+/* Loads one file into the replog. If this fails, the replog and *out are unchanged. */
 static enum error load_snapshot_file(struct snapshot_store *store, struct replog *replog, uint64_t epoch,
                                      const struct snapshot_metadata *expected, struct snapshot_metadata *out,
                                      char text[static ERROR_TEXT_BYTES])
@@ -114,14 +114,16 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
         error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_OK) {
+        error = replog_load_finish(replog);
+        if (error != ERR_OK) disk_text_format(text, "%s: cannot load the snapshot: %s", path, error_text(error));
+    }
+    if (error == ERR_OK) {
         const struct snapshot_header *header = snapshot_reader_header(reader);
         *out = (struct snapshot_metadata){.epoch = epoch,
                                           .index = header->index,
                                           .term = header->term,
                                           .size_bytes = offset,
                                           .snapshot_id = header->snapshot_id};
-        error = replog_load_finish(replog);
-        if (error != ERR_OK) disk_text_format(text, "%s: cannot load the snapshot: %s", path, error_text(error));
     }
     if (error != ERR_OK && begun) replog_load_abort(replog);
     snapshot_reader_free(reader);
@@ -228,8 +230,10 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
             if ((found->epochs[i] == named->epoch) == (others == 1)) continue;
             const struct snapshot_metadata *expected = others == 1 ? NULL : named;
             enum error error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
-            if (error == ERR_CORRUPT_FILE && found->epochs[i] > found->last_current_epoch)
-                continue; /* newer than the last current snapshot, so it is unfinished rather than corrupt */
+            /* A file that was never current is unfinished, or came from a leader and couldn't be loaded. The member's
+               other files don't depend on it. */
+            bool was_current = found->epochs[i] <= found->last_current_epoch;
+            if (!was_current && (error == ERR_CORRUPT_FILE || error == ERR_BAD_VERSION)) continue;
             /* Retry once, in case the read error was transient. */
             if (error == ERR_CORRUPT_FILE) {
                 logger_warn(store->config.logger, "snapshot appears to be corrupt; reading it again", "cause=\"%s\"",
@@ -237,7 +241,6 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
                 error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
             }
             if (error == ERR_OK) return ERR_OK;
-            *out = (struct snapshot_metadata){0};
             if (corruption[0] == 0) disk_text_copy(corruption, text);
             if (error != ERR_CORRUPT_FILE) {
                 disk_text_copy(corruption, text);

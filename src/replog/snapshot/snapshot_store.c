@@ -151,6 +151,11 @@ void snapshot_remove_old(struct snapshot_store *store)
 
 void snapshot_store_tick(struct snapshot_store *store)
 {
+    struct snapshot_receive *receive = &store->receive;
+    if (receive->state == RECEIVE_NEEDS_SPACE && !store->failed) {
+        receive->state = RECEIVE_SAVING;
+        snapshot_task_save_metadata(&receive->task, &receive->metadata);
+    }
     snapshot_remove_old(store);
 }
 
@@ -289,6 +294,8 @@ static void snapshot_task_run(struct disk_job *job, struct disk *disk)
         break;
     case SNAPSHOT_DISCARD:
         error = discard_snapshot_file(task, disk);
+        break;
+    case SNAPSHOT_YIELD:
         break;
     }
     disk_outcome_set(&task->outcome, error, disk);

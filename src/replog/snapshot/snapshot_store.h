@@ -17,8 +17,17 @@
  * sent again on the same connection.
  *
  * RECEIVING. Bytes are verified as they arrive, and written in order. After the last one, the file and its directory
- * are synced. The file is then read back from disk, verified again, and loaded into a second state while the old one
- * keeps serving. Finally the metadata is saved, the WAL is reset, and the replog swaps the two states.
+ * are synced. The rest is ordered so that a member never holds two states, and so that a crash loses nothing:
+ *
+ *   1. The file is read back from disk and verified. A corrupt file is deleted, and the old state keeps serving.
+ *   2. If the log has caught up meanwhile, the file is deleted. Otherwise the replog stops accepting entries.
+ *   3. The old state is released, in steps. From here on, the member serves no data.
+ *   4. The file is read again, loaded and validated. A failure is fatal, but the old snapshot and the WAL are
+ *      unchanged, so the next start recovers the old state.
+ *   5. The metadata is saved, which makes the snapshot current. Then the WAL is reset, and the new state serves.
+ *
+ * A state machine without restore.release, such as a witness's, starts at step 4, where a failure then only rejects the
+ * snapshot. Its snapshot becomes current even if the log has caught up.
  */
 #ifndef CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_STORE_H
 #define CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_STORE_H
@@ -57,11 +66,11 @@ struct snapshot_store_callbacks {
     /* The peer has installed the snapshot or, if `rejected` is true, the transfer was aborted. The callback must pass
        RAFT_SNAPSHOT_SENT to the replog. */
     void (*sent)(void *user, member_id peer, raft_index index, bool rejected);
-    /* A snapshot from the leader is now durable and current. Its data has been loaded into a second state, while the
-       old state is still serving requests. To complete the installation, call wal_reset, then replog_install_finish,
-       then snapshot_store_installed. */
+    /* A snapshot from the leader is now durable and current. Its data has been loaded and validated. To complete the
+       installation, call replog_install_prepare, wal_reset, replog_install_finish and snapshot_store_installed. */
     void (*received)(void *user, raft_index index, raft_term term, uint32_t chain);
-    /* A write or fsync failed, which is fatal (durability rule 7 in raft.h). */
+    /* A fatal error: a write or fsync failed (durability rule 7 in raft.h), or the leader's snapshot couldn't be loaded
+       after the old state was released. */
     void (*failed)(void *user, const char *text);
     uint64_t (*entropy)(void *user);
     /* The current snapshot might be corrupt, and should be verified by the scrub: reading it for a peer failed, or a
@@ -99,7 +108,7 @@ struct snapshot_lost {
 };
 const struct snapshot_lost *snapshot_store_lost(const struct snapshot_store *store);
 
-/* Deletes superseded snapshots whose deletion was deferred. Call it periodically. */
+/* Resumes deferred work: deleting superseded snapshots, and saving metadata on a full disk. Call it periodically. */
 void snapshot_store_tick(struct snapshot_store *store);
 
 /* Starts creating a snapshot, unless one is already being created or installed. */

@@ -22,6 +22,7 @@ enum snapshot_action {
     SNAPSHOT_READ,  /* read one buffer at `offset`, bypassing the page cache */
     SNAPSHOT_SAVE_METADATA,
     SNAPSHOT_DISCARD, /* delete or quarantine the file */
+    SNAPSHOT_YIELD,   /* do nothing, so that the event loop runs between two steps */
 };
 
 /* The file I/O for one new snapshot, whether created locally or received. At most one action is in flight. */
@@ -76,9 +77,12 @@ enum snapshot_receive_state {
     RECEIVE_RECEIVING,
     RECEIVE_SEALING,
     RECEIVE_WAITING, /* waiting for the creation of a local snapshot to finish or abort */
+    RECEIVE_VERIFYING,
+    RECEIVE_RELEASING,
     RECEIVE_LOADING,
     RECEIVE_SAVING,
-    RECEIVE_RECEIVED, /* waiting for snapshot_store_installed */
+    RECEIVE_NEEDS_SPACE, /* the state is released, and the disk is too full to create the metadata file */
+    RECEIVE_RECEIVED,    /* waiting for snapshot_store_installed */
     RECEIVE_DISCARDING,
 };
 
@@ -87,6 +91,8 @@ struct snapshot_receive {
     struct replog *replog;
     bool loading; /* replog_load_begin was called, so the load must be finished or aborted */
     bool aborted;
+    bool redundant;    /* the log has caught up, so the file is discarded, but the transfer is acknowledged */
+    bool warned;       /* a full disk was logged */
     enum error reason; /* why the transfer was aborted; ERR_OK if another transfer or snapshot superseded it */
     member_id leader;
     raft_term leader_term;

@@ -69,10 +69,18 @@ static void finish_receive(struct snapshot_store *store)
 }
 
 /* Aborts the incoming transfer and reports `reason` to the leader. Pass ERR_OK if another transfer or a local snapshot
-   has superseded this transfer; no reply is sent in that case. */
+   has superseded this transfer; no reply is sent in that case. Once the state is released, aborting is fatal. */
 static void abort_receive(struct snapshot_store *store, enum error reason)
 {
     struct snapshot_receive *receive = &store->receive;
+    if (replog_current(receive->replog)->released) {
+        char text[ERROR_TEXT_BYTES];
+        disk_text_format(text,
+                         "%s: cannot load the leader's snapshot: %s; restart this member to recover its old state",
+                         receive->task.path, error_text(reason));
+        snapshot_fail(store, text);
+        return;
+    }
     if (!receive->aborted) receive->reason = reason;
     receive->aborted = true;
     if (receive->loading) replog_load_abort(receive->replog);
@@ -104,9 +112,16 @@ static bool verify_incoming(struct snapshot_store *store, struct bytes bytes)
     struct snapshot_chunk chunk;
     enum error error;
     while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
-        if (chunk.type == SNAPSHOT_CHUNK_HEADER &&
-            !header_matches_transfer(receive, snapshot_reader_header(receive->reader))) {
+        if (chunk.type != SNAPSHOT_CHUNK_HEADER) continue;
+        const struct snapshot_header *header = snapshot_reader_header(receive->reader);
+        if (!header_matches_transfer(receive, header)) {
             abort_corrupt_receive(store, "its index or term differs from what the leader announced");
+            return false;
+        }
+        if (header->cluster_id != replog_settings(receive->replog)->cluster_id) {
+            logger_error(store->config.logger, "the leader's snapshot belongs to another cluster",
+                         "cluster=%016" PRIx64, header->cluster_id);
+            abort_receive(store, ERR_WRONG_CLUSTER);
             return false;
         }
     }
@@ -138,6 +153,16 @@ static void write_incoming(struct snapshot_store *store)
     snapshot_task_submit(&receive->task, SNAPSHOT_WRITE);
 }
 
+/* Starts reading the file from its beginning. `state` is RECEIVE_VERIFYING or RECEIVE_LOADING. */
+static void begin_read_back(struct snapshot_receive *receive, enum snapshot_receive_state state)
+{
+    snapshot_reader_free(receive->reader);
+    receive->reader = snapshot_reader_new();
+    receive->state = state;
+    receive->task.offset = 0;
+    snapshot_task_submit(&receive->task, SNAPSHOT_READ);
+}
+
 static void begin_snapshot_load(struct snapshot_store *store)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -146,16 +171,38 @@ static void begin_snapshot_load(struct snapshot_store *store)
         snapshot_store_abort_create(store);
         return;
     }
-    snapshot_reader_free(receive->reader);
-    receive->reader = snapshot_reader_new();
-    receive->state = RECEIVE_LOADING;
-    receive->task.offset = 0;
-    snapshot_task_submit(&receive->task, SNAPSHOT_READ);
+    begin_read_back(receive, replog_can_release(receive->replog) ? RECEIVE_VERIFYING : RECEIVE_LOADING);
+}
+
+/* Frees a part of the old state. Starts loading once all of it is freed. */
+static void continue_release(struct snapshot_receive *receive)
+{
+    if (replog_install_release(receive->replog)) {
+        begin_read_back(receive, RECEIVE_LOADING);
+    } else {
+        snapshot_task_submit(&receive->task, SNAPSHOT_YIELD);
+    }
+}
+
+/* Called once the file is durable and verified. Releases the old state if the snapshot is still needed. */
+static void begin_release(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (!replog_install_prepare(receive->replog, receive->index, receive->log_term)) {
+        /* The state machine hasn't validated the file, so it must not become current. */
+        receive->redundant = true;
+        abort_receive(store, ERR_OK);
+        return;
+    }
+    logger_info(store->config.logger, "releasing the state to load the leader's snapshot", "index=%" PRIu64,
+                receive->index);
+    receive->state = RECEIVE_RELEASING;
+    continue_release(receive);
 }
 
 static enum error load_received_chunk(struct snapshot_receive *receive, const struct snapshot_chunk *chunk)
 {
-    if (chunk->type == SNAPSHOT_CHUNK_END) return ERR_OK;
+    if (chunk->type == SNAPSHOT_CHUNK_END) return replog_load_validate(receive->replog);
     if (chunk->type != SNAPSHOT_CHUNK_HEADER) return replog_load_chunk(receive->replog, chunk->type, chunk->payload);
 
     const struct snapshot_header *header = snapshot_reader_header(receive->reader);
@@ -169,7 +216,8 @@ static enum error load_received_chunk(struct snapshot_receive *receive, const st
     return error;
 }
 
-static void load_received_bytes(struct snapshot_store *store)
+/* Verifies the buffer that was read back, and in RECEIVE_LOADING also loads it. */
+static void continue_read_back(struct snapshot_store *store)
 {
     struct snapshot_receive *receive = &store->receive;
     struct snapshot_task *task = &receive->task;
@@ -178,7 +226,7 @@ static void load_received_bytes(struct snapshot_store *store)
     struct snapshot_chunk chunk;
     enum error error, rejected = ERR_OK;
     while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
-        rejected = load_received_chunk(receive, &chunk);
+        if (receive->state == RECEIVE_LOADING) rejected = load_received_chunk(receive, &chunk);
         if (rejected != ERR_OK) break;
     }
     if (rejected != ERR_OK) {
@@ -193,6 +241,8 @@ static void load_received_bytes(struct snapshot_store *store)
         snapshot_task_submit(task, SNAPSHOT_READ);
     } else if (!snapshot_reader_complete(receive->reader) || task->offset != receive->total) {
         abort_corrupt_receive(store, "unexpected end of file");
+    } else if (receive->state == RECEIVE_VERIFYING) {
+        begin_release(store);
     } else {
         receive->metadata.size_bytes = receive->total;
         receive->state = RECEIVE_SAVING;
@@ -209,12 +259,19 @@ static void receive_task_done(struct snapshot_store *store)
     bool may_run_out_of_space = receive->state == RECEIVE_RECEIVING || receive->state == RECEIVE_SEALING ||
                                 (receive->state == RECEIVE_SAVING && task->save.create);
     if (error == ERR_NO_SPACE && may_run_out_of_space) {
-        logger_warn(store->config.logger, "no disk space for the leader's snapshot", "cause=\"%s\"",
-                    task->outcome.text);
-        abort_receive(store, ERR_NO_SPACE);
+        if (!receive->warned) {
+            logger_warn(store->config.logger, "no disk space for the leader's snapshot", "cause=\"%s\"",
+                        task->outcome.text);
+        }
+        receive->warned = true;
+        if (replog_current(receive->replog)->released) {
+            receive->state = RECEIVE_NEEDS_SPACE; /* snapshot_store_tick retries */
+        } else {
+            abort_receive(store, ERR_NO_SPACE);
+        }
         return;
     }
-    if (error != ERR_OK && receive->state == RECEIVE_LOADING) {
+    if (error != ERR_OK && (receive->state == RECEIVE_VERIFYING || receive->state == RECEIVE_LOADING)) {
         logger_error(store->config.logger, "cannot read the snapshot back for verification", "cause=\"%s\"",
                      task->outcome.text);
         abort_receive(store, ERR_CORRUPT_FILE);
@@ -247,8 +304,12 @@ static void receive_task_done(struct snapshot_store *store)
         buffer_free(&receive->incoming);
         begin_snapshot_load(store);
         break;
+    case RECEIVE_VERIFYING:
     case RECEIVE_LOADING:
-        load_received_bytes(store);
+        continue_read_back(store);
+        break;
+    case RECEIVE_RELEASING:
+        continue_release(receive);
         break;
     case RECEIVE_SAVING:
         slot_file_saved(&store->metadata_file);
@@ -259,10 +320,12 @@ static void receive_task_done(struct snapshot_store *store)
         break;
     case RECEIVE_DISCARDING:
         if (receive->reason != ERR_OK) reply_to_leader(store, 0, true, receive->reason);
+        if (receive->redundant) reply_to_leader(store, receive->total, false, ERR_OK);
         finish_receive(store);
         break;
     case RECEIVE_IDLE:
     case RECEIVE_WAITING:
+    case RECEIVE_NEEDS_SPACE:
     case RECEIVE_RECEIVED:
         CHECK(false);
     }

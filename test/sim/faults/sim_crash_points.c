@@ -14,6 +14,7 @@ static const char *const trigger_events[] = {
     "snapshot saved",
     "created a snapshot",
     "receiving snapshot from the leader",
+    "releasing the state to load the leader's snapshot",
     "resetting the WAL after a snapshot",
     "installed a snapshot from the leader",
     "truncated conflicting entries at the end of the log",

@@ -520,6 +520,7 @@ bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim
     }
     if (done) {
         budget->counts[kind]++;
+        budget->cluster->nodes[node].was_corrupted = true;
     } else {
         budget->rejected++;
     }

@@ -161,6 +161,13 @@ static void received(struct harness *harness, struct harness_member *member)
 {
     struct harness_receive *receive = &member->receive;
     if (member->making.active) harness_snapshot_fail(harness, member->id);
+    bool needed = replog_install_prepare(member->replog, receive->index, receive->term);
+    if (replog_can_release(member->replog) && !needed) {
+        reply_to_sender(harness, member, false);
+        harness_drop_receive(member);
+        return;
+    }
+    while (replog_can_release(member->replog) && !replog_install_release(member->replog)) continue;
     enum error error = harness_load(member->replog, buffer_bytes(&receive->bytes));
     if (error != ERR_OK) {
         harness_breach(harness, "a received snapshot can't be loaded: %s", error_code(error));
@@ -170,7 +177,7 @@ static void received(struct harness *harness, struct harness_member *member)
     struct snapshot_header header = {
         .index = receive->index, .term = receive->term, .chain = replog_loaded_chain(member->replog)};
     harness_keep_snapshot(&member->disk, &header, buffer_bytes(&receive->bytes));
-    if (replog_install_prepare(member->replog)) {
+    if (needed) {
         receive->installing = true;
         return;
     }

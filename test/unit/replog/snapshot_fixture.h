@@ -39,7 +39,8 @@ struct machine {
     bool loading;
     int64_t load_position;
     struct buffer load_state;
-    enum error load_error; /* the result for the next chunk */
+    enum error load_error;   /* the result for the next chunk */
+    enum error finish_error; /* the result of validating the loaded state */
 };
 
 static inline uint64_t machine_apply(void *user, struct replog_entry *entry)
@@ -73,6 +74,14 @@ static inline void machine_snapshot_end(void *user)
     ((struct machine *)user)->pinned = false;
 }
 
+static inline bool machine_release(void *user)
+{
+    struct machine *machine = user;
+    assert_false(machine->pinned);
+    machine->state.size -= machine->state.size < 100 * KIB ? machine->state.size : 100 * KIB;
+    return machine->state.size == 0;
+}
+
 static inline void machine_load_begin(void *user, const struct snapshot_header *header)
 {
     struct machine *machine = user;
@@ -94,7 +103,7 @@ static inline enum error machine_load_finish(void *user)
 {
     const struct machine *machine = user;
     assert_int_equal(machine->load_position, crc32c(0, machine->load_state.data, machine->load_state.size));
-    return ERR_OK;
+    return machine->finish_error;
 }
 
 static inline void machine_load_take(void *user)
@@ -114,7 +123,8 @@ static inline void machine_load_abandon(void *user)
 static const struct replog_machine machine_functions = {
     .apply = machine_apply,
     .snapshot = {.begin = machine_snapshot_begin, .next = machine_snapshot_next, .end = machine_snapshot_end},
-    .restore = {.begin = machine_load_begin,
+    .restore = {.release = machine_release,
+                .begin = machine_load_begin,
                 .chunk = machine_load_chunk,
                 .finish = machine_load_finish,
                 .commit = machine_load_take,
@@ -134,6 +144,7 @@ struct node {
     struct snapshot_store *handler;
     struct replog *replog;
     struct machine machine; /* the log's state machine */
+    struct replog_machine functions;
     struct mail *outbox;
     struct random random;
     unsigned made_count, not_made_count, failed_count, sent_count, rejected_count, received_count, installed_count,
@@ -242,7 +253,8 @@ static inline void open_node(struct node *node)
                                        .requests_max = 1,
                                        .apply_work_max = 1};
     node->machine.chunk_bytes = 200 * KIB;
-    node->replog = replog_new(&log_config, &machine_functions, &node->machine, &logger_none);
+    node->functions = machine_functions;
+    node->replog = replog_new(&log_config, &node->functions, &node->machine, &logger_none);
     struct snapshot_store_config config = {.directory = DIRECTORY,
                                            .disk = &node->disk_fixture.disk.disk,
                                            .queue = &node->disk_fixture.queue,

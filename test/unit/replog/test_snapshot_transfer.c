@@ -55,7 +55,7 @@ static void install(struct node *node)
     node->installed_count++;
     assert_int_equal(node->installed_count, node->received_count);
     struct replog_effects effects = {0};
-    assert_true(replog_install_prepare(node->replog));
+    assert_true(replog_install_prepare(node->replog, node->received_index, ENTRY_TERM));
     assert_int_equal(replog_install_finish(node->replog, 1, &effects), ERR_OK);
     replog_effects_free(&effects);
     assert_state(node, node->received_index);
@@ -455,6 +455,7 @@ static void test_corruption_found_by_reading_back(void **state)
     run_both();
     assert_int_equal(b.received_count, 0);
     assert_false(b.machine.loading);
+    assert_false(replog_current(b.replog)->released);
     assert_int_equal(b.failed_count, 0);
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, "0001"), 0); /* the leader has the file */
@@ -509,10 +510,12 @@ static void resend_snapshot(void)
     assert_true(a.data_bytes_sent > before);
 }
 
+/* A state machine that keeps its old state while it loads can reject a snapshot, and continue. */
 static void test_the_replog_rejects(void **state)
 {
     (void)state;
     start_both(1);
+    b.functions.restore.release = NULL;
     make(&a, 50, 600 * KIB);
     static const enum error errors[] = {ERR_BAD_VERSION, ERR_WRONG_CLUSTER, ERR_CORRUPT_FILE, ERR_CORRUPT_FILE};
     for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
@@ -541,6 +544,118 @@ static void test_the_replog_rejects(void **state)
     snapshot_store_peer_lost(a.handler, FOLLOWER);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
+    assert_int_equal(a.sent_count, 1);
+    free_both();
+}
+
+/* Sends the leader's snapshot until the follower has begun to release its state. */
+static void run_until_released(void)
+{
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
+    while (!replog_current(b.replog)->released) {
+        disk_fixture_run(&a.disk_fixture);
+        while (deliver_one(&a, &b) || deliver_one(&b, &a)) continue;
+        assert_true(disk_fixture_run_one(&b.disk_fixture) || disk_fixture_waiting(&a.disk_fixture) > 0);
+    }
+}
+
+static void test_the_state_is_released_in_steps_before_loading(void **state)
+{
+    (void)state;
+    start_both(1);
+    make(&a, 50, 600 * KIB);
+    make(&b, 5, 500 * KIB);
+    run_until_released();
+    unsigned steps = 1;
+    for (; b.machine.state.size > 0; steps++) {
+        assert_false(b.machine.loading);
+        assert_true(disk_fixture_run_one(&b.disk_fixture));
+    }
+    assert_true(steps >= 5);
+    assert_int_equal(snapshot_store_current(b.handler)->index, 5);
+    run_both();
+    assert_state(&b, 50);
+    assert_false(replog_current(b.replog)->released);
+    free_both();
+}
+
+/* The log catches up during the transfer. The state stays, and the unvalidated file doesn't become current. */
+static void test_a_redundant_snapshot_releases_nothing(void **state)
+{
+    (void)state;
+    start_both(1);
+    make(&a, 50, 600 * KIB);
+    make(&b, 5, 1000);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
+    disk_fixture_run(&a.disk_fixture);
+    assert_true(deliver_one(&a, &b));
+    set_state(&b, 50, 2000);
+    run_both();
+    assert_int_equal(a.sent_count, 1);
+    assert_int_equal(b.received_count, 0);
+    assert_int_equal(b.machine.state.size, 2000);
+    assert_false(replog_current(b.replog)->released);
+    assert_int_equal(snapshot_store_current(b.handler)->index, 5);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), 1);
+    free_both();
+}
+
+/* Whatever fails after the release, the member stops, and starts again from its old files, with or without a snapshot
+   of its own. */
+static void test_a_failed_load_loses_nothing(void **state)
+{
+    (void)state;
+    enum { UNKNOWN_CHUNK, INVALID_CHUNK, INVALID_STATE, FLIPPED_BIT, CAUSES };
+    for (unsigned i = 0; i < 2 * CAUSES; i++) {
+        unsigned cause = i / 2;
+        raft_index old = i % 2 == 0 ? 0 : 5;
+        start_both(i + 1);
+        make(&a, 50, 600 * KIB);
+        if (old > 0) make(&b, old, 1000);
+        run_until_released();
+        enum error load_error = cause == UNKNOWN_CHUNK   ? ERR_BAD_VERSION
+                                : cause == INVALID_CHUNK ? ERR_CORRUPT_FILE
+                                                         : ERR_OK;
+        enum error finish_error = cause == INVALID_STATE ? ERR_CORRUPT_FILE : ERR_OK;
+        b.machine.load_error = load_error;
+        b.machine.finish_error = finish_error;
+        const char *path =
+            old > 0 ? DIRECTORY "/snapshot-0000000000000002.snap" : DIRECTORY "/snapshot-0000000000000001.snap";
+        if (cause == FLIPPED_BIT) disk_fixture_flip(&b.disk_fixture, path, 400 * KIB, 1);
+        run_both();
+        assert_int_equal(b.failed_count, 1);
+        assert_non_null(strstr(b.text, path));
+        assert_int_equal(b.received_count + a.sent_count, 0);
+
+        node_restart(&b, true);
+        if (old == 0) { /* the start tries the leader's file, which is rejected again */
+            b.machine.load_error = load_error;
+            b.machine.finish_error = finish_error;
+        }
+        assert_int_equal(recover(&b), ERR_OK);
+        assert_state(&b, old);
+        assert_false(snapshot_store_lost(b.handler)->any);
+        free_both();
+    }
+}
+
+/* A member's first snapshot needs space for the metadata file. Without a state, the member waits for that space. */
+static void test_disk_full_after_the_release(void **state)
+{
+    (void)state;
+    start_both(1);
+    make(&a, 50, 600 * KIB);
+    run_until_released();
+    b.disk_fixture.disk.capacity_bytes = 1;
+    for (unsigned i = 0; i < 3; i++) {
+        run_both();
+        snapshot_store_tick(b.handler);
+    }
+    assert_true(disk_fixture_logged(&b.disk_fixture, "no disk space"));
+    assert_int_equal(b.received_count + b.failed_count, 0);
+    b.disk_fixture.disk.capacity_bytes = 0;
+    run_both();
+    assert_state(&b, 50);
     assert_int_equal(a.sent_count, 1);
     free_both();
 }
@@ -786,6 +901,10 @@ int main(void)
         cmocka_unit_test(test_corruption_found_by_reading_back),
         cmocka_unit_test(test_the_leaders_file_is_corrupt),
         cmocka_unit_test(test_the_replog_rejects),
+        cmocka_unit_test(test_the_state_is_released_in_steps_before_loading),
+        cmocka_unit_test(test_a_redundant_snapshot_releases_nothing),
+        cmocka_unit_test(test_a_failed_load_loses_nothing),
+        cmocka_unit_test(test_disk_full_after_the_release),
         cmocka_unit_test(test_disk_full_at_the_receiver),
         cmocka_unit_test(test_a_newer_snapshot_while_sending),
         cmocka_unit_test(test_terms),

@@ -4,15 +4,21 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
+
+#include "../quick.h"
+#include "server/awaited_requests.h"
 
 #define KIB 1024u
 #define LATE 2
 #define KEYS 40u
 #define WRITES_MAX 2000u
 #define FAR (10 * TIME_NS_PER_MS)
+#define STEP (TIME_NS_PER_MS / 20)
+#define COUNT_LOCALLY "{\"key\":\"AA==\",\"range_end\":\"AA==\",\"serializable\":true,\"count_only\":true}"
 
 static bool has_caught_up(const struct sim_script *script)
 {
@@ -53,8 +59,122 @@ static void it_catches_up_while_clients_write(void **state)
     sim_script_end(&script);
 }
 
+static bool is_released(const struct sim_script *script)
+{
+    return replog_current(server_replog(script->cluster.nodes[LATE].server))->released;
+}
+
+/* Partitions a serving member until it needs a snapshot. Then runs until it has released its state. */
+static void run_until_released(struct sim_script *script, uint64_t seed, struct server_config *config)
+{
+    sim_script_config(config);
+    config->member.log_tail_bytes = 0;
+    sim_script_begin(script, seed, config, 3);
+    sim_script_start_all(script);
+    assert_true(sim_script_settle(script, true, 10 * TIME_NS_PER_S));
+    assert_true(sim_script_put(script, 0, 100));
+    for (unsigned i = 0; i < LATE; i++) {
+        sim_net_block(&script->network, i, LATE, true);
+        sim_net_block(&script->network, LATE, i, true);
+        sim_net_reset(&script->network, i, LATE);
+    }
+    sim_script_run(script, TIME_NS_PER_S);
+    sim_script_use_node(script, 0, true);
+    for (uint32_t key = 0; key < KEYS; key++) assert_true(sim_script_put(script, key, 20 * KIB));
+    for (unsigned i = 0; i < LATE; i++) assert_true(sim_script_snapshot(script, i));
+
+    sim_script_use_node(script, LATE, true);
+    sim_script_post(script, "/v3/kv/range", COUNT_LOCALLY);
+    assert_int_equal(sim_script_await(script), 200); /* it serves its old state */
+    sim_net_heal(&script->network);
+    time_ns end = script->world.now + 30 * TIME_NS_PER_S;
+    while (!is_released(script) && script->world.now < end) sim_script_run(script, STEP);
+    assert_true(is_released(script));
+}
+
+static void a_read_waits_until_the_snapshot_is_loaded(void **state)
+{
+    (void)state;
+    struct server_config config;
+    struct sim_script script;
+    run_until_released(&script, 1, &config);
+    sim_script_post(&script, "/v3/kv/range", COUNT_LOCALLY);
+    assert_int_equal(sim_script_await(&script), 200);
+    char count[32];
+    snprintf(count, sizeof count, "\"count\":\"%u\"", KEYS);
+    assert_non_null(strstr((const char *)script.response.data, count));
+    sim_script_end(&script);
+}
+
+static enum error last_error;
+
+static void on_result(struct pending *pending, const struct kv_result *result)
+{
+    (void)pending;
+    last_error = result->error;
+}
+
+static enum error accept_request(void *user, uint64_t number, const struct awaited_request *request)
+{
+    (void)user, (void)number, (void)request;
+    return ERR_OK;
+}
+
+/* A call would read the store after a successful read barrier. Checking a password needs only the users. */
+static void a_read_in_flight_fails(void **state)
+{
+    (void)state;
+    struct server_config config;
+    struct sim_script script;
+    run_until_released(&script, 1, &config);
+    const struct server *server = script.cluster.nodes[LATE].server;
+    struct api api = {.replog = server_replog(server), .kv = (struct kv *)(uintptr_t)server_kv(server)};
+    struct awaited_requests requests;
+    awaited_requests_init(&requests, &api, accept_request, NULL);
+    struct flow flow;
+    flow_init(&flow);
+    struct pending pending = {.flow = &flow, .on_result = on_result};
+
+    awaited_requests_submit(&requests, &pending, &(struct awaited_request){.wait = API_READ});
+    awaited_requests_complete(&requests, &(struct kv_result){.request = pending.number});
+    assert_int_equal(last_error, ERR_TIMEOUT);
+    awaited_requests_submit(&requests, &pending, &(struct awaited_request){.wait = API_CHECK_PASSWORD});
+    awaited_requests_complete(&requests, &(struct kv_result){.request = pending.number});
+    assert_int_equal(last_error, ERR_OK);
+    awaited_requests_free(&requests);
+    sim_script_end(&script);
+}
+
+/* The power fails at each disk operation from the release to the end of the installation. */
+static void a_crash_without_a_state_loses_nothing(void **state)
+{
+    (void)state;
+    uint64_t operations = 0;
+    for (bool crashed = true; crashed; operations += quick_step(3)) {
+        struct server_config config;
+        struct sim_script script;
+        run_until_released(&script, 1 + operations, &config);
+        struct sim_node *late = &script.cluster.nodes[LATE];
+        late->disk.crash_at = late->disk.counters.operations + 1 + operations;
+        while (late->state == SIM_NODE_UP && is_released(&script)) sim_script_run(&script, STEP);
+        crashed = late->state != SIM_NODE_UP;
+        late->disk.crash_at = 0;
+        assert_true(sim_script_settle(&script, true, 30 * TIME_NS_PER_S));
+        const char *warnings = buffer_string(&script.said[LATE]);
+        if (strstr(warnings, "recovering") != NULL || strstr(warnings, "quarantined") != NULL) fail_msg("%s", warnings);
+        if (!sim_script_check(&script)) fail_msg("%s", script.text);
+        sim_script_end(&script);
+    }
+    assert_true(operations > 4);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(it_catches_up_while_clients_write)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(it_catches_up_while_clients_write),
+        cmocka_unit_test(a_read_waits_until_the_snapshot_is_loaded),
+        cmocka_unit_test(a_read_in_flight_fails),
+        cmocka_unit_test(a_crash_without_a_state_loses_nothing),
+    };
     return cmocka_run_group_tests_name("catch_up", tests, NULL, NULL);
 }

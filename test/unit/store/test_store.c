@@ -942,6 +942,25 @@ static void operations_directly_after_a_bulk_deletion(void **state)
     }
 }
 
+/* A step is bounded even within one key's versions, and store_free can take over after any step. */
+static void a_store_is_freed_in_steps(void **state)
+{
+    (void)state;
+    unsigned steps_max = 0;
+    for (bool freed = false; !freed; steps_max++) {
+        struct store *store = store_new();
+        for (unsigned i = 0; i < 300; i++) {
+            char key[16];
+            snprintf(key, sizeof key, "key-%u", i);
+            put(store, key, "value");
+        }
+        for (unsigned i = 0; i < 1000; i++) put(store, "busy", "value");
+        for (unsigned i = 0; i < steps_max && !freed; i++) freed = store_free_step(store, 100);
+        if (!freed) store_free(store);
+    }
+    assert_true(steps_max > (300 + 300 + 1000) / 100);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -968,6 +987,7 @@ int main(void)
         cmocka_unit_test(a_held_record_outlives_compaction_and_store),
         cmocka_unit_test(many_keys_are_deleted_without_visiting_each),
         cmocka_unit_test(operations_directly_after_a_bulk_deletion),
+        cmocka_unit_test(a_store_is_freed_in_steps),
         cmocka_unit_test(misuse_aborts_the_process),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

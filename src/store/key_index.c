@@ -44,7 +44,7 @@ struct index_inner {
     /* [0] is NULL: the lower bound of the first child is stored in an ancestor */
     struct separator *separators[INDEX_INNER_SLOTS];
     void *children[INDEX_INNER_SLOTS];
-    uint64_t live[INDEX_INNER_SLOTS]; /* live keys below each child */
+    struct key_totals live[INDEX_INNER_SLOTS]; /* of the live keys below each child */
 };
 
 /* ---- key hints ---- */
@@ -225,10 +225,21 @@ static unsigned leaf_live_in(const struct index_leaf *leaf, unsigned from, unsig
     return live;
 }
 
-static uint64_t inner_live(const struct index_inner *inner, unsigned children)
+static void totals_add(struct key_totals *totals, struct key_totals more)
 {
-    uint64_t live = 0;
-    for (unsigned i = 0; i < children; i++) live += inner->live[i];
+    totals->keys += more.keys;
+    totals->bytes += more.bytes;
+}
+
+static struct key_totals leaf_live(const struct index_leaf *leaf)
+{
+    return (struct key_totals){leaf->live.count, leaf->live.key_bytes + leaf->live.value_bytes};
+}
+
+static struct key_totals inner_live(const struct index_inner *inner, unsigned children)
+{
+    struct key_totals live = {0};
+    for (unsigned i = 0; i < children; i++) totals_add(&live, inner->live[i]);
     return live;
 }
 
@@ -325,7 +336,7 @@ static void inner_insert_child(struct index_inner *inner, unsigned at, void *chi
     memmove(inner->live + at + 1, inner->live + at, after * sizeof inner->live[0]);
     inner->separators[at] = NULL;
     inner->children[at] = child;
-    inner->live[at] = 0;
+    inner->live[at] = (struct key_totals){0};
     inner->count++;
 }
 
@@ -357,10 +368,10 @@ static void shift_leaves(struct index *index, struct index_path *path, unsigned 
         struct bytes shortest = bytes_of(high.data, key_common_prefix(low, high) + 1);
         parent->separators[at + 1] = separator_new(index, shortest);
         parent->hints[at + 1] = key_hint(shortest, parent->prefix_bytes);
-        parent->live[at + 1] = right->live.count;
+        parent->live[at + 1] = leaf_live(right);
         leaf_set_prefix(right, prefix_of_child(path, depth, at + 1));
     }
-    parent->live[at] = left->live.count;
+    parent->live[at] = leaf_live(left);
     leaf_set_prefix(left, prefix_of_child(path, depth, at));
 }
 
@@ -455,7 +466,7 @@ static void index_split_step(struct index *index, struct index_path *path)
         CHECK(index->height < INDEX_HEIGHT_MAX);
         struct index_inner *root = inner_new(index);
         inner_insert_child(root, 0, index->root);
-        root->live[0] = index->live;
+        root->live[0] = (struct key_totals){index->live, index->live_bytes};
         index->root = root;
         index->height++;
         return;
@@ -471,18 +482,20 @@ static void index_split_step(struct index *index, struct index_path *path)
     shift_children(index, path, depth - 1, at, -(int)moved);
 }
 
-/* Adjusts the live-key counts of the leaf's ancestors and of the index. */
-static void index_adjust_live(struct index *index, const struct index_path *path, int change)
+/* Adjusts the live-key totals of the leaf's ancestors and of the index. */
+static void index_adjust_live(struct index *index, const struct index_path *path, int keys, int64_t bytes)
 {
+    struct key_totals change = {(uint64_t)(int64_t)keys, (uint64_t)bytes}; /* unsigned addition wraps around */
     for (unsigned level = 0; level < index->height; level++) {
-        path->levels[level].inner->live[path->levels[level].child] += (uint64_t)(int64_t)change;
+        totals_add(&path->levels[level].inner->live[path->levels[level].child], change);
     }
-    index->live += (uint64_t)(int64_t)change;
+    index->live += change.keys;
+    index->live_bytes += change.bytes;
 }
 
 static void index_remove_live(struct index *index, const struct index_path *path, const struct store_record *record)
 {
-    index_adjust_live(index, path, -1);
+    index_adjust_live(index, path, -1, -(int64_t)store_payload_bytes(record));
     leaf_sum_subtract(&path->leaf->live, record);
 }
 
@@ -490,7 +503,7 @@ static void index_remove_live(struct index *index, const struct index_path *path
    the index. */
 static void index_add_live(struct index *index, const struct index_path *path, const struct store_record *record)
 {
-    index_adjust_live(index, path, 1);
+    index_adjust_live(index, path, 1, (int64_t)store_payload_bytes(record));
     leaf_sum_add(&path->leaf->live, record);
 }
 
@@ -537,6 +550,8 @@ void index_replace(struct index *index, const struct index_path *path, struct st
     if (was_live && is_live) {
         leaf_sum_subtract(&leaf->live, before);
         leaf_sum_add(&leaf->live, record);
+        int64_t growth_bytes = (int64_t)record->value_bytes - (int64_t)before->value_bytes;
+        if (growth_bytes != 0) index_adjust_live(index, path, 0, growth_bytes);
     } else if (is_live) {
         index_add_live(index, path, record);
     } else if (was_live) {
@@ -558,7 +573,7 @@ void index_delete_leaf(struct index *index, const struct index_path *path, const
 {
     struct index_leaf *leaf = path->leaf;
     CHECK(leaf->deletion.revision == 0);
-    index_adjust_live(index, path, -(int)leaf->live.count);
+    index_adjust_live(index, path, -(int)leaf->live.count, -(int64_t)leaf_live(leaf).bytes);
     leaf->live = (struct leaf_sum){.count = 0};
     leaf->deletion = *deletion;
 }
@@ -752,7 +767,7 @@ void index_path_next(struct index_path *path)
 /* Returns the first child, from `child` on, that has live keys. Returns the number of children if there is none. */
 static unsigned first_live_child(const struct index_inner *inner, unsigned child)
 {
-    while (child < inner->count && inner->live[child] == 0) child++;
+    while (child < inner->count && inner->live[child].keys == 0) child++;
     return child;
 }
 
@@ -837,9 +852,55 @@ uint64_t index_count_below(const struct index *index, struct bytes key)
     index_seek(index, key, &path);
     uint64_t live = leaf_live_in(path.leaf, 0, path.slot);
     for (unsigned level = 0; level < index->height; level++) {
-        live += inner_live(path.levels[level].inner, path.levels[level].child);
+        live += inner_live(path.levels[level].inner, path.levels[level].child).keys;
     }
     return live;
+}
+
+struct key_totals index_totals_below(const struct index *index, struct bytes key)
+{
+    struct index_path path;
+    index_seek(index, key, &path);
+    struct key_totals live = {0};
+    for (unsigned i = 0; i < path.slot; i++) {
+        const struct store_record *record = path.leaf->records[i];
+        if (record_is_live(record)) totals_add(&live, (struct key_totals){1, store_payload_bytes(record)});
+    }
+    work_add_key_visits(path.slot);
+
+    for (unsigned level = 0; level < index->height; level++) {
+        totals_add(&live, inner_live(path.levels[level].inner, path.levels[level].child));
+    }
+    return live;
+}
+
+/* Subtracts `part` from *offset, unless it exceeds it in keys or in bytes. Returns false in that case. */
+static bool totals_skip(struct key_totals *offset, struct key_totals part)
+{
+    if (part.keys > offset->keys || part.bytes > offset->bytes) return false;
+    offset->keys -= part.keys;
+    offset->bytes -= part.bytes;
+    return true;
+}
+
+struct store_record *index_select(const struct index *index, struct key_totals offset)
+{
+    if (index->live <= offset.keys && index->live_bytes <= offset.bytes) return NULL;
+    const void *node = index->root;
+    for (unsigned level = 0; level < index->height; level++) {
+        const struct index_inner *inner = node;
+        unsigned child = 0;
+        while (totals_skip(&offset, inner->live[child])) child++;
+        node = inner->children[child];
+    }
+
+    const struct index_leaf *leaf = node;
+    for (unsigned slot = 0;; slot++) {
+        struct store_record *record = leaf->records[slot];
+        work_add_key_visits(1);
+        if (!record_is_live(record)) continue;
+        if (!totals_skip(&offset, (struct key_totals){1, store_payload_bytes(record)})) return record;
+    }
 }
 
 /* ---- verifying ---- */
@@ -858,8 +919,8 @@ static void index_verify_bounds(struct bytes key, const struct separator *low, c
     CHECK(prefix == 0 || (low && key_common_prefix(separator_bytes(low), key) >= prefix));
 }
 
-static uint64_t index_verify_leaf(struct index_verifier *verifier, const struct index_leaf *leaf,
-                                  const struct separator *low, const struct separator *high)
+static struct key_totals index_verify_leaf(struct index_verifier *verifier, const struct index_leaf *leaf,
+                                           const struct separator *low, const struct separator *high)
 {
     struct leaf_sum live = {.count = 0};
     for (unsigned i = 0; i < leaf->count; i++) {
@@ -876,12 +937,12 @@ static uint64_t index_verify_leaf(struct index_verifier *verifier, const struct 
     CHECK(leaf->live.key_bytes == live.key_bytes && leaf->live.value_bytes == live.value_bytes);
     verifier->keys += leaf->count;
     verifier->memory_bytes += sizeof *leaf;
-    return live.count;
+    return leaf_live(leaf);
 }
 
-/* Verifies a node, and returns its number of live keys. */
-static uint64_t index_verify_node(struct index_verifier *verifier, const void *node, unsigned height,
-                                  const struct separator *low, const struct separator *high)
+/* Verifies a node, and returns the totals of its live keys. */
+static struct key_totals index_verify_node(struct index_verifier *verifier, const void *node, unsigned height,
+                                           const struct separator *low, const struct separator *high)
 {
     if (height == 0) {
         CHECK(((const struct index_leaf *)node)->count > 0);
@@ -891,7 +952,7 @@ static uint64_t index_verify_node(struct index_verifier *verifier, const void *n
     CHECK(inner->count >= 2 && inner->count <= INDEX_INNER_SLOTS);
     CHECK(!inner->separators[0]);
     verifier->memory_bytes += sizeof *inner;
-    uint64_t live = 0;
+    struct key_totals live = {0};
     for (unsigned i = 0; i < inner->count; i++) {
         if (i > 0) {
             struct bytes separator = separator_bytes(inner->separators[i]);
@@ -899,10 +960,11 @@ static uint64_t index_verify_node(struct index_verifier *verifier, const void *n
             CHECK(inner->hints[i] == key_hint(separator, inner->prefix_bytes));
             verifier->memory_bytes += sizeof(struct separator) + separator.size;
         }
-        uint64_t below = index_verify_node(verifier, inner->children[i], height - 1, i > 0 ? inner->separators[i] : low,
-                                           i + 1u < inner->count ? inner->separators[i + 1] : high);
-        CHECK(inner->live[i] == below);
-        live += below;
+        struct key_totals below =
+            index_verify_node(verifier, inner->children[i], height - 1, i > 0 ? inner->separators[i] : low,
+                              i + 1u < inner->count ? inner->separators[i + 1] : high);
+        CHECK(inner->live[i].keys == below.keys && inner->live[i].bytes == below.bytes);
+        totals_add(&live, below);
     }
     return live;
 }
@@ -910,9 +972,9 @@ static uint64_t index_verify_node(struct index_verifier *verifier, const void *n
 void index_verify(const struct index *index)
 {
     struct index_verifier verifier = {.last = NULL};
-    uint64_t live = index->height == 0 ? index_verify_leaf(&verifier, index->root, NULL, NULL)
-                                       : index_verify_node(&verifier, index->root, index->height, NULL, NULL);
-    CHECK(live == index->live);
+    struct key_totals live = index->height == 0 ? index_verify_leaf(&verifier, index->root, NULL, NULL)
+                                                : index_verify_node(&verifier, index->root, index->height, NULL, NULL);
+    CHECK(live.keys == index->live && live.bytes == index->live_bytes);
     CHECK(verifier.keys == index->keys);
     CHECK(verifier.memory_bytes == index->memory_bytes);
 }

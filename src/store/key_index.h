@@ -1,10 +1,10 @@
 /*
  * key_index.h - the ordered index: a counted B+tree over the newest record of every key.
  *
- * A key is *live* if its newest record isn't a tombstone. Inner nodes store the number of live keys in each subtree, so
- * counting a range takes O(log n). The index doesn't own the records, and ignores older versions.
+ * A key is *live* if its newest record isn't a tombstone. Inner nodes store the number and the size of the live keys in
+ * each subtree, so measuring a range takes O(log n). The index doesn't own the records, and ignores older versions.
  *
- *     inner:  child 0 │ separator 1 │ child 1 │ separator 2 │ child 2 …   and the number of live keys of each child
+ *     inner:  child 0 │ separator 1 │ child 1 │ separator 2 │ child 2 …   and the live keys and bytes of each child
  *     leaf:   hint 0, hint 1, …  record 0, record 1, …
  *
  * A leaf slot points to the record instead of copying the key, so reading a key costs a cache miss. To avoid most of
@@ -71,6 +71,7 @@ struct index {
     void *root;
     unsigned height;       /* inner levels above the leaves */
     uint64_t live;         /* keys whose record isn't a tombstone */
+    uint64_t live_bytes;   /* their keys and values */
     uint64_t keys;         /* all keys */
     uint64_t memory_bytes; /* memory of nodes and separators */
 };
@@ -142,6 +143,11 @@ uint32_t index_first(const struct index *index, const struct store_record **out,
 
 /* Returns the number of live keys below `key`. */
 uint64_t index_count_below(const struct index *index, struct bytes key);
+/* Returns the totals of the live keys below `key`. Unlike index_count_below, it always reads records of one leaf. */
+struct key_totals index_totals_below(const struct index *index, struct bytes key);
+/* Returns the first live record that brings the totals, counted from the first key on, above `offset` in keys or in
+   bytes. Returns NULL if there is none. */
+struct store_record *index_select(const struct index *index, struct key_totals offset);
 
 /* CHECKs all invariants. O(n). */
 void index_verify(const struct index *index);

@@ -404,6 +404,23 @@ uint64_t store_count(const struct store *store, struct bytes key, struct bytes e
     return below_end - index_count_below(&store->index, key);
 }
 
+struct key_totals store_totals(const struct store *store, struct bytes key, struct bytes end)
+{
+    if (key_is_past_end(key, end)) return (struct key_totals){0};
+    struct key_totals below_end = {store->index.live, store->index.live_bytes};
+    if (end.size > 0) below_end = index_totals_below(&store->index, end);
+    struct key_totals below_key = index_totals_below(&store->index, key);
+    return (struct key_totals){below_end.keys - below_key.keys, below_end.bytes - below_key.bytes};
+}
+
+const struct store_record *store_skip(const struct store *store, struct bytes key, struct key_totals skipped)
+{
+    struct key_totals offset = index_totals_below(&store->index, key);
+    offset.keys += min_u64(skipped.keys, store->index.live);
+    offset.bytes += min_u64(skipped.bytes, store->index.live_bytes);
+    return index_select(&store->index, offset);
+}
+
 void store_cursor_open(struct store_cursor *cursor, struct bytes key, struct bytes end, store_revision revision)
 {
     *cursor = (struct store_cursor){.revision = revision};

@@ -85,6 +85,11 @@ enum error store_get(const struct store *store, struct bytes key, store_revision
 
 /* Returns the current number of live keys in [key, end). An empty `end` means unbounded. O(log n). */
 uint64_t store_count(const struct store *store, struct bytes key, struct bytes end);
+/* Like store_count, but also returns the uncompressed size of these keys and their values. O(log n). */
+struct key_totals store_totals(const struct store *store, struct bytes key, struct bytes end);
+/* Skips as many live keys from `key` on as fit into both totals of `skipped`, and returns the next live record. It is
+   borrowed until the store changes. Returns NULL at the end of the store. O(log n). */
+const struct store_record *store_skip(const struct store *store, struct bytes key, struct key_totals skipped);
 
 /*
  * A cursor iterates over [key, end) in key order, in batches. The store may change between batches. With a revision of

@@ -55,6 +55,11 @@ struct store_record {
     uint8_t tail[]; /* optional fields, key, value */
 };
 
+/* The number of some live keys, and the uncompressed size of these keys and their values. */
+struct key_totals {
+    uint64_t keys, bytes;
+};
+
 /* ---- fields ---- */
 
 static inline struct bytes store_record_key(const struct store_record *record)

@@ -361,6 +361,23 @@ enum error txn_read(const struct store *store, const struct txn *txn, struct are
     return error;
 }
 
+static void txn_visit_branch(const struct txn *txn, struct txn_branches *branches, txn_write_visitor *visit, void *user)
+{
+    uint32_t count;
+    const struct txn_op *ops = txn_branch(txn, branches->succeeded[branches->next++], &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (ops[i].kind == TXN_PUT || ops[i].kind == TXN_DELETE) visit(user, &ops[i]);
+        if (ops[i].kind == TXN_NESTED) txn_visit_branch(&ops[i].nested, branches, visit, user);
+    }
+}
+
+void txn_visit_writes(const struct store *store, const struct txn *txn, txn_write_visitor *visit, void *user)
+{
+    struct txn_branches branches;
+    if (txn_prepare(store, txn, &branches) == ERR_OK) txn_visit_branch(txn, &branches, visit, user);
+    mem_free(branches.succeeded);
+}
+
 /* Executes a single operation as a transaction of its own. */
 static void txn_apply_op(struct store *store, const struct txn_op *op, struct arena *arena, struct txn_response *out)
 {

@@ -47,6 +47,11 @@ enum error txn_apply_put(struct store *store, const struct put_request *request,
 enum error txn_apply_delete(struct store *store, const struct delete_request *request, struct arena *arena,
                             struct txn_response *out);
 
+/* Calls `visit` for each put and delete that txn_apply would execute now, in order. Calls it for none if txn_apply
+   would fail. */
+typedef void txn_write_visitor(void *user, const struct txn_op *op);
+void txn_visit_writes(const struct store *store, const struct txn *txn, txn_write_visitor *visit, void *user);
+
 /* Wraps a range result as a response, which borrows the records array from `found`. */
 struct txn_response txn_response_of_range(const struct range_request *request, const struct range_result *found);
 

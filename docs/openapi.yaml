@@ -392,10 +392,86 @@ paths:
         '403': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/quotas:
+    get:
+      operationId: listQuotas
+      summary: Lists the quotas by prefix, and how much of each is used
+      description: Needs permission to read all keys.
+      responses:
+        '200':
+          description: The quotas, ordered by prefix
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [quotas]
+                additionalProperties: false
+                properties:
+                  quotas:
+                    type: array
+                    items:
+                      type: object
+                      required: [quota, fullest]
+                      additionalProperties: false
+                      properties:
+                        k: {$ref: '#/components/schemas/Key'}
+                        k_base64: {$ref: '#/components/schemas/Base64Key'}
+                        quota: {$ref: '#/components/schemas/Quota'}
+                        sampled: {const: true, description: 'There are too many prefixes below this `*` to visit all. Large ones are found'}
+                        fullest:
+                          description: The prefix itself, or for a `*` the prefixes that are nearest to the limit
+                          type: array
+                          maxItems: 20
+                          items:
+                            type: object
+                            required: [keys, bytes]
+                            additionalProperties: false
+                            properties:
+                              k: {$ref: '#/components/schemas/Key'}
+                              k_base64: {$ref: '#/components/schemas/Base64Key'}
+                              keys: {type: integer, minimum: 0}
+                              bytes: {type: integer, minimum: 0}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: setQuota
+      summary: Sets the quota of a prefix, and replaces both of its previous limits
+      description: |
+        Give `keys`, `bytes` or both. With authentication, the user needs the role root. A cluster has at most 256 quotas.
+        A write that would exceed a quota gets 507 with `prefix_quota_exceeded`.
+      parameters:
+        - {$ref: '#/components/parameters/quotaPrefix'}
+        - {name: keys, in: query, schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
+        - {name: bytes, in: query, description: 'Of the live keys and values, uncompressed', schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
+      responses:
+        '200': {$ref: '#/components/responses/QuotaChanged'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: removeQuota
+      summary: Removes a quota. No key is deleted
+      description: With authentication, the user needs the role root.
+      parameters:
+        - {$ref: '#/components/parameters/quotaPrefix'}
+      responses:
+        '200': {$ref: '#/components/responses/QuotaChanged'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
   /v1/findings:
     get:
       operationId: showFindings
       summary: Returns diagnostics of the cluster's health, with suggested actions
+      parameters:
+        - {name: hide_prefixes, in: query, description: 'Name no prefix, as for a user who may not read all keys', schema: {type: boolean}}
       responses:
         '200':
           description: A one-sentence summary and the diagnostics, most severe first
@@ -736,6 +812,12 @@ components:
       in: query
       description: Time to live in seconds. Then the key is deleted, unless it is put again. Each put has a lease of its own. `/v3/lease/keepalive` renews the lease, and the lease is revoked when the key is deleted or put again.
       schema: {type: integer, minimum: 1, maximum: 9000000000}
+    quotaPrefix:
+      name: prefix
+      in: query
+      required: true
+      description: At most 256 bytes. If it ends with the component `*/`, each prefix at that level gets a quota of its own. No other `*` is allowed
+      schema: {type: string, minLength: 1, maxLength: 256}
     ifMatch:
       name: If-Match
       in: header
@@ -800,6 +882,14 @@ components:
         bytes: {type: integer, minimum: 0, description: Of keys and values}
         bytes_with_history: {type: integer, minimum: 0, description: With the old versions and deletions that aren't compacted}
         changes: {type: integer, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
+        quota: {$ref: '#/components/schemas/Quota'}
+    Quota:
+      description: The limits of a prefix. A missing one is unlimited
+      type: object
+      additionalProperties: false
+      properties:
+        keys: {type: integer, minimum: 1}
+        bytes: {type: integer, minimum: 1}
     Folder:
       description: Stands for all keys with this prefix
       type: object
@@ -916,6 +1006,16 @@ components:
             code: {type: string, pattern: '^[a-z_]+$'}
             message: {type: string, minLength: 1}
   responses:
+    QuotaChanged:
+      description: The current revision. A quota changes no key, so it creates none
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [revision]
+            additionalProperties: false
+            properties:
+              revision: {$ref: '#/components/schemas/Revision'}
     Backups:
       description: The archives and the backup that the cluster tracks. An age is null if its record is dated in the future
       content:

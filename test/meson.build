@@ -65,6 +65,7 @@ if unit_tests
             'peer_tls',
             'permissions',
             'progress',
+            'quotas',
             'ranges',
             'readme',
             'recover',
@@ -88,7 +89,7 @@ if unit_tests
         'compat/clients': ['etcdctl', 'go', 'node', 'prometheus', 'python'],
         'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
         'compat/clients-built': ['java', 'kubernetes', 'rust'],
-        'compat/kubernetes': ['control_plane', 'kubeadm'],
+        'compat/kubernetes': ['control_plane', 'kubeadm', 'quota'],
         'packaging/release': ['arm64', 'packages', 'reproducible', 'static'],
     }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
@@ -135,14 +136,14 @@ if unit_tests
         'chaos': with_lossyfs + ' chaos:test/chaos/chaos_judge sim:coracle',
         'packaging/release': 'binary:coracle dist:all',
     }
-    # These tests run last, and alone: a request that timed out would abort the comparison with etcd, and the two Kubernetes tests
+    # These tests run last, and alone: a request that timed out would abort the comparison with etcd, and the Kubernetes tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own
     # ports and directories.
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13']
-    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm']
+    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
-    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
+    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
     # The longest test would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
     # several tests would each do that at the same time.
     first = ['packaging/install/package', 'compat/etcd/beside']

@@ -94,6 +94,22 @@ groups:
           summary: "At the current rate, {{ $labels.instance }} will reach its quota within four hours."
           description: "Find out which client adds the keys. History that can be compacted doesn't count."
 
+      - alert: CoraclePrefixQuotaNearlyReached
+        expr: coracle_prefix_quota_fullest_ratio >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A prefix has used {{ $value | humanizePercentage }} of its quota, according to {{ $labels.instance }}."
+          description: "`coracle quota list` names it. At the limit, new keys below this prefix are rejected. Delete keys, or raise the limit."
+
+      - alert: CoraclePrefixQuotaRejects
+        expr: increase(coracle_prefix_quota_rejections_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A prefix quota keeps rejecting writes, according to {{ $labels.instance }}."
+          description: "`coracle quota list` shows which prefix is full. Writes to other prefixes continue."
+
       - alert: CoracleAlarm
         expr: coracle_alarms > 0
         for: 1m

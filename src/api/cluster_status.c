@@ -5,6 +5,7 @@
 #include "api/audit/audit.h"
 #include "api/diagnostics.h"
 #include "api/handlers.h"
+#include "api/rest/rest.h"
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/release.h"
@@ -249,6 +250,22 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
     }
 }
 
+/* Prefixes reveal parts of keys. So they are named only to a caller who may read all keys, which the node can't know
+   until it has caught up. */
+static void collect_prefix_state(const struct api_call *call, bool hides_prefixes, struct cluster_state *state)
+{
+    const struct api *api = call->api;
+    if (api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return;
+    const struct store *store = kv_store(api->kv);
+    struct caller caller = call->awaited_request.caller;
+    caller.quiet = true;
+    state->fullest = prefix_survey_of(kv_prefix_quotas(api->kv), store);
+    state->dominant = prefix_find_dominant(kv_prefix_quotas(api->kv), store);
+    state->live = (struct key_totals){store_key_count(store), store_live_bytes(store)};
+    state->quota_bytes = api->host->quota_bytes;
+    state->names_prefixes = !hides_prefixes && users_check_read_all(kv_users(api->kv), &caller) == ERR_OK;
+}
+
 static void write_diagnostics_json(const struct diagnostics *diagnostics, struct buffer *out)
 {
     json_append_format(out, "{'sentence':%s,'level':%s,'findings':[", diagnostics->sentence,
@@ -267,7 +284,10 @@ static void write_diagnostics_json(const struct diagnostics *diagnostics, struct
 enum api_wait api_diagnostics(struct api_call *call, const struct http1_request *request)
 {
     struct api *api = call->api;
-    (void)request;
+    struct buffer why = {0};
+    bool hides_prefixes = false;
+    if (!rest_read_flag(request->query, "hide_prefixes", &hides_prefixes, &why))
+        return api_fail(call, ERR_BAD_REQUEST, &why);
     enum error error = users_identify(kv_users(api->kv), &call->awaited_request.caller);
     if (api->host->is_witness && api_log(api)->raft.leader != 0) error = ERR_WITNESS;
     if (error != ERR_OK) return api_fail(call, error, NULL);
@@ -277,6 +297,7 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     struct diagnostics *diagnostics = mem_alloc(sizeof *diagnostics);
     struct buffer body = {0};
     collect_cluster_state(api, &state, reports);
+    collect_prefix_state(call, hides_prefixes, &state);
     diagnostics_evaluate(&state, diagnostics);
     /* A witness may be the only running member, so it must be able to say which members the cluster is waiting for. It
        therefore sends the summary sentence. It omits the individual diagnostics, because only authenticated users may

@@ -15,6 +15,15 @@
 #define THREADS_NEEDED 8u
 /* Warn if two members' clocks differ by this much, because leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
+/* Warn about prefixes that have used this fraction of their quotas, but about no more than this many. */
+#define PREFIX_QUOTA_WARNING_RATIO 0.8
+#define PREFIX_QUOTA_WARNINGS_MAX 5u
+/* Suggest a quota for a prefix with most of the data if it has this size or a quarter of the storage quota, and if
+   there are enough other keys for the quota to protect. */
+#define DOMINANT_PREFIX_BYTES (256ull * 1024 * 1024)
+#define DOMINANT_PREFIX_OTHER_KEYS 10u
+/* A longer prefix wouldn't fit into a diagnostic. */
+#define PREFIX_LABEL_BYTES 96u
 
 /* Inserts a diagnostic, keeping the list sorted with the most severe first. The caller fills in `why` and `command`. */
 __attribute__((format(printf, 3, 4))) static struct diagnostic *
@@ -435,6 +444,59 @@ static void check_backups(const struct backup_status *backups, struct diagnostic
     COMMAND(diagnostic, "coracle backup today.snap");
 }
 
+/* ---- rules for prefixes ---- */
+
+/* Writes the percent-encoded prefix as the subject of a sentence. Returns true if that is the prefix itself, which is
+   then safe to use unquoted in a shell command. */
+static bool prefix_label(const struct cluster_state *cluster, struct bytes prefix, char out[static PREFIX_LABEL_BYTES])
+{
+    struct buffer encoded = {0};
+    buffer_append_for_url(&encoded, prefix);
+    bool is_shown = cluster->names_prefixes && encoded.size < PREFIX_LABEL_BYTES;
+    bool is_plain = is_shown && encoded.size == prefix.size && prefix.data[0] != '-' && prefix.data[0] != '~';
+    text_format(out, PREFIX_LABEL_BYTES, "%s", is_shown ? buffer_string(&encoded) : "A prefix");
+    buffer_free(&encoded);
+    return is_plain;
+}
+
+static void check_prefix_quotas(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    for (uint32_t i = 0; i < cluster->fullest.count && i < PREFIX_QUOTA_WARNINGS_MAX; i++) {
+        const struct prefix_use *use = &cluster->fullest.uses[i];
+        if (prefix_use_ratio(use) < PREFIX_QUOTA_WARNING_RATIO) return;
+
+        uint64_t keys_percent = use->limit.keys != 0 ? percent_of(use->used.keys, use->limit.keys) : 0;
+        uint64_t bytes_percent = use->limit.bytes != 0 ? percent_of(use->used.bytes, use->limit.bytes) : 0;
+        bool is_about_keys = keys_percent > bytes_percent;
+        char label[PREFIX_LABEL_BYTES];
+        prefix_label(cluster, use->prefix, label);
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its quota of %s", label,
+                           is_about_keys ? keys_percent : bytes_percent, is_about_keys ? "keys" : "bytes");
+        WHY(diagnostic, "At the limit, new keys below this prefix are rejected, and all other writes continue. Delete "
+                        "keys, or raise the limit with `coracle quota set`.");
+        COMMAND(diagnostic, "coracle quota list");
+    }
+}
+
+static void check_dominant_prefix(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    struct key_totals used = cluster->dominant.used;
+    bool is_large =
+        used.bytes >= DOMINANT_PREFIX_BYTES || (cluster->quota_bytes > 0 && used.bytes > cluster->quota_bytes / 4);
+    if (!is_large || cluster->live.keys - used.keys < DOMINANT_PREFIX_OTHER_KEYS) return;
+
+    char label[PREFIX_LABEL_BYTES];
+    bool is_plain = prefix_label(cluster, cluster->dominant.prefix, label);
+    struct diagnostic *diagnostic =
+        add_diagnostic(out, DIAGNOSTIC_NOTE, "%s holds %" PRIu64 " %% of the data, and has no quota", label,
+                       percent_of(used.bytes, cluster->live.bytes));
+    WHY(diagnostic, "If it fills the store, all puts are rejected. With a quota, only new keys below this prefix are.");
+    uint64_t suggested_mib = (used.bytes + used.bytes / 2) / (1024 * 1024) + 1;
+    COMMAND(diagnostic, "coracle usage");
+    if (is_plain) COMMAND(diagnostic, "coracle quota set %s --bytes=%" PRIu64 "MiB", label, suggested_mib);
+}
+
 /* ---- alarms ---- */
 
 static void check_alarms(const struct cluster_state *cluster, struct diagnostics *out)
@@ -560,6 +622,8 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
         check_secret(state, out);
         check_clock(cluster, state, out);
     }
+    check_prefix_quotas(cluster, out);
+    check_dominant_prefix(cluster, out);
     check_admission(cluster, out);
     check_versions(cluster, out);
     check_size(cluster, out);

@@ -3,13 +3,14 @@
  * command helps. The console and `coracle doctor` show the list that the REST API returns.
  *
  * The rules are stateless. Their inputs are the members' reports (member_report.h), this member's view of its peers,
- * and the backup status (backup_status.h).
+ * the backup status (backup_status.h), and the use of prefixes (kv/prefix_quota.h).
  */
 #ifndef CORACLE_API_DIAGNOSTICS_H
 #define CORACLE_API_DIAGNOSTICS_H
 
 #include "api/backup_status.h"
 #include "api/member_report.h"
+#include "kv/prefix_quota.h"
 #include "replog/running_member.h"
 
 enum diagnostic_level {
@@ -55,6 +56,12 @@ struct cluster_state {
     uint64_t report_interval_ms;
     int64_t now_ms; /* this member's Unix time */
     struct backup_status backups;
+
+    struct prefix_survey fullest; /* the prefixes that are nearest to their quotas */
+    struct prefix_use dominant;   /* see prefix_find_dominant */
+    struct key_totals live;       /* all keys */
+    uint64_t quota_bytes;         /* this member's storage quota; 0 if it has none */
+    bool names_prefixes;          /* diagnostics may name prefixes, which reveal parts of keys */
 };
 
 void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostics *out);

@@ -34,6 +34,7 @@ api_handler api_member_change;                        /* rest/rest_members.c: /v
 api_handler api_upgrade;                              /* rest/rest_members.c: /v1/cluster/upgrade */
 api_handler api_snapshot;                             /* rest/rest_backups.c */
 api_handler api_backups, api_backups_forget;          /* rest/rest_backups.c */
+api_handler api_quotas, api_quota_change;             /* rest/rest_quotas.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
 api_handler api_diagnostics;                          /* cluster_status.c */
 api_handler api_usage;                                /* usage_report.c */
@@ -80,6 +81,8 @@ enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
 /* Responds with an error whose message is `why`. If `why` is NULL or empty, uses error_text and generic advice. Frees
    `why`, and returns API_DONE. */
 enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why);
+/* Responds with the error of a put or a transaction, and with the message that the result may carry. */
+enum api_wait api_fail_write(const struct api_call *call, const struct kv_result *result);
 /* Responds with ERR_BAD_METHOD. `allow` lists the methods that the path supports. */
 enum api_wait api_fail_method(const struct api_call *call, const char *allow);
 

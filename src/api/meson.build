@@ -32,6 +32,7 @@ api_sources = files(
     'rest/rest_key.c',
     'rest/rest_list.c',
     'rest/rest_members.c',
+    'rest/rest_quotas.c',
     'rest/rest_txn.c',
     'rest/rest_watch.c',
     'routes.c',

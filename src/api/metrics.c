@@ -524,6 +524,17 @@ static void write_backups(struct buffer *out, const struct api *api)
     metrics_append_value(out, status.backup_age_s);
 }
 
+/* These metrics name no prefix, so they need no permission. */
+static void write_prefix_quotas(struct buffer *out, const struct kv_status *kv, const struct prefix_survey *fullest)
+{
+    const char *name = "coracle_prefix_quota_fullest_ratio";
+    metric_header(out, name, "gauge", "The used fraction of the fullest prefix quota; 0 if there is none.");
+    buffer_append_format(out, "%s %.9g\n", name, fullest->count > 0 ? prefix_use_ratio(&fullest->uses[0]) : 0);
+    metric_counter(out, "coracle_prefix_quota_rejections_total",
+                   "Writes that a prefix quota has rejected. Every member counts all of them.",
+                   kv->prefix_quota_rejections);
+}
+
 enum api_wait api_metrics(struct api_call *call, const struct http1_request *request)
 {
     const struct api *api = call->api;
@@ -532,7 +543,8 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     if (api->kv != NULL && api->host->is_witness) {
         write_consensus(&body, api_log(api));
     } else if (api->kv != NULL) {
-        enum error error = api_write_prefix_metrics(call, request, &body);
+        struct prefix_survey fullest = prefix_survey_of(kv_prefix_quotas(api->kv), kv_store(api->kv));
+        enum error error = api_write_prefix_metrics(call, request, &fullest, &body);
         if (error != ERR_OK) return api_fail(call, error, NULL);
         write_consensus(&body, api_log(api));
         metrics_write_alarms(&body, api);
@@ -544,6 +556,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
                        api->host->logins_rejected);
         struct kv_status kv = kv_status(api->kv);
         write_limits(&body, &kv, api->host);
+        write_prefix_quotas(&body, &kv, &fullest);
         write_watches(&body, api);
         write_backups(&body, api);
     } else {

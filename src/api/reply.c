@@ -94,6 +94,13 @@ enum api_wait api_fail(const struct api_call *call, enum error error, struct buf
     return write_error_response(call, error, NULL, &text);
 }
 
+enum api_wait api_fail_write(const struct api_call *call, const struct kv_result *result)
+{
+    struct buffer why = {0};
+    if (result->outcome != NULL) buffer_set(&why, result->outcome->text);
+    return api_fail(call, result->error, &why);
+}
+
 enum api_wait api_fail_method(const struct api_call *call, const char *allow)
 {
     struct buffer why = {0};

@@ -42,6 +42,12 @@ static void write_stats(const struct usage_counts *usage, struct buffer *out)
         usage->keys, usage->bytes, usage->bytes + usage->history_bytes, usage->changes);
 }
 
+static void write_quota_of(const struct api *api, struct bytes prefix, struct buffer *out)
+{
+    const struct prefix_quota *quota = prefix_quotas_find(kv_prefix_quotas(api->kv), prefix);
+    if (quota != NULL) rest_write_limit(quota->limit, out);
+}
+
 static enum api_wait reply_usage(struct api_call *call)
 {
     const struct usage_scan *scan = call->usage;
@@ -49,6 +55,7 @@ static enum api_wait reply_usage(struct api_call *call)
     store_revision since;
     buffer_append_byte(&body, '{');
     write_stats(&scan->total, &body);
+    write_quota_of(call->api, buffer_bytes(&scan->prefix), &body);
     buffer_append_format(&body, ",\"changes_seconds\":%" PRId64 ",\"items\":%" PRIu64 ",\"largest\":[",
                          find_recent(call->api, &since), scan->item_count);
     for (uint32_t i = 0; i < scan->largest_count; i++) {
@@ -58,6 +65,7 @@ static enum api_wait reply_usage(struct api_call *call)
         api_write_field(&name, &body);
         buffer_append_string(&body, item->is_prefix ? ",\"folder\":true," : ",");
         write_stats(&item->usage, &body);
+        if (item->is_prefix) write_quota_of(call->api, buffer_bytes(&item->name), &body);
         buffer_append_byte(&body, '}');
     }
     buffer_append_string(&body, "]}");
@@ -185,8 +193,25 @@ static void write_metric(const struct usage_scan *scan, const char *name, size_t
     }
 }
 
+/* `offset` selects a limit or a total of struct prefix_use. A limit of 0 means none, and is left out. */
+static void write_quota_metric(const struct prefix_survey *survey, const char *name, size_t offset, const char *help,
+                               struct buffer *out)
+{
+    if (survey->count > 0) buffer_append_format(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct prefix_use *use = &survey->uses[i];
+        uint64_t value;
+        memcpy(&value, (const char *)use + offset, sizeof value);
+        bool is_limit = offset < offsetof(struct prefix_use, used);
+        if (use->prefix.size > METRICS_NAME_BYTES_MAX || (is_limit && value == 0)) continue;
+        buffer_append_format(out, "%s{folder=\"", name);
+        buffer_append_for_url(out, use->prefix);
+        buffer_append_format(out, "\"} %" PRIu64 "\n", value);
+    }
+}
+
 enum error api_write_prefix_metrics(const struct api_call *call, const struct http1_request *request,
-                                    struct buffer *out)
+                                    const struct prefix_survey *fullest, struct buffer *out)
 {
     struct api *api = call->api;
     struct largest_prefixes *prefixes = api->largest_prefixes;
@@ -211,6 +236,15 @@ enum error api_write_prefix_metrics(const struct api_call *call, const struct ht
                  "Bytes of old versions under each of the largest prefixes.", out);
     write_metric(scan, "coracle_folder_recent_changes", offsetof(struct usage_counts, changes),
                  "Changes in the last five minutes under each of the largest prefixes.", out);
+
+    write_quota_metric(fullest, "coracle_folder_quota_keys", offsetof(struct prefix_use, limit.keys),
+                       "The limit on keys of each of the prefixes that are nearest to their quotas.", out);
+    write_quota_metric(fullest, "coracle_folder_quota_bytes", offsetof(struct prefix_use, limit.bytes),
+                       "The limit on bytes of each of the prefixes that are nearest to their quotas.", out);
+    write_quota_metric(fullest, "coracle_folder_quota_used_keys", offsetof(struct prefix_use, used.keys),
+                       "Keys under each of the prefixes that are nearest to their quotas.", out);
+    write_quota_metric(fullest, "coracle_folder_quota_used_bytes", offsetof(struct prefix_use, used.bytes),
+                       "Bytes of keys and values under each of the prefixes that are nearest to their quotas.", out);
     return ERR_OK;
 }
 

@@ -30,11 +30,11 @@ struct largest_prefixes {
 /* Returns true if the request explicitly asks for the prefix metrics. Only such metrics requests are authenticated,
    because authentication may need a quorum. */
 bool api_wants_prefix_metrics(const struct http1_request *request);
-/* Appends the per-prefix metrics. Prefixes reveal parts of keys, so this requires permission to read all keys. Without
-   that permission, appends nothing; if the request explicitly asked for these metrics, also returns an error from
-   kv/users.h. */
+/* Appends the per-prefix metrics, for the largest prefixes and those in `fullest`. Prefixes reveal parts of keys, so
+   this requires permission to read all keys. Without that permission, appends nothing; if the request explicitly asked
+   for these metrics, also returns an error from kv/users.h. */
 enum error api_write_prefix_metrics(const struct api_call *call, const struct http1_request *request,
-                                    struct buffer *out);
+                                    const struct prefix_survey *fullest, struct buffer *out);
 /* Runs one step of the metrics scan, if one is in progress. Returns true if work remains. */
 bool api_scan_prefixes(struct api *api);
 void largest_prefixes_free(struct largest_prefixes *prefixes);

@@ -115,7 +115,10 @@
     /* DNS rebinding */ \
     X(ERR_HOST_NOT_ALLOWED,       "host_not_allowed",        "the Host header is not allowed; see --host-whitelist",                421,  7, false, SCOPE_REQUEST) \
     /* admission */ \
-    X(ERR_JOIN_TOKEN_EXPIRED,     "join_token_expired",      "the join token has expired",                                          403,  7, false, SCOPE_CONNECTION)
+    X(ERR_JOIN_TOKEN_EXPIRED,     "join_token_expired",      "the join token has expired",                                          403,  7, false, SCOPE_CONNECTION) \
+    /* quotas by prefix */ \
+    X(ERR_PREFIX_QUOTA,           "prefix_quota_exceeded",   "prefix quota exceeded",                                               507,  8, false, SCOPE_REQUEST) \
+    X(ERR_TOO_MANY_QUOTAS,        "too_many_quotas",         "a cluster can have at most 256 quotas; remove one, or use a wildcard", 409,  9, false, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

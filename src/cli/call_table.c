@@ -10,7 +10,7 @@ static const struct call *const tables[] = {get_calls,    put_calls,    del_call
                                             watch_calls,  lease_calls,  lock_calls,    user_calls,        role_calls,
                                             auth_calls,   alarm_calls,  hashkv_calls,  move_leader_calls, member_calls,
                                             status_calls, doctor_calls, compare_calls, backup_calls,      history_calls,
-                                            undo_calls,   usage_calls,  recover_calls, mirror_calls};
+                                            undo_calls,   usage_calls,  recover_calls, mirror_calls,      quota_calls};
 
 #define GROUP_CALLS_MAX 16u
 #define FLAGS_MAX 32u
@@ -27,6 +27,8 @@ static const struct call_group {
     {"role", "manage roles, which grant read or write access to keys",
      "A role defines which keys its users may read and write. Changing users, roles or members\n"
      "requires the root role.\n"},
+    {"quota", "limit the keys below a prefix: set, list, remove",
+     "At its quota, a prefix gets no new keys, and all other writes continue.\n"},
     {"alarm", "list or disarm alarms, which block writes", "While an alarm is active, the cluster rejects writes.\n"},
     {"member", "list, add, remove, replace or promote members",
      "Members vote and store the data. A new node joins with the flags that `coracle member add` prints.\n"},

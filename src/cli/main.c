@@ -46,6 +46,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "status"},
     {.name = "doctor"},
     {.name = "usage"},
+    {.name = "quota"},
     {.name = "member"},
     {.name = "alarm"},
     {"", NULL, "Users"},

@@ -3,6 +3,7 @@
 #include "codec/json.h"
 
 #define NO_SPACE_TEXT "etcdserver: mvcc: database space exceeded"
+#define PREFIX_QUOTA_TEXT "coracle: prefix quota exceeded" /* followed by details */
 
 static const struct {
     const char *text;
@@ -45,6 +46,9 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
     /* Servers send NO_SPACE_TEXT both for an exceeded quota and for a full disk. The status UNAVAILABLE means a full
        disk (api/etcd/etcd_error.h). */
     if (status == GRPC_UNAVAILABLE && bytes_equal(text, bytes_of_string(NO_SPACE_TEXT))) return ERR_NO_SPACE;
+    struct bytes quota_text = bytes_of_string(PREFIX_QUOTA_TEXT);
+    if (text.size >= quota_text.size && bytes_equal(bytes_of(text.data, quota_text.size), quota_text))
+        return ERR_PREFIX_QUOTA;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (bytes_equal(text, bytes_of_string(texts[i].text))) return texts[i].error;
     }

@@ -233,6 +233,14 @@ async function showKey(pane, folder, key, signal, refresh) {
   );
 }
 
+/** Shows how much of its quota a folder has used, if it has one. */
+function quotaView({ quota, keys, bytes: size }) {
+  if (!quota) return null;
+  const percent = Math.floor(Math.max(quota.keys ? (100 * keys) / quota.keys : 0, quota.bytes ? (100 * size) / quota.bytes : 0));
+  const limits = [quota.keys && plural(quota.keys, "key"), quota.bytes && bytes(quota.bytes)].filter(Boolean).join(", ");
+  return h("div", { class: percent >= 80 ? "small del" : "small" }, `${percent} % of its quota: ${limits}`);
+}
+
 /** Shows the folder's storage usage. `link` makes the link to one of its items. */
 function usageView(usage, link) {
   const top = usage.largest.slice(0, LARGEST_ROWS);
@@ -242,8 +250,8 @@ function usageView(usage, link) {
   return [
     h("table", { class: "usage" },
       row(["Largest", ["n", "Keys"], ["n", "Size"], ["n wide", "With history"], ["n wide", "Changes"]], {}, "th"),
-      top.map((item) => row([h("div", {}, link(item), share(item)), ...stats(item)])),
-      row([`Total${more}`, ...stats(usage)], { class: "total" }),
+      top.map((item) => row([h("div", {}, link(item), share(item), quotaView(item)), ...stats(item)])),
+      row([h("div", {}, `Total${more}`, quotaView(usage)), ...stats(usage)], { class: "total" }),
     ),
     h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are counted over the last ${duration(usage.changes_seconds)}.`),
   ];

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "base/probe.h"
 #include "kv/kv_internal.h"
 #include "kv/quota.h"
 
@@ -125,6 +126,41 @@ static enum error apply_revoke(struct kv *kv, uint64_t id, uint64_t *deleted)
     return error;
 }
 
+/* Returns the message for the client. How much a prefix holds is shown only to a user who may read all of it. */
+static struct kv_outcome *explain_prefix_quota(const struct kv *kv, const struct caller *caller,
+                                               const struct prefix_quota_rejection *rejection)
+{
+    struct buffer end = {0}, text = {0};
+    range_append_prefix_end(rejection->use.prefix, &end);
+    bool may_read = users_check_read(kv->users, caller, rejection->use.prefix, buffer_bytes(&end)) == ERR_OK;
+    prefix_quota_explain(rejection, may_read, &text);
+
+    struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
+    outcome->response.kind = TXN_NESTED;
+    outcome->text = bytes_of(arena_copy(&outcome->arena, text.data, text.size), text.size);
+    buffer_free(&end);
+    buffer_free(&text);
+    return outcome;
+}
+
+/* Returns true, and sets the result, if the command would exceed a prefix quota. */
+static bool apply_rejects_for_prefix(struct kv *kv, const struct command *command, const struct caller *caller,
+                                     bool awaited, struct kv_result *result)
+{
+    if (kv->prefix_quotas.count == 0 || (command->kind != COMMAND_PUT && command->kind != COMMAND_TXN)) return false;
+    struct txn_op put = {.kind = TXN_PUT};
+    if (command->kind == COMMAND_PUT) put.put = command->put;
+    struct txn txn = command->kind == COMMAND_TXN ? command->txn : (struct txn){.success = &put, .success_count = 1};
+    struct prefix_quota_rejection rejection;
+    if (!prefix_quotas_reject(&kv->prefix_quotas, kv->store, &txn, &rejection)) return false;
+
+    PROBE(PREFIX_QUOTA_REJECTED);
+    kv->prefix_quota_rejections++;
+    result->error = ERR_PREFIX_QUOTA;
+    if (awaited) result->outcome = explain_prefix_quota(kv, caller, &rejection);
+    return true;
+}
+
 /* `awaited` is true if a local client is waiting for the response. */
 static void apply_command(struct kv *kv, const struct command *command, bool awaited, struct kv_result *result)
 {
@@ -134,6 +170,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
     struct caller caller = {.user = is_anonymous ? 0 : command->user, .quiet = true};
     if (result->error == ERR_OK) result->error = users_check(kv->users, store, &caller, command);
     if (result->error != ERR_OK) return;
+    if (apply_rejects_for_prefix(kv, command, &caller, awaited, result)) return;
     switch (command->kind) {
     case COMMAND_PUT:
         apply_put(store, &command->put, awaited, result);
@@ -169,6 +206,9 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
         break;
     case COMMAND_BACKUP_EVENT:
         result->error = backup_registry_apply(&kv->backups, &command->backup_event);
+        break;
+    case COMMAND_PREFIX_QUOTA:
+        result->error = prefix_quotas_change(&kv->prefix_quotas, &command->prefix_quota);
         break;
     case COMMAND_USERS:
         result->error = users_change(kv->users, &command->users);

@@ -22,6 +22,8 @@
 #define TTL_BYTES 8u
 #define CLOCK_STEP_BYTES 8u
 #define ALARM_BYTES 16u
+#define QUOTA_LIMIT_BYTES 16u
+_Static_assert(QUOTA_LIMIT_BYTES <= ALARM_BYTES, "command_parts_of has this much scratch space");
 
 _Static_assert(COMMAND_HEADER_BYTES + STORE_KEY_BYTES_MAX + 1536u * 1024 <= ENTRY_PAYLOAD_BYTES_MAX,
                "the largest key and etcd's largest request must fit into one entry");
@@ -358,6 +360,7 @@ const char *command_kind_name(enum command_kind kind)
         [COMMAND_LEASE_CHECKPOINT] = "lease_checkpoint",
         [COMMAND_ALARM] = "alarm",
         [COMMAND_BACKUP_EVENT] = "backup_event",
+        [COMMAND_PREFIX_QUOTA] = "prefix_quota",
         [COMMAND_USERS] = "users",
     };
     return (size_t)kind < ARRAY_COUNT(names) ? names[kind] : NULL;
@@ -429,6 +432,11 @@ static struct command_parts command_parts_of(const struct command *command, uint
                                       .value = bytes_of(numbers, ALARM_BYTES)};
     case COMMAND_BACKUP_EVENT:
         return (struct command_parts){.argument = command->backup_event.kind, .key = command->backup_event.target};
+    case COMMAND_PREFIX_QUOTA:
+        put_u64(numbers, command->prefix_quota.limit.keys);
+        put_u64(numbers + 8, command->prefix_quota.limit.bytes);
+        return (struct command_parts){.key = command->prefix_quota.pattern,
+                                      .value = bytes_of(numbers, QUOTA_LIMIT_BYTES)};
     case COMMAND_USERS:
         return (struct command_parts){.argument = command->users.kind, .key = command->users.name};
     }
@@ -567,6 +575,12 @@ static enum error command_decode_parts(const struct command_parts *parts, struct
     case COMMAND_BACKUP_EVENT:
         if (parts->flags != 0) return ERR_CORRUPT_FILE;
         return backup_event_decode(parts->argument, parts->key, parts->value, &out->backup_event);
+    case COMMAND_PREFIX_QUOTA:
+        if (!command_parts_match(parts, HAS_KEY | HAS_VALUE, 0) || parts->value.size != QUOTA_LIMIT_BYTES)
+            return ERR_CORRUPT_FILE;
+        out->prefix_quota =
+            (struct prefix_quota){parts->key, {get_u64(parts->value.data), get_u64(parts->value.data + 8)}};
+        return corrupt_unless(prefix_quota_is_valid(&out->prefix_quota));
     case COMMAND_USERS:
         if (parts->flags != 0 || parts->argument < USERS_ENABLE || parts->argument > USERS_SECRET)
             return ERR_CORRUPT_FILE;

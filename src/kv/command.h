@@ -9,7 +9,7 @@
  *
  *     offset  size
  *          0  24  identity (replog/log/entry.h)
- *         24  1   kind (enum command_kind); 64 and above: leases; 96: alarms; 97: backups; 128: users
+ *         24  1   kind (enum command_kind); from 64: leases; 96: alarms; 97: backups; 98: quotas; 128: users
  *         25  1   flags: 1 want_previous, 2 keep_value, 4 keep_lease; 8 key_bound (grants only),
  *                 16 CLOCK_RESTARTED (clocks only, from 0.5 on), 128 has a user
  *         26  2   zero
@@ -29,6 +29,7 @@
  *     LEASE_CHECKPOINT  0          none    for each lease: u64 ID, i64 remaining seconds, 0 or more
  *     ALARM             member     none    u64 type; u64 1 to raise it, 0 to disarm it
  *     BACKUP_EVENT      kind       target  the rest of the event (backup_registry.h)
+ *     PREFIX_QUOTA      0          pattern u64 keys, u64 bytes; both 0 to remove the quota (prefix_quota.h)
  *     USERS             kind       name    the rest of the change (users.h)
  *
  * A member skips a command that is malformed or of an unknown kind. All members must agree on that, so a new kind or
@@ -41,6 +42,7 @@
 #include "base/error.h"
 #include "kv/alarms.h"
 #include "kv/backup_registry.h"
+#include "kv/prefix_quota.h"
 #include "kv/revision_times.h"
 #include "kv/users.h"
 #include "replog/log/entry.h"
@@ -60,6 +62,7 @@ enum command_kind {
     COMMAND_LEASE_CHECKPOINT = 66,
     COMMAND_ALARM = 96, /* from a client, or proposed by the leader if the store is over its quota */
     COMMAND_BACKUP_EVENT = 97,
+    COMMAND_PREFIX_QUOTA = 98,
     COMMAND_USERS = 128,
 };
 
@@ -90,6 +93,7 @@ struct command {
             bool raised;
         } alarm_change;
         struct backup_event backup_event;
+        struct prefix_quota prefix_quota;
         struct users_change users;
     };
 };

@@ -79,6 +79,11 @@ const struct backup_registry *kv_backups(const struct kv *kv)
     return &kv->backups;
 }
 
+const struct prefix_quotas *kv_prefix_quotas(const struct kv *kv)
+{
+    return &kv->prefix_quotas;
+}
+
 struct users *kv_users(const struct kv *kv)
 {
     return kv->users;
@@ -114,6 +119,7 @@ struct kv_status kv_status(const struct kv *kv)
     return (struct kv_status){
         .history_bytes_budget = replog_machine_number(kv->replog),
         .early_compactions = kv->retention.early_count,
+        .prefix_quota_rejections = kv->prefix_quota_rejections,
         .leases_expired = kv->lessor.expired,
         .leases_renewed = kv->lessor.renewed,
     };

@@ -69,7 +69,8 @@ struct kv_lease_request {
 struct kv_outcome {
     struct arena arena;
     struct txn_response response;
-    struct bytes text; /* allocated in `arena`; the body of a response that the server builds itself */
+    struct bytes
+        text; /* allocated in `arena`; the body of a response that the server builds itself, or an error message */
 };
 void kv_outcome_free(struct kv_outcome *outcome); /* may be NULL */
 
@@ -81,8 +82,8 @@ struct kv_result {
     raft_index index; /* for a snapshot request: the snapshot's log index; `revision` is then the snapshot's revision */
     int64_t ttl_s;    /* kv_lease_request: the remaining TTL */
     int64_t granted_ttl_s; /* kv_lease_request: the granted TTL */
-    /* Set for a transaction, or if the client requested a key's previous version; otherwise NULL. To take ownership of
-       the outcome, the caller sets this field to NULL. */
+    /* Set for a transaction, if the client requested a key's previous version, and with ERR_PREFIX_QUOTA; otherwise
+       NULL. To take ownership of the outcome, the caller sets this field to NULL. */
     struct kv_outcome *outcome;
 };
 
@@ -155,6 +156,7 @@ void kv_view_close(struct kv *kv, const struct kv_view *view);
 void kv_timeline(const struct kv *kv, time_ns wall_clock, struct timeline *out);
 const struct alarms *kv_alarms(const struct kv *kv);
 const struct backup_registry *kv_backups(const struct kv *kv);
+const struct prefix_quotas *kv_prefix_quotas(const struct kv *kv);
 /* Returns the users and roles. The pointer is valid until the next replog_step. It isn't const, because permission
    checks update a cache and record denials. */
 struct users *kv_users(const struct kv *kv);
@@ -179,6 +181,7 @@ uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count);
 struct kv_status {
     uint64_t history_bytes_budget;
     uint64_t early_compactions;              /* compactions forced by the history budget, counted on the leader */
+    uint64_t prefix_quota_rejections;        /* commands that this process has applied and rejected */
     uint64_t leases_expired, leases_renewed; /* counted on the leader */
 };
 struct kv_status kv_status(const struct kv *kv);

@@ -152,6 +152,8 @@ struct kv {
     uint64_t disarmed_at;   /* the store's change count when NO_SPACE was last disarmed; UINT64_MAX if it never was */
     struct users *users;
     struct backup_registry backups;
+    struct prefix_quotas prefix_quotas;
+    uint64_t prefix_quota_rejections; /* for metrics */
 
     /* Timestamps of revisions */
     struct revision_times times;
@@ -180,6 +182,7 @@ struct kv {
     struct buffer snapshot_users;
     struct buffer snapshot_times;
     struct buffer snapshot_backups;
+    struct buffer snapshot_prefix_quotas;
     struct buffer snapshot_secret;
     struct buffer snapshot_scratch;
 
@@ -195,6 +198,7 @@ struct kv {
     struct buffer load_users_chunks;
     struct revision_times load_times;
     struct backup_registry load_backups;
+    struct prefix_quotas load_prefix_quotas;
     struct buffer load_secret;
     struct users *load_users;
 };

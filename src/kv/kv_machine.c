@@ -45,6 +45,7 @@ void kv_free(struct kv *kv)
     content_scrub_free(&kv->scrub);
     users_free(kv->users);
     buffer_free(&kv->times.markers);
+    prefix_quotas_free(&kv->prefix_quotas);
     kv_results_free(&kv->results);
     mem_free(kv);
 }

@@ -19,6 +19,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     if (kv->users->revision > 1) users_encode(kv->users, &kv->snapshot_users);
     revision_times_encode(&kv->times, &kv->snapshot_times);
     backup_registry_encode(&kv->backups, &kv->snapshot_backups);
+    prefix_quotas_encode(&kv->prefix_quotas, &kv->snapshot_prefix_quotas);
     buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
     store_snapshot_begin(kv->store, &kv->snapshot_writer);
     header->position = store_current_revision(kv->store);
@@ -42,6 +43,8 @@ _Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARKER_BYTES
                "a marker must not span two chunks");
 _Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
                "the backup registry must fit into one chunk");
+_Static_assert(PREFIX_QUOTAS_MAX *(PREFIX_QUOTA_PATTERN_BYTES_MAX + 32) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
+               "the prefix quotas must fit into one chunk");
 
 /* Moves bytes from the front of `left` into one snapshot chunk. Returns false if `left` is empty. */
 static bool kv_snapshot_write_part(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left,
@@ -62,6 +65,7 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
     if (kv_snapshot_write_part(writer, KV_CHUNK_USERS, &kv->snapshot_users, out)) return;
     if (kv_snapshot_write_part(writer, KV_CHUNK_TIMES, &kv->snapshot_times, out)) return;
     kv_snapshot_write_part(writer, KV_CHUNK_BACKUPS, &kv->snapshot_backups, out);
+    kv_snapshot_write_part(writer, KV_CHUNK_PREFIX_QUOTAS, &kv->snapshot_prefix_quotas, out);
     if (kv->snapshot_scrub.size > 0) {
         snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
         buffer_clear(&kv->snapshot_scrub);
@@ -93,6 +97,7 @@ void kv_snapshot_end(void *machine)
     buffer_free(&kv->snapshot_users);
     buffer_free(&kv->snapshot_times);
     buffer_free(&kv->snapshot_backups);
+    buffer_free(&kv->snapshot_prefix_quotas);
     buffer_free(&kv->snapshot_secret);
 }
 
@@ -127,6 +132,7 @@ enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
     if (type == KV_CHUNK_ALARMS) return alarms_decode(&kv->load_alarms, payload);
     if (type == KV_CHUNK_TIMES) return revision_times_decode(&kv->load_times, payload);
     if (type == KV_CHUNK_BACKUPS) return backup_registry_decode(&kv->load_backups, payload);
+    if (type == KV_CHUNK_PREFIX_QUOTAS) return prefix_quotas_decode(&kv->load_prefix_quotas, payload);
     if (type == KV_CHUNK_KEYS) return store_loader_feed(kv->loader, payload);
     if (type == KV_CHUNK_USERS) {
         buffer_append(&kv->load_users_chunks, payload.data, payload.size);
@@ -165,6 +171,7 @@ void kv_load_abort(void *machine)
     buffer_free(&kv->load_users_chunks);
     buffer_free(&kv->load_times.markers);
     kv->load_times.segment_count = 0;
+    prefix_quotas_free(&kv->load_prefix_quotas);
     buffer_free(&kv->load_secret);
     users_free(kv->load_users);
     kv->load_users = NULL;
@@ -194,6 +201,10 @@ void kv_load_commit(void *machine)
     kv->load_users = NULL;
     log_clock_reset(kv);
     kv->backups = kv->load_backups;
+    prefix_quotas_free(&kv->prefix_quotas);
+    kv->prefix_quotas = kv->load_prefix_quotas;
+    kv->load_prefix_quotas = (struct prefix_quotas){0};
+    if (kv->prefix_quotas.count > 0) PROBE(PREFIX_QUOTAS_LOADED);
     watch_registry_store_replaced(kv->watch_registry, kv->store);
     kv->compaction_pending = true; /* the snapshot might contain compacted versions */
 }

@@ -2,7 +2,7 @@
  * kv_snapshot.h - the chunk types that the state machine writes into a snapshot (replog/snapshot/snapshot_format.h).
  *
  * A type may occur several times, unless its comment says otherwise. Chunks must be in ascending order of type. A
- * reader rejects a snapshot with an unknown type with ERR_BAD_VERSION. Type 8 is unused.
+ * reader rejects a snapshot with an unknown type with ERR_BAD_VERSION.
  */
 #ifndef CORACLE_KV_KV_SNAPSHOT_H
 #define CORACLE_KV_KV_SNAPSHOT_H
@@ -15,6 +15,7 @@ enum kv_chunk {
     KV_CHUNK_USERS = 5,         /* users.h; may be split anywhere */
     KV_CHUNK_TIMES = 6,         /* revision_times.h */
     KV_CHUNK_BACKUPS = 7,       /* at most one (backup_registry.h) */
+    KV_CHUNK_PREFIX_QUOTAS = 8, /* at most one (prefix_quota.h) */
     KV_CHUNK_CONTENT_SCRUB = 9, /* at most one (content_scrub.h); without it the scrub is off */
     KV_CHUNK_KEYS = 10,         /* store/store_snapshot.h */
     KV_CHUNK_TOKEN_SECRET = 11, /* at most one; the secret that signs auth tokens, zeroed in a backup */

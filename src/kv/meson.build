@@ -12,6 +12,7 @@ kv_sources = files(
     'lessor.c',
     'log_clock.c',
     'permissions.c',
+    'prefix_quota.c',
     'quota.c',
     'retention.c',
     'revision_times.c',

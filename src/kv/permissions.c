@@ -366,6 +366,7 @@ enum error users_check(struct users *users, const struct store *store, const str
         return users_check_lease_write(users, caller, store_lease_find(store, command->revoke));
     case COMMAND_COMPACT:
     case COMMAND_ALARM:
+    case COMMAND_PREFIX_QUOTA:
         return users_check_admin(users, caller);
     case COMMAND_BACKUP_EVENT: /* a user who may take a backup may also report backup events */
         return backup_event_forgets(&command->backup_event) ? users_check_admin(users, caller)

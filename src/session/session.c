@@ -336,6 +336,11 @@ static const char *choose_error_text(const struct session *session)
     case ERR_NOT_FOUND:
     case ERR_NO_PERMISSION:
         return session->text[0] != '\0' ? session->text : error_text(session->error);
+    case ERR_PREFIX_QUOTA: {
+        /* The details follow the standard text. Over gRPC, the server's name precedes it. */
+        const char *text = strstr(session->text, error_text(ERR_PREFIX_QUOTA));
+        return text != NULL ? text : error_text(ERR_PREFIX_QUOTA);
+    }
     default:
         return error_text(session->error);
     }

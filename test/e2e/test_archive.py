@@ -334,7 +334,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(self.restore_stderr(), "")
         self.assertIn("lacks the TTL of 1 lease", self.restore_stderr(f"--revision={revision}"))
         self.files("copy")[-1].unlink()
-        self.assertIn("users or roles changed after the base backup", self.restore_stderr())
+        self.assertIn("users, roles or quotas changed after the base backup", self.restore_stderr())
 
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--keep=4w,7d", "--keep=6m", "--copy-every=1d,2d", "--interval=2h"):

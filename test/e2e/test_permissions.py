@@ -296,7 +296,7 @@ class PermissionsTest(e2e.TestCase):
     def http_requests(self):
         """A name's second word is the target, in which KEY, PREFIX and MEMBER are replaced. The value is the body."""
         reads = """/v1/data/KEY /v1/data?prefix=PREFIX /v1/history?key=KEY /v1/watch?prefix=PREFIX /v1/usage?prefix=PREFIX /v1/usage
-            /v1/audit /v1/cluster /v1/cluster/members /v1/findings /v1/backups /metrics?folders=true /metrics /health /livez
+            /v1/audit /v1/cluster /v1/cluster/members /v1/findings /v1/backups /v1/quotas /metrics?folders=true /metrics /health /livez
             /livez/serializable_read /readyz /readyz/serializable_read /version /console/ /console /"""
         return {f"GET {target}": None for target in reads.split()} | {
             "PUT /v1/data/KEY": VALUE,
@@ -307,6 +307,8 @@ class PermissionsTest(e2e.TestCase):
             "POST /v1/txn that writes": {"then": [{"op": "put", "k": KEY, "v": VALUE}]},
             "POST /v1/snapshot": None,
             "DELETE /v1/backups?target=unused": None,
+            "PUT /v1/quotas?prefix=limited&keys=1": None,
+            "DELETE /v1/quotas?prefix=limited": None,
             "POST /v1/cluster/upgrade": None,
             "POST /v1/cluster/members": {"peer_urls": ["http://127.0.0.9:3"], "learner": True},
             "PUT /v1/cluster/members/MEMBER": {"peer_urls": ["http://127.0.0.9:2"]},
@@ -318,6 +320,8 @@ class PermissionsTest(e2e.TestCase):
         target = name.split()[1].replace("KEY", self.key()).replace("PREFIX", APP["key"])
         if "target=unused" in target:
             self.assertTrue(backup_reports.report(self.node, backup_reports.DRILL_PASSED, "unused", token=self.tokens["root"]))
+        if target == "/v1/quotas?prefix=limited":
+            self.node.request("PUT", f"{target}&keys=1", headers={"Authorization": f"Bearer {self.tokens['root']}"})
         self.free_learner_slot()
         return target.replace("MEMBER", f"{self.learner():016x}") if "MEMBER" in target else target
 

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "kv/alarms.h"
 #include "kv/content_scrub.h"
+#include "kv/prefix_quota.h"
 #include "kv/users.h"
 #include "replog/command_sessions.h"
 #include "replog/snapshot/snapshot_format.h"
@@ -51,6 +52,15 @@ static enum error read_users(struct bytes payload, struct buffer *again)
     return ERR_OK;
 }
 
+static enum error read_prefix_quotas(struct bytes payload, struct buffer *again)
+{
+    struct prefix_quotas quotas = {0};
+    enum error error = prefix_quotas_decode(&quotas, payload);
+    if (error == ERR_OK) prefix_quotas_encode(&quotas, again);
+    prefix_quotas_free(&quotas);
+    return error;
+}
+
 /* The order in which leases are written isn't defined, so only their number can be compared. */
 static void read_leases(struct bytes payload)
 {
@@ -69,7 +79,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     enum { LEASES = 3 };
     static enum error (*const readers[])(struct bytes payload, struct buffer * again) = {
-        read_sessions, read_alarms, read_content_scrub, [LEASES + 1] = read_users};
+        read_sessions, read_alarms, read_content_scrub, [LEASES + 1] = read_users, read_prefix_quotas};
     if (size < 1) return 0;
     struct bytes payload = bytes_of(data + 1, size - 1);
     size_t part = data[0] % ARRAY_COUNT(readers);

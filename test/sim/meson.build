@@ -13,6 +13,7 @@ sim_sources = files(
     'clients/sim_listing.c',
     'clients/sim_members.c',
     'clients/sim_rest.c',
+    'clients/sim_tenant.c',
     'clients/sim_users.c',
     'clients/sim_watchers.c',
     'clients/sim_workload.c',

@@ -86,6 +86,7 @@
     X(SESSIONS_OF_A_LATER_INDEX, "a snapshot contains the deduplication window of a later index")                      \
     X(CONTENT_SCRUB_RESTARTS, "the content scrub restarts at the first key after a snapshot")                          \
     X(CONTENT_SCRUB_SEES_DEAD, "the content scrub reads tombstones that aren't freed yet")                             \
+    X(PREFIX_QUOTAS_NOT_LOADED, "a member that loads a snapshot loses the prefix quotas")                              \
     X(COMPARES_WITH_THE_PAST, "a transaction's comparisons see the state before the last change")                      \
     X(OLD_RANGE_LACKS_DELETED, "a range of an old revision leaves out keys that were deleted since")                   \
     X(WATCHER_JOINS_EARLY, "a watcher that is catching up switches to live events one revision too early")             \

@@ -7,6 +7,7 @@
 #include "test/sim/clients/sim_intruder.h"
 #include "test/sim/clients/sim_join_tokens.h"
 #include "test/sim/clients/sim_members.h"
+#include "test/sim/clients/sim_tenant.h"
 #include "test/sim/clients/sim_users.h"
 #include "test/sim/clients/sim_watchers.h"
 #include "test/sim/faults/sim_attacker.h"
@@ -44,6 +45,7 @@ struct run {
     struct sim_join_tokens tokens;
     struct sim_attacker attacker;
     struct sim_intruder intruder;
+    struct sim_tenant tenant;
     /* A scheduled change to the set of nodes that lack the cluster secret. */
     time_ns secret_change_at; /* TIME_NS_NEVER if none is scheduled */
     uint32_t without_secret_afterward;
@@ -198,6 +200,9 @@ static void draw_priorities(struct sim_cluster *cluster)
         cluster->nodes[i].priority = (uint32_t)PICK(&random, 0, 1, 50, 100);
 }
 
+/* Share of the seeds without the etcd interface that have a tenant with a quota (sim_tenant.h). */
+#define TENANT_PER_MILLE 100u
+
 /* Share of seeds with an attacker. */
 #define ATTACKED_PER_MILLE 600u
 
@@ -310,7 +315,7 @@ static uint64_t writes_of(const struct run *run)
 static bool is_quiet(struct run *run)
 {
     return sim_workload_is_quiet(&run->workload) && sim_members_are_settled(&run->members) &&
-           sim_users_are_settled(&run->users);
+           sim_users_are_settled(&run->users) && run->tenant.rest.done == NULL;
 }
 
 static bool has_leader(struct run *run)
@@ -472,7 +477,8 @@ static bool begins_with(struct bytes key, const char *text)
 /* Returns true if the key isn't one of the workload's. */
 static bool is_foreign_key(struct bytes key)
 {
-    return begins_with(key, SIM_HOLDERS_PREFIX) || begins_with(key, SIM_USERS_PREFIX);
+    return begins_with(key, SIM_HOLDERS_PREFIX) || begins_with(key, SIM_USERS_PREFIX) ||
+           begins_with(key, SIM_TENANT_PREFIX);
 }
 
 /* Compares all stores with one another and with the history. This completes the history. */
@@ -625,6 +631,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     sim_watchers_quiet(&run->watchers);
     sim_members_quiet(&run->members);
     sim_users_quiet(&run->users);
+    run->tenant.is_quiet = true;
     if (run->nemesis.budget.all_corrupt) {
         sim_watchers_end(&run->watchers);
         run_all_corrupt(run, report);
@@ -822,6 +829,10 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_random(&run->world, "attacked", 0, &own);
     if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
         sim_attacker_init(&run->attacker, &run->cluster, last);
+    sim_world_random(&run->world, "tenant", 0, &own);
+    if (has_process && load.etcd_per_mille == 0 && random_chance(&own, TENANT_PER_MILLE))
+        sim_tenant_init(&run->tenant, &run->cluster, last + 2, endpoints,
+                        node_count); /* the intruder's unused process */
     if (has_users) log_in_as_root(run);
     describe_drawn(&options, &run->cluster.config, admission, report->drawn, sizeof report->drawn);
     /* A run that must reach a number of writes can't afford to lose its quorum to corruption. */
@@ -850,6 +861,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
 
     sim_members_free(&run->members);
     sim_intruder_free(&run->intruder);
+    sim_tenant_free(&run->tenant);
     sim_users_free(&run->users);
     sim_join_tokens_free(&run->tokens);
     sim_attacker_free(&run->attacker);

@@ -199,6 +199,8 @@ const char *audit_action_of(const struct command *command)
         return command->alarm_change.raised ? "alarm_raise" : "alarm_disarm";
     case COMMAND_BACKUP_EVENT:
         return backup_event_forgets(&command->backup_event) ? "backup_forget" : NULL;
+    case COMMAND_PREFIX_QUOTA:
+        return prefix_quota_has_limit(&command->prefix_quota) ? "quota_set" : "quota_remove";
     case COMMAND_USERS:
         return (size_t)command->users.kind < ARRAY_COUNT(of_users) ? of_users[command->users.kind] : NULL;
     default:
@@ -250,6 +252,13 @@ void audit_append_command(struct buffer *out, const struct command *command)
     case COMMAND_BACKUP_EVENT:
         if (command->backup_event.target.size > 0) audit_append_text(out, "name", command->backup_event.target);
         break;
+    case COMMAND_PREFIX_QUOTA: {
+        const struct prefix_quota *quota = &command->prefix_quota;
+        audit_append_text(out, "name", quota->pattern);
+        if (quota->limit.keys != 0) audit_append_number(out, "max_keys", quota->limit.keys);
+        if (quota->limit.bytes != 0) audit_append_number(out, "max_bytes", quota->limit.bytes);
+        break;
+    }
     case COMMAND_USERS:
         append_users_change(out, &command->users);
         break;

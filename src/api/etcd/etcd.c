@@ -97,6 +97,14 @@ enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind,
     return etcd_fail(call, alarm != ERR_OK ? etcd_error_of(alarm) : error);
 }
 
+const char *etcd_explain_result(const struct kv_result *result, struct buffer *text)
+{
+    if (result->error != ERR_PREFIX_QUOTA) return etcd_error_text(etcd_error_of(result->error));
+    buffer_set(text, bytes_of_string("coracle: "));
+    buffer_append(text, result->outcome->text.data, result->outcome->text.size);
+    return buffer_string(text);
+}
+
 /* Fails a call whose message isn't valid protobuf of its type. call->problem says why. */
 static void fail_malformed(struct etcd_call *call)
 {
@@ -234,6 +242,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
         if (method->finish != NULL) method->finish(call, result);
     } else {
         etcd_fail(call, etcd_error_of(users_error_for(&call->awaited_request.caller, result->error)));
+        if (result->error == ERR_PREFIX_QUOTA) call->text = etcd_explain_result(result, &call->problem);
         if (method->errors_unknown) call->status = GRPC_UNKNOWN;
     }
     if (call->next != API_DONE) {

@@ -128,6 +128,8 @@ enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error);
 /* Fails the call unless `error` is ERR_OK. Returns true if it failed the call. */
 bool etcd_fail_if(struct etcd_call *call, enum error error);
 enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, const char *text);
+/* Returns the message for a failed result: a static string, or one that replaces the contents of `text`. */
+const char *etcd_explain_result(const struct kv_result *result, struct buffer *text);
 /* Fails a call before proposing, with an error that etcd would return only when applying the command. etcd checks its
    alarms first. So if an alarm blocks commands of this `kind`, the alarm's error is returned instead. */
 enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind, enum etcd_error error);

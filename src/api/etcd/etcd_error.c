@@ -47,6 +47,7 @@ static const enum etcd_error etcd_errors[] = {
     [ERR_NO_SPACE] = ETCD_ERROR_DISK_FULL,
     [ERR_TOO_MANY_LEASES] = ETCD_ERROR_TOO_MANY_LEASES,
     [ERR_QUOTA] = ETCD_ERROR_NO_SPACE,
+    [ERR_PREFIX_QUOTA] = ETCD_ERROR_PREFIX_QUOTA,
     [ERR_NO_LEADER] = ETCD_ERROR_NO_LEADER,
     /* Like ERR_NO_LEADER, this tells the client that the request had no effect. */
     [ERR_NOT_READY] = ETCD_ERROR_NO_LEADER,

@@ -324,7 +324,9 @@ static void queue_on_result(struct etcd_stream *stream, uint64_t tag, const stru
         bool may_have_happened = result->error == ERR_TIMEOUT || result->error == ERR_LEADER_CHANGED;
         if (!may_have_happened && waiter->step == GRANT) waiter->owns_lease = false;
         if (!may_have_happened) waiter->is_unsure = false;
-        fail_as_unknown(&waiter->stream, result->error);
+        struct buffer text = {0};
+        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, etcd_explain_result(result, &text));
+        buffer_free(&text);
         return;
     }
     switch (waiter->step) {

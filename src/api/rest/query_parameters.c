@@ -237,7 +237,7 @@ static enum api_wait reply_revision(const struct api_call *call, const char *bef
 
 enum api_wait rest_finish_put(struct api_call *call, const struct kv_result *result)
 {
-    if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
+    if (result->error != ERR_OK) return api_fail_write(call, result);
     return reply_revision(call, "{\"revision\":", result->revision);
 }
 

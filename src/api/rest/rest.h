@@ -86,6 +86,9 @@ enum error rest_check_value(const struct api *api, size_t size, struct buffer *w
 /* Appends {"k":…,"v":…,"revision":…}. If `without_value` is set, "v" is replaced by "v_bytes", the value's size. */
 void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out);
 
+/* Appends the field ,"quota":{"keys":…,"bytes":…} with the limits that aren't 0. */
+void rest_write_limit(struct key_totals limit, struct buffer *out);
+
 /* ---- JSON request bodies; error messages are appended to `why` ---- */
 
 /* Parses the body. *out belongs to `arena`. Error: ERR_BAD_JSON. */

@@ -52,18 +52,20 @@ struct rest_write {
     struct buffer value; /* the value to put; kept while the lease is being granted */
     uint64_t lease;      /* 0 if there is none */
     enum error rejected; /* the error to return after the lease is revoked */
+    struct buffer why;   /* its message; may be empty */
     int64_t ttl_s;
 };
 
 size_t rest_write_memory_bytes(const struct rest_write *write)
 {
-    return write != NULL ? sizeof *write + write->value.capacity : 0;
+    return write != NULL ? sizeof *write + write->value.capacity + write->why.capacity : 0;
 }
 
 void rest_write_free(struct rest_write *write)
 {
     if (write == NULL) return;
     buffer_free(&write->value);
+    buffer_free(&write->why);
     mem_free(write);
 }
 
@@ -119,7 +121,8 @@ static enum api_wait reply_changed(const struct api_call *call, const struct kv_
 /* Returns true if the error guarantees that the write wasn't and won't be applied. Other errors leave that unknown. */
 static bool is_definite_failure(enum error error)
 {
-    return error == ERR_PRECONDITION || error == ERR_DENIED || error == ERR_QUOTA || error == ERR_TOO_LARGE;
+    return error == ERR_PRECONDITION || error == ERR_DENIED || error == ERR_QUOTA || error == ERR_PREFIX_QUOTA ||
+           error == ERR_TOO_LARGE;
 }
 
 static enum api_wait continue_write(struct api_call *call, const struct kv_result *result)
@@ -127,13 +130,15 @@ static enum api_wait continue_write(struct api_call *call, const struct kv_resul
     struct rest_write *write = call->write;
     /* The write has failed, and its lease was to be revoked. Return the write's error even if the revoke failed, too:
        the lease will expire anyway. */
-    if (write->step == REVOKE) return api_fail(call, write->rejected, NULL);
+    if (write->step == REVOKE) return api_fail(call, write->rejected, &write->why);
     if (write->step == GRANT && result->error == ERR_OK)
         return rest_write_propose_change(call, buffer_bytes(&write->value));
     enum error error = result->error;
     if (error == ERR_OK && !result->outcome->response.succeeded) error = ERR_PRECONDITION;
     if (error == ERR_OK) return reply_changed(call, result);
-    if (write->step == GRANT || write->lease == 0 || !is_definite_failure(error)) return api_fail(call, error, NULL);
+    if (error == ERR_PREFIX_QUOTA) buffer_set(&write->why, result->outcome->text);
+    if (write->step == GRANT || write->lease == 0 || !is_definite_failure(error))
+        return api_fail(call, error, &write->why);
     write->rejected = error;
     return propose_write_step(call, REVOKE, &(struct command){COMMAND_LEASE_REVOKE, .revoke = write->lease});
 }

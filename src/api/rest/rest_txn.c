@@ -164,7 +164,7 @@ static void write_result(const struct txn_response *response, store_revision rev
 
 static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_result *result)
 {
-    if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
+    if (result->error != ERR_OK) return api_fail_write(call, result);
     const struct txn_response *response = &result->outcome->response;
     struct buffer body = {0};
     if (response->too_large) {

@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "kv/lessor.h"
 #include "os/thread.h"
+#include "proto/coracle.pb-c.h"
 #include "session/session.h"
 #include "store/store_leases.h"
 
@@ -274,6 +275,11 @@ static void feed_client_users_message(void *user, struct bytes message)
     /* Turning authentication on doesn't change etcd's auth revision, so combine the revision with the `enabled`
        flag. */
     feed_client->users = response != NULL ? 2 * response->authrevision + (response->enabled != 0) : 0;
+
+    /* Like users, prefix quotas are only in base backups. Both revisions only grow, so their sum shows any change. */
+    const Coracle__AuthStatusResponseExtension *extension =
+        (void *)client_unpack(&coracle__auth_status_response_extension__descriptor, message, &feed_client->unpacked);
+    if (response != NULL && extension != NULL) feed_client->users += 2 * extension->quota_revision;
 }
 
 static void feed_client_users_closed(void *user, const struct client_outcome *outcome)

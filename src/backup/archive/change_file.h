@@ -59,7 +59,7 @@ struct archive_position {
     uint64_t cluster_id;
     uint64_t revision;
     uint64_t digest; /* CRC-32C of the puts at `revision`, or of its deletions if it has no puts; 0 if unknown */
-    uint64_t users;  /* a version of the users and roles; 0 if unknown */
+    uint64_t users;  /* a version of the users, roles and prefix quotas; 0 if unknown */
     uint64_t complete_until_ms; /* every change from before this time has a revision of at most `revision` */
     uint64_t cutoff_ms;         /* revisions above `revision` were observed at or after this time */
 };

@@ -28,7 +28,7 @@ struct archive_state {
     struct buffer sessions;     /* the payload of SNAPSHOT_CHUNK_SESSIONS */
     struct buffer others; /* the snapshot chunks between the leases and the keys, each as u8 type, u32 size, payload */
     bool lacks_users;
-    bool has_old_users;           /* users or roles changed after the base backup */
+    bool has_old_users;           /* users, roles or quotas changed after the base backup */
     uint64_t guessed_lease_count; /* leases that have keys, and whose TTL is unknown */
     uint64_t complete_until_ms;   /* the store has all changes from before this time */
     struct arena response;        /* holds the last range response */
@@ -73,6 +73,7 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
     case KV_CHUNK_KEYS:
         return store_loader_feed(state->loader, chunk->payload) == ERR_OK;
     case KV_CHUNK_USERS:
+    case KV_CHUNK_PREFIX_QUOTAS:
     case KV_CHUNK_CONTENT_SCRUB:
         state->lacks_users |= chunk->type == KV_CHUNK_USERS && chunk->payload.size == 0;
         buffer_append_byte(&state->others, chunk->type);
@@ -526,7 +527,7 @@ struct archive_point archive_state_point(const struct archive_state *state)
 void archive_state_warn(const struct archive_state *state, const struct observer *observer)
 {
     if (state->has_old_users) {
-        observer_warn(observer, "users or roles changed after the base backup; those changes aren't restored");
+        observer_warn(observer, "users, roles or quotas changed after the base backup; those changes aren't restored");
     }
     if (state->guessed_lease_count > 0) {
         observer_warn(observer, "the archive lacks the TTL of %" PRIu64 " lease%s with keys, so it is set to %d s",

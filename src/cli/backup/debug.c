@@ -363,6 +363,7 @@ static const char *chunk_type_name(uint8_t type)
         [KV_CHUNK_ALARMS] = "alarms",
         [KV_CHUNK_TIMES] = "times",
         [KV_CHUNK_BACKUPS] = "backups",
+        [KV_CHUNK_PREFIX_QUOTAS] = "prefix quotas",
         [KV_CHUNK_KEYS] = "keys",
         [KV_CHUNK_CONTENT_SCRUB] = "content scrub",
         [KV_CHUNK_TOKEN_SECRET] = "secret of tokens",

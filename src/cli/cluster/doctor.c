@@ -119,7 +119,7 @@ static bool bundle_append_nodes(struct new_file *tar, const struct remote_option
     remote_keep_scheme(&options);
     options.endpoints = buffer_string(&endpoints);
     bool good = bundle_append_responses(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
-                bundle_append_responses(tar, &options, "/v1/findings", "findings.json") &&
+                bundle_append_responses(tar, &options, "/v1/findings?hide_prefixes=true", "findings.json") &&
                 bundle_append_responses(tar, &options, "/readyz?verbose", "readyz.txt") &&
                 bundle_append_responses(tar, &options, "/metrics", "metrics.txt");
     buffer_free(&endpoints);

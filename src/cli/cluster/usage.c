@@ -1,13 +1,16 @@
 /*
- * usage.c - `coracle usage`: prints storage usage by prefix, as computed by a node (GET /v1/usage).
+ * usage.c - `coracle usage` prints storage usage by prefix, as computed by a node (GET /v1/usage). `coracle quota`
+ * limits it (/v1/quotas).
  */
 #include "cli/call.h"
 
 #include <inttypes.h>
+#include <math.h>
 
 #include "cli/cli.h"
 #include "codec/base64.h"
 #include "codec/json.h"
+#include "kv/prefix_quota.h"
 
 /* A busy node scans the keys only in between other requests, which can take a while. */
 #define USAGE_TIMEOUT_MS 60000u
@@ -42,6 +45,30 @@ static void append_usage_name(const json_t *item, struct buffer *out)
     buffer_free(&name);
 }
 
+/* Returns the used percentage of the tighter limit. `used` and `quota` have the fields "keys" and "bytes". */
+static double quota_percent(const json_t *used, const json_t *quota)
+{
+    double percent = 0;
+    for (size_t i = KEYS; i <= BYTES; i++) {
+        double maximum = (double)json_get_integer(quota, fields[i]);
+        if (maximum > 0) percent = fmax(percent, floor(100 * (double)json_get_integer(used, fields[i]) / maximum));
+    }
+    return percent;
+}
+
+/* Appends, for example, "  (80 % of its quota: 10 keys, 2.0 kB)", if the item has a quota. */
+static void append_usage_quota(const json_t *item, struct buffer *out)
+{
+    const json_t *quota = json_object_get(item, "quota");
+    if (quota == NULL) return;
+    int64_t keys = json_get_integer(quota, "keys"), bytes = json_get_integer(quota, "bytes");
+    char size[CLI_SIZE_TEXT_BYTES];
+    buffer_append_format(out, "  (%.0f %% of its quota: ", quota_percent(item, quota));
+    if (keys > 0)
+        buffer_append_format(out, "%" PRId64 " key%s%s", keys, cli_plural((uint64_t)keys), bytes > 0 ? ", " : "");
+    buffer_append_format(out, "%s)", bytes > 0 ? cli_size(bytes, size) : "");
+}
+
 static void print_usage_table(const json_t *response)
 {
     struct buffer out = {0};
@@ -59,6 +86,7 @@ static void print_usage_table(const json_t *response)
         }
         append_usage_columns(stats, &out);
         append_usage_name(item, &out);
+        append_usage_quota(item, &out);
         buffer_append_byte(&out, '\n');
     }
     if (all > listed) {
@@ -66,9 +94,19 @@ static void print_usage_table(const json_t *response)
         buffer_append_format(&out, "(%" PRId64 " more)\n", all - listed);
     }
     append_usage_columns(total, &out);
+    buffer_append_string(&out, "(total)");
+    append_usage_quota(response, &out);
     int64_t seconds = json_get_integer(response, "changes_seconds");
-    buffer_append_format(&out, "(total)\n\nCHANGES covers the last %" PRId64 " %s.\n",
-                         seconds < 120 ? seconds : seconds / 60, seconds < 120 ? "s" : "minutes");
+    buffer_append_format(&out, "\n\nCHANGES covers the last %" PRId64 " %s.\n", seconds < 120 ? seconds : seconds / 60,
+                         seconds < 120 ? "s" : "minutes");
+    cli_print_and_free(&out);
+}
+
+static void print_json_response(const json_t *response)
+{
+    struct buffer out = {0};
+    json_append_value(&out, response, "");
+    buffer_append_byte(&out, '\n');
     cli_print_and_free(&out);
 }
 
@@ -84,10 +122,7 @@ static int run_usage(struct call_run *run)
     buffer_free(&path);
     if (response == NULL) return remote_fail(run->session, NULL);
     if (run->remote.json) {
-        struct buffer out = {0};
-        json_append_value(&out, response, "");
-        buffer_append_byte(&out, '\n');
-        cli_print_and_free(&out);
+        print_json_response(response);
     } else {
         print_usage_table(response);
     }
@@ -107,7 +142,7 @@ const struct call usage_calls[] = {
          "Shows the prefixes and keys directly under PREFIX, largest first: their key count, their current\n"
          "size, their size including older versions, and the number of recent changes. Sizes count keys and\n"
          "values, but not the memory overhead of about 100 bytes per version. A deleted prefix is listed as\n"
-         "long as its older versions are retained.\n"
+         "long as its older versions are retained. A prefix with a quota shows how much of it is used.\n"
          "The scan doesn't block other clients. It needs read permission for PREFIX. --json prints the\n"
          "response of GET /v1/usage.\n",
      .examples = "  coracle usage\n"
@@ -116,5 +151,139 @@ const struct call usage_calls[] = {
      .flags = CALL_FLAGS(usage_flags),
      .rest_timeout_ms = USAGE_TIMEOUT_MS,
      .run = run_usage},
+    {0},
+};
+
+/* ---- coracle quota ---- */
+
+static struct key_totals quota_limit;
+
+/* `used` is NULL in the row of a wildcard itself. */
+static void append_quota_row(const json_t *used, const json_t *quota, struct buffer *out)
+{
+    char keys[CLI_SIZE_TEXT_BYTES] = "-", bytes[CLI_SIZE_TEXT_BYTES] = "-", size[CLI_SIZE_TEXT_BYTES];
+    int64_t keys_max = json_get_integer(quota, "keys"), bytes_max = json_get_integer(quota, "bytes");
+    if (keys_max > 0) text_format(keys, sizeof keys, "%" PRId64, keys_max);
+    if (bytes_max > 0) cli_size(bytes_max, bytes);
+    if (used == NULL) {
+        buffer_append_format(out, "%6s  %10s  %10s  %8s  %8s  ", "", "", keys, "", bytes);
+    } else {
+        buffer_append_format(out, "%4.0f %%  %10" PRId64 "  %10s  %8s  %8s  ", quota_percent(used, quota),
+                             json_get_integer(used, "keys"), keys, cli_size(json_get_integer(used, "bytes"), size),
+                             bytes);
+    }
+}
+
+static bool quota_is_wildcard(const json_t *item)
+{
+    struct buffer pattern = {0};
+    buffer_append_string(&pattern, json_get_text(item, "k"));
+    base64_decode_any(bytes_of_string(json_get_text(item, "k_base64")), &pattern);
+    bool is_wildcard = pattern.size > 0 && memchr(pattern.data, '*', pattern.size) != NULL;
+    buffer_free(&pattern);
+    return is_wildcard;
+}
+
+static void print_quota_table(const json_t *quotas)
+{
+    struct buffer out = {0};
+    buffer_append_format(&out, "%6s  %10s  %10s  %8s  %8s  %s\n", "USED", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE",
+                         "PREFIX");
+    size_t index, rank;
+    const json_t *item, *used;
+    json_array_foreach (quotas, index, item) {
+        const json_t *quota = json_object_get(item, "quota");
+        bool is_wildcard = quota_is_wildcard(item);
+        if (is_wildcard) {
+            append_quota_row(NULL, quota, &out);
+            append_usage_name(item, &out);
+            buffer_append_string(&out, json_is_true(json_object_get(item, "sampled")) ? "  (sampled)\n" : "\n");
+        }
+        json_array_foreach (json_object_get(item, "fullest"), rank, used) {
+            append_quota_row(used, quota, &out);
+            if (is_wildcard) buffer_append_string(&out, "  ");
+            append_usage_name(used, &out);
+            buffer_append_byte(&out, '\n');
+        }
+    }
+    cli_print_and_free(&out);
+}
+
+static int run_quota_list(struct call_run *run)
+{
+    if (!call_connect(run, false)) return run->exit_code;
+    const json_t *response = session_call_json(run->session, "GET", "/v1/quotas", "", "quotas", &run->arena);
+    if (response == NULL) return remote_fail(run->session, NULL);
+
+    const json_t *quotas = json_object_get(response, "quotas");
+    if (run->remote.json) {
+        print_json_response(response);
+    } else if (json_array_size(quotas) > 0) {
+        print_quota_table(quotas);
+    }
+    return CLI_OK;
+}
+
+static int request_quota_change(struct call_run *run, const char *method)
+{
+    if (!call_connect(run, false)) return run->exit_code;
+    struct buffer path = {0};
+    buffer_append_string(&path, "/v1/quotas?prefix=");
+    buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
+    if (quota_limit.keys != 0) buffer_append_format(&path, "&keys=%" PRIu64, quota_limit.keys);
+    if (quota_limit.bytes != 0) buffer_append_format(&path, "&bytes=%" PRIu64, quota_limit.bytes);
+    const json_t *response = session_call_json(run->session, method, buffer_string(&path), "", "revision", &run->arena);
+    buffer_free(&path);
+
+    if (response == NULL) return remote_fail(run->session, NULL);
+    if (run->remote.json) print_json_response(response);
+    return CLI_OK;
+}
+
+static int run_quota_set(struct call_run *run)
+{
+    if (quota_limit.keys == 0 && quota_limit.bytes == 0)
+        return cli_fail(CLI_USAGE, "a quota needs --bytes, --keys or both");
+    return request_quota_change(run, "PUT");
+}
+
+static int run_quota_remove(struct call_run *run)
+{
+    return request_quota_change(run, "DELETE");
+}
+
+static const struct option_row quota_set_flags[] = {
+    OPT_SIZE("bytes", &quota_limit.bytes, "SIZE", "Limit the total size of the keys and their values.",
+             .high = PREFIX_QUOTA_LIMIT_MAX),
+    OPT_NUMBER("keys", &quota_limit.keys, "N", "Limit the number of keys.", .high = PREFIX_QUOTA_LIMIT_MAX),
+};
+
+const struct call quota_calls[] = {
+    {.usage = "quota set PREFIX",
+     .summary = "limit the size and the number of the keys below a prefix",
+     .description =
+         "Sets the quota of PREFIX, and replaces both of its previous limits; 0 means no limit. A quota counts\n"
+         "the current keys and values, uncompressed. At the limit, new keys below PREFIX are rejected. Deletes\n"
+         "and updates that add at most 1 KiB always pass, and larger updates may exceed the limit by a tenth.\n"
+         "If the last component of PREFIX is *, each prefix at that level gets a quota of its own, unless it\n"
+         "already has one. Quote the * for the shell. With authentication, this command needs the role root.\n",
+     .examples = "  coracle quota set /registry/events/ --bytes=2GiB --keys=1000000\n"
+                 "  coracle quota set '/registry/*/' --bytes=1GiB\n",
+     .flags = CALL_FLAGS(quota_set_flags),
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = run_quota_set},
+    {.usage = "quota list",
+     .summary = "list the quotas, and how much of each is used",
+     .description =
+         "Lists the quotas. Below a quota with *, it lists the 20 fullest prefixes. If there are hundreds, only\n"
+         "the large ones are certain to be found, and the row says \"sampled\"; `coracle usage` visits all.\n"
+         "It needs permission to read all keys. --json prints the response of GET /v1/quotas.\n",
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = run_quota_list},
+    {.usage = "quota remove PREFIX",
+     .summary = "remove the quota of a prefix",
+     .description = "Removes the quota that was set with exactly this PREFIX. No key is deleted.\n",
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = run_quota_remove},
     {0},
 };

@@ -261,6 +261,16 @@ class AlertsTest(e2e.TestCase):
             recording, "CoracleQuotaReachedSoon", "CoracleQuotaNearlyReached", "CoracleAlarm", "CoracleRequestsFail"
         )
 
+    def test_a_prefix_that_grows(self):
+        cluster = self.started(1)
+        (node,) = cluster.nodes
+        recording = Recording(cluster.nodes)
+        self.assertEqual(node.request("PUT", "/v1/quotas?prefix=app/*/&keys=2").status, 200)
+        for minute in range(12):
+            self.assertEqual(node.request("PUT", f"/v1/data/app/a/{minute}", b"").status, 200 if minute < 2 else 507)
+            recording.minute()
+        self.assert_fire(recording, "CoraclePrefixQuotaNearlyReached", "CoraclePrefixQuotaRejects")
+
     def test_slow_disks(self):
         cluster = self.cluster(3)
         library, mark = cluster.directory / "slow_sync.so", cluster.directory / "slow"

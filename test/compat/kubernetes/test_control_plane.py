@@ -257,23 +257,25 @@ BOAT_DEFINITION = named(
 )
 
 
-class ControlPlane(tour.TestCase):
-    def build(self):
+class Programs(tour.TestCase):
+    """Builds and starts the programs of Kubernetes."""
+
+    def build(self, *more):
         folder = tour.BUILD / "control_plane"
         folder.mkdir(parents=True, exist_ok=True)
-        packages = [f"k8s.io/kubernetes/cmd/{program}" for program in PROGRAMS]
+        packages = [f"k8s.io/kubernetes/cmd/{program}" for program in (*PROGRAMS, *more)]
         command = ["nice", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", f"{folder}/", *packages]
         self.program(command, HERE, {"CGO_ENABLED": "0"})
         return folder
 
-    def start(self, directory, programs, etcd):
-        """Starts the control planes of two machines."""
+    def start(self, directory, programs, etcd, machines=2, has_managers=True):
+        """Starts the control plane of each machine."""
         certificates = self.make_certificates()
         self.tls_of_servers = self.context(certificates / "ca.crt")
         key, public = certificates / "node-1.key", certificates / "node-1.crt"
         (directory / "tokens").write_text(f'{TOKEN},admin,1,"system:masters"\n')
         self.servers, self.managers = [], []
-        for number, port in enumerate(e2e.free_ports(2), 1):
+        for number, port in enumerate(e2e.free_ports(machines), 1):
             url = f"https://127.0.0.1:{port}"
             server = Program(
                 f"kube-apiserver-{number}",
@@ -309,7 +311,7 @@ class ControlPlane(tour.TestCase):
             (directory / f"access-{number}").write_text(json.dumps(access))
         for server in self.servers:
             self.wait_until_ready(server)
-        for number in (1, 2):
+        for number in range(1, machines + 1) if has_managers else ():
             manager = Program(
                 f"kube-controller-manager-{number}",
                 directory,
@@ -336,6 +338,8 @@ class ControlPlane(tour.TestCase):
         e2e.wait_until(lambda: api.send(server, "GET", "/readyz")[0] == 200, f"{server.name} to be ready", seconds=600, interval=0.2)
         server.ready = True
 
+
+class ControlPlane(Programs):
     def renewed(self, api):
         """Returns when a controller manager last renewed its lease."""
         return api.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager")["spec"]["renewTime"]

@@ -32,3 +32,6 @@ def before_call(context, case, kwargs):
     if isinstance(urls, list):
         host = re.compile(r"^(https?://)?([\w.-]+|\[.*\])(?=:\d+$)")
         case.body["peer_urls"] = [host.sub(r"\g<1>127.0.0.9", url) if isinstance(url, str) else url for url in urls]
+    # A quota must not reject the keys of the other operations.
+    if case.path == "/v1/quotas" and isinstance(case.query, dict) and isinstance(prefix := case.query.get("prefix"), str) and prefix:
+        case.query["prefix"] = f"only-quotas/{prefix}"

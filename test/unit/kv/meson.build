@@ -7,6 +7,7 @@ kv_tests = [
     'leases',
     'many_leases',
     'outcomes',
+    'prefix_quota',
     'retention',
     'revision_times',
     'revision_view',

@@ -101,6 +101,7 @@
     X(SNAPSHOT_CORRUPT, "a corrupt snapshot was detected at startup and set aside")                                    \
     X(STATE_SLOT_CORRUPT, "one of the two Raft state slots was corrupt or stale")                                      \
     X(LOG_COVERED_UNREAD, "startup skipped WAL segments that a snapshot covers")                                       \
+    X(LOG_BATCH_COMPRESSED, "a WAL batch was compressed")                                                              \
     X(LOG_FILE_RECYCLED, "a WAL segment file was recycled")                                                            \
     X(LOG_METADATA_LOST, "the WAL's metadata was lost")                                                                \
     X(WITNESS_LED, "a witness became leader because it had entries that a data member lacked")                         \

@@ -5,7 +5,7 @@ replog_objects = [
     peer_proto_library.extract_all_objects(recursive: false),
     os_library.extract_objects(os_replog_sources),
 ]
-replog_libraries = [isal, libuv, liburing, openssl, protobuf_c, threads]
+replog_libraries = [isal, libuv, liburing, lz4, openssl, protobuf_c, threads]
 replog_arguments = ['-DREPLOG_VERSION="@0@"'.format(meson.project_version())]
 
 replog_shared = shared_library(

@@ -30,7 +30,7 @@ static void member_on_failed(void *user, const char *text)
 
 static void member_continue_install(struct member *member);
 
-static void member_on_log_written(void *user, uint64_t number, uint64_t file_bytes)
+static void member_on_log_written(void *user, uint64_t number, uint64_t uncompressed_bytes)
 {
     struct member *member = user;
     time_ns duration = member_now(member) - member->write_began;
@@ -40,7 +40,7 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t file_byt
     member->write_number = 0;
     if (member->failed || member->replog == NULL) return;
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
-                                 .written_bytes = file_bytes};
+                                 .written_bytes = uncompressed_bytes};
     member_step(member, &event);
     if (member->install_waits) member_continue_install(member);
 }
@@ -584,6 +584,7 @@ struct member *member_new(struct member_config *config, const struct member_port
                              .metadata_file = config->log_metadata_file,
                              .identity = &member->state,
                              .segment_bytes = config->segment_bytes,
+                             .compresses = config->compresses,
                              .disk = ports->disk,
                              .queue = ports->disk_queue,
                              .logger = ports->logger};

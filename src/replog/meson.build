@@ -62,4 +62,4 @@ replog_sources = files(
     'snapshot/snapshot_transfer.c',
     'witness.c',
 )
-replog_dependencies = [peer_proto_dep]
+replog_dependencies = [lz4, peer_proto_dep]

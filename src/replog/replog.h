@@ -289,7 +289,7 @@ struct replog_event {
             struct raft_event raft;
             union {
                 uint64_t saved_incarnation; /* RAFT_STATE_SAVED: the incarnation that was saved with term and vote */
-                uint64_t written_bytes;     /* RAFT_LOG_WRITTEN: the size of the write on disk */
+                uint64_t written_bytes;     /* RAFT_LOG_WRITTEN: the write's uncompressed size on disk */
                 uint32_t peer_release;      /* RAFT_PEER_CONNECTED: the release of the peer's binary */
             };
         };
@@ -354,10 +354,10 @@ enum error replog_install_finish(struct replog *replog, time_ns now, struct repl
    state. */
 void replog_boot(struct replog *replog, const struct raft_boot *boot);
 /* These replay the log at startup. replog_recover_entry takes ownership of the entry. replog_recover_commit applies the
-   committed entries immediately, which bounds memory use. `file_bytes` is the size on disk of the entries replayed
-   since the previous replog_recover_commit. */
+   committed entries immediately, which bounds memory use. `uncompressed_bytes` is the size on disk of the entries
+   replayed since the previous replog_recover_commit, without compression. */
 void replog_recover_entry(struct replog *replog, struct entry *entry);
-void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes);
+void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes);
 void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
 
 void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);

@@ -70,9 +70,10 @@ void replog_recover_entry(struct replog *replog, struct entry *entry)
     raft_recover_entry(replog->raft, entry);
 }
 
-void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes)
+void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes)
 {
-    if (raft_status(replog->raft).last_index > replog->snapshot_index) replog->log_bytes_since_snapshot += file_bytes;
+    if (raft_status(replog->raft).last_index > replog->snapshot_index)
+        replog->log_bytes_since_snapshot += uncompressed_bytes;
     raft_recover_commit(replog->raft, commit);
     struct replog_effects effects = {0};
     apply_committed(replog, &effects);

@@ -102,6 +102,11 @@ def _claim_ports():
     raise AssertionError(f"other tests have all ports from {PORT_FIRST} to {PORT_END}")
 
 
+def incompressible(size):
+    """Returns text that takes its full size on disk, for tests that have to fill the log."""
+    return base64.b64encode(os.urandom(size))[:size].decode()
+
+
 def write_secret(path):
     """Writes a new cluster secret to this file, and returns its path."""
     path.touch(0o600)

@@ -176,7 +176,8 @@ class ChangesTest(Audited):
         e2e.wait_until(cut.exists, "the follower is partitioned")
         leader.resume()
         # These deletes fill the log, but not the snapshot. A large snapshot would make the leader keep more of its log.
-        large = json.dumps({"success": [{"request_delete_range": {"key": b64(b"x" * 60000)}}] * 20}).encode()
+        deletes = [{"request_delete_range": {"key": b64(e2e.incompressible(60000).encode())}} for _ in range(20)]
+        large = json.dumps({"success": deletes}).encode()
         for _ in range(12):
             e2e.wait_until(lambda: leader.request("POST", "/v3/kv/txn", large).status == 200, "a transaction")
         e2e.wait_until(lambda: leader.request("POST", "/v1/snapshot").status == 200, "a snapshot")

@@ -399,8 +399,8 @@ class SecretTest(e2e.TestCase):
             self.assertTrue(self.may_read(node, token))
 
         # Members must have the secret in their own snapshots, and in those that they got from others.
-        for i in range(8):
-            self.assertEqual(first.request("POST", "/v1/data", {"k": "large", "v": f"{i}" * 1_000_000}).status, 200)
+        for _ in range(8):
+            self.assertEqual(first.request("POST", "/v1/data", {"k": "large", "v": e2e.incompressible(1_000_000)}).status, 200)
         own = self.newest_snapshot(first)
         self.assertEqual([len(secret) for secret in self.secrets_in(own)], [32])
         self.assertNotEqual(self.secrets_in(own), [bytes(32)])

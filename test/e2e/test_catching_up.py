@@ -220,7 +220,7 @@ class CatchingUpTest(e2e.TestCase):
         self.change(others[0], ROOT, "PUT", f"/v1/data/{KEY}", b"newer")
 
         def log_is_truncated():
-            send(others[0], ROOT, "PUT", "/v1/data/filler", bytes(500_000))
+            send(others[0], ROOT, "PUT", "/v1/data/filler", e2e.incompressible(500_000).encode())
             return all(status and status["first_index"] > last_index + 10 for status in (other.cluster() for other in others))
 
         e2e.wait_until(log_is_truncated, "the entries that the member lacks are gone")

@@ -414,7 +414,7 @@ class FullDiskTest(e2e.TestCase):
                 pass
 
         def fills():
-            other.request("POST", "/v1/data", {"k": "large", "v": "x" * 300000})
+            other.request("POST", "/v1/data", {"k": "large", "v": e2e.incompressible(300000)})
             return full.cluster()["disk_full"]
 
         e2e.wait_until(fills, "the disk is full")

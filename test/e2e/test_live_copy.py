@@ -11,8 +11,8 @@ import cluster as e2e
 ROUNDS = 10 if e2e.QUICK else 100
 WRITERS = 4
 
-# With these settings, the node starts new segments and snapshots all the time.
-SETTINGS = ["--snapshot-log-bytes=1MiB", "--log-segment-bytes=4MiB", "--log-tail-bytes=0"]
+# With these settings, the node starts new segments and snapshots all the time. Compressed, the values would fill no segment.
+SETTINGS = ["--snapshot-log-bytes=1MiB", "--log-segment-bytes=4MiB", "--log-tail-bytes=0", "--compression=off"]
 
 READ_WRITES = 100
 READ_WRITES_SECONDS = 20

@@ -387,7 +387,7 @@ class WitnessTest(e2e.TestCase):
 
     def fill_until_the_witness_drops_its_log(self, site):
         def has_dropped():
-            site.put("filler", "x" * 500_000)
+            site.put("filler", e2e.incompressible(500_000))
             # The node would take a directory listing for the start of a copy, and keep its old files.
             return not (site.data("node-3") / "member/log/log-0000000000000001.seg").exists()
 

@@ -116,7 +116,7 @@ class ResourceLimitsTest(e2e.TestCase):
             for i in range(100):  # until the log needs another file
                 if "too many open files, writes are blocked" in node.log():
                     break
-                status = client.put(f"large-{i}", "x" * 400_000).status
+                status = client.put(f"large-{i}", e2e.incompressible(400_000)).status
             self.assertIn("too many open files, writes are blocked", node.log())
             self.assertIn(status, (200, 504))
             resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (soft, hard))

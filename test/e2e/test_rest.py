@@ -788,7 +788,7 @@ class OpenFilesTest(e2e.TestCase):
                         stream = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
                         streams.enter_context(stream)
                         stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-                self.assertEqual(client.put(f"large-{i}", "x" * 400_000).status, 200, node.tail())
+                self.assertEqual(client.put(f"large-{i}", e2e.incompressible(400_000)).status, 200, node.tail())
         node.assert_alive()
         self.assertIn("too many open files, rejecting connections", node.log())
         cluster.wait_until_writable()

@@ -20,7 +20,10 @@ def text(value):
 
 class SalvageTest(e2e.TestCase):
     def setUp(self):
-        self.node = self.cluster(1, {"log-tail-bytes": 0}).start().nodes[0]
+        self.begin("off")  # most tests look for values in the files
+
+    def begin(self, compression):
+        self.node = self.cluster(1, {"log-tail-bytes": 0, "compression": compression}).start().nodes[0]
         self.wait_until_ready()
 
     def wait_until_ready(self):
@@ -123,6 +126,13 @@ class SalvageTest(e2e.TestCase):
         self.assertEqual(report["entries_lost"], 1)
         self.assertEqual(len(report["missing"]), 1)
         self.assertRegex(report["missing"][0], r'^log: entry \d+ \(revision \d+\); it seems to have put "k41"$')
+
+    def test_one_compressed_record_of_the_log(self):
+        self.node.stop()
+        self.begin("lz4")
+        self.put(["k00"])
+        self.assertIn(" compressed=", e2e.coracle("debug", "log", self.segment("value-k00")).stdout)
+        self.test_one_record_of_the_log()
 
     def test_one_record_while_users_and_an_alarm_reject_changes(self):
         """The lost change must still consume a revision."""

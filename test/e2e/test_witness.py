@@ -49,7 +49,7 @@ class TwoAndOne(e2e.TestCase):
         with node.client() as client:
             for _ in range(count):
                 key = f"key-{len(self.written):06}"
-                self.written[key] = key + "x" * size
+                self.written[key] = key + e2e.incompressible(size)
                 e2e.wait_until(lambda: client.request("PUT", f"/v1/data/{key}", self.written[key].encode()).status == 200, "a put")
 
     def assert_complete(self, node):

@@ -6,12 +6,15 @@
  *
  * Input: 1 byte number of batches, 1 byte flags. Then for each batch 1 byte number of entries and 1 byte size. Then
  * corruptions of 4 bytes each: u16 position, value, kind. With flag 1, the rest of the input is fed as a complete
- * segment instead.
+ * segment instead. With flag 2, the batches are compressed where that pays.
+ *
+ * The input after the flags also serves as the LZ4 block of a batch, and as changes to a batch that is salvaged.
  */
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "cli/backup/debug.h"
+#include "replog/log/wal_salvage.h"
 #include "replog/log/wal_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -26,6 +29,7 @@ struct fuzz_log {
     uint32_t chain;
     uint64_t batch_number;
     uint64_t offset;
+    bool compresses;
 };
 
 static void begin_segment(struct fuzz_log *log, unsigned which)
@@ -59,7 +63,15 @@ static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, un
                                               .file = {which + 1, which + 1},
                                               .offset = log->offset,
                                               .batch_number = log->batch_number++};
-        wal_batch_encode(&location, log->last_index, entries, count, log->segments[which] + log->offset);
+        uint8_t *out = log->segments[which] + log->offset;
+        if (log->compresses) {
+            uint8_t *scratch = mem_alloc(2 * file_bytes), *encoded = scratch + file_bytes;
+            file_bytes = wal_batch_encode_compressed(&location, log->last_index, entries, count, scratch, encoded);
+            memcpy(out, encoded, file_bytes);
+            mem_free(scratch);
+        } else {
+            wal_batch_encode(&location, log->last_index, entries, count, out);
+        }
         log->offset += file_bytes;
     } else {
         log->last_index -= count;
@@ -123,10 +135,54 @@ static void scan(uint8_t *const *segments, unsigned count)
     wal_scan_free(log);
 }
 
+/* Treats `input` as the LZ4 block of a batch, or as all that is left of it. */
+static void decompress(struct bytes input, uint32_t record_bytes)
+{
+    struct buffer content = {0}, start = {0};
+    buffer_append_u64(&content, 1);
+    buffer_append_u64(&content, 0);
+    buffer_append_u32(&content, 0x80000001u);
+    buffer_append_u32(&content, 4 + (uint32_t)input.size);
+    buffer_append_u32(&content, record_bytes);
+    buffer_append(&content, input.data, input.size);
+
+    struct wal_batch batch = {0};
+    struct wal_block_header header = {.last_index = 1, .last_term = 1};
+    const char *reason;
+    if (wal_batch_parse(&batch, buffer_bytes(&content), &header, &reason) == ERR_OK)
+        CHECK(batch.entries[0]->record_bytes == record_bytes);
+    size_t correct_bytes = wal_content_decompress_start(buffer_bytes(&content), &start);
+    CHECK(correct_bytes <= start.size && start.size <= WAL_BATCH_HEADER_BYTES + WAL_BATCH_RECORD_BYTES_TARGET);
+    wal_batch_free(&batch);
+    buffer_free(&start);
+    buffer_free(&content);
+}
+
+/* Changes any byte after the indexes of a compressed batch, and makes its checksum match. Then salvages the batch. */
+static void salvage(struct bytes input)
+{
+    struct fuzz_log log = {.batch_number = 1, .compresses = true, .segments = {mem_alloc_zero(SEGMENT_BYTES)}};
+    begin_segment(&log, 0);
+    write_batch(&log, 0, 15, 1000);
+    for (size_t at = 0; at + 2 <= input.size && at < 8; at += 2)
+        log.segments[0][WAL_SEGMENT_HEADER_BYTES + WAL_BLOCK_CONTENT_OFFSET + 16 + input.data[at]] ^=
+            input.data[at + 1];
+    fix_checksum(log.segments[0], 0, WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES);
+
+    struct wal_salvage *salvaged = wal_salvage_new(LOG_ID, 0);
+    wal_salvage_segment(salvaged, (struct wal_file){1, 1}, bytes_of(log.segments[0], log.offset));
+    CHECK(wal_salvage_last_index(salvaged) == log.last_index);
+    wal_salvage_free(salvaged);
+    mem_free(log.segments[0]);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2) return 0;
-    struct fuzz_log log = {.batch_number = 1};
+    decompress(bytes_of(data + 2, size - 2), data[0] * 8u);
+    salvage(bytes_of(data + 2, size - 2));
+
+    struct fuzz_log log = {.batch_number = 1, .compresses = (data[1] & 2) != 0};
     for (unsigned i = 0; i < SEGMENTS; i++) log.segments[i] = mem_alloc_zero(SEGMENT_BYTES);
     if (data[1] & 1) {
         memcpy(log.segments[0], data + 2, size - 2 < SEGMENT_BYTES ? size - 2 : SEGMENT_BYTES);

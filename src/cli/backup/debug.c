@@ -249,7 +249,8 @@ static void print_batch(struct debug_print *print, uint64_t offset, const struct
     field_number(print, "last_index", batch.last_index);
     field_number(print, "last_term", batch.last_term);
     field_number(print, "commit", batch.commit);
-    field_number(print, "records", content.size - WAL_BATCH_HEADER_BYTES);
+    field_number(print, "records", batch.record_bytes);
+    if (wal_content_is_compressed(content)) field_number(print, "compressed", content.size - WAL_BATCH_HEADER_BYTES);
     debug_line_end(print);
     for (uint32_t i = 0; print->options.entries && i < batch.entry_count; i++) {
         const struct entry *entry = batch.entries[i];

@@ -6,7 +6,7 @@
  *      batch offset=4096 number=1 blocks=3 first_index=1 last_index=4 last_term=1 commit=0 records=812
  *
  * or, with --json, {"line":"batch","offset":4096,…} with the same names. Corruption is reported as a line too, and
- * printing continues if the rest is readable.
+ * printing continues if the rest is readable. A compressed batch also has `compressed`, the stored size of its records.
  */
 #ifndef CORACLE_CLI_BACKUP_DEBUG_H
 #define CORACLE_CLI_BACKUP_DEBUG_H

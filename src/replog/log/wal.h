@@ -14,6 +14,11 @@
  * WAL_RECYCLED_FILES_MAX obsolete files are kept for recycling from one removal to the next while there is free space.
  * Corrupt files and files from an earlier process are never recycled.
  *
+ * COMPRESSION. With config.compresses, a batch of large records is compressed as a whole, because neighboring records
+ * are often similar. Space is reserved for the uncompressed batch, so no decision depends on the result. Only this
+ * module knows a batch's stored size, which depends on the values of several users: it reports uncompressed sizes, and
+ * the sizes of entire segments.
+ *
  * FULL DISK. If there is no space for a spare, the `full` callback fires and the owner rejects proposals. The space
  * left in the current segment and in the spare is reserved for elections. wal_tick retries, and `full` fires with false
  * once the spare exists.
@@ -74,14 +79,16 @@ struct wal_config {
     const struct raft_state *identity;
     uint64_t segment_bytes;
     size_t fill_bytes; /* bytes of a segment to preallocate per disk job; an append may have to wait for one such job */
+    bool compresses;   /* compress new batches where that pays; compressed batches are read in either case */
     struct disk *disk; /* used by wal_recover, and by wal_free to close files */
     struct disk_queue *queue;
     struct logger *logger;
 };
 
 struct wal_callbacks {
-    /* The append identified by `number` is durable. `file_bytes` is how much it wrote to disk. */
-    void (*written)(void *user, uint64_t number, uint64_t file_bytes);
+    /* The append identified by `number` is durable. `uncompressed_bytes` is how much it wrote to disk, or would have
+       written without compression. */
+    void (*written)(void *user, uint64_t number, uint64_t uncompressed_bytes);
     void (*full)(void *user, bool full);
     void (*failed)(void *user, const char *text);
     /* A segment was found corrupt at run time. Fires once per segment; see wal_corrupt_segments. */
@@ -89,11 +96,11 @@ struct wal_callbacks {
 };
 
 /* Callbacks through which wal_recover replays the WAL. `entry` receives each entry and takes ownership of it. `commit`
-   is called after each batch, with the highest commit index so far and the batch's on-disk size. Once a commit index
-   has been reported, no entry at or below it is replayed again. */
+   is called after each batch, with the highest commit index so far and the batch's on-disk size without compression.
+   Once a commit index has been reported, no entry at or below it is replayed again. */
 struct wal_replay_sink {
     void (*entry)(void *user, struct entry *entry);
-    void (*commit)(void *user, raft_index commit, uint64_t file_bytes);
+    void (*commit)(void *user, raft_index commit, uint64_t uncompressed_bytes);
 };
 
 /* Creates a WAL object without touching the disk. Copies `config` and `callbacks`. Call wal_recover before

@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/log/wal_internal.h"
 
 /* Batches up to this size are encoded on the core thread, so that they can be submitted to the kernel without the
@@ -35,7 +36,7 @@ void wal_write_free(struct wal *wal)
    arenas: memory allocated by the writer thread wouldn't be reused for other threads after it is freed. */
 static void reserve_buffer(struct wal_write *write)
 {
-    size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
+    size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes * (write->compresses ? 2 : 1);
     if (write->buffer_bytes >= needed) return;
     if (needed < 2 * write->buffer_bytes) needed = 2 * write->buffer_bytes;
     mem_free(write->buffer);
@@ -46,17 +47,25 @@ static void reserve_buffer(struct wal_write *write)
 static void encode_batch(struct wal_write *write)
 {
     uint8_t *batch = write->buffer + WAL_SEGMENT_HEADER_BYTES;
-    wal_batch_encode(&write->location, write->commit, write->entries + write->batch_begin,
-                     write->batch_end - write->batch_begin, batch);
+    struct entry *const *entries = write->entries + write->batch_begin;
+    uint32_t count = write->batch_end - write->batch_begin;
+    if (write->compresses) {
+        write->stored_bytes = wal_batch_encode_compressed(&write->location, write->commit, entries, count,
+                                                          batch + write->batch_bytes, batch);
+    } else {
+        wal_batch_encode(&write->location, write->commit, entries, count, batch);
+        write->stored_bytes = write->batch_bytes;
+    }
+
     write->target.offset = write->location.offset;
     write->target.data = batch;
-    write->target.size = write->batch_bytes;
+    write->target.size = write->stored_bytes;
     if (!write->begins_segment) return;
     memset(write->buffer, 0, WAL_SEGMENT_HEADER_BYTES);
     wal_segment_header_encode(&write->header, write->buffer);
     write->target.offset = 0;
     write->target.data = write->buffer;
-    write->target.size = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
+    write->target.size = WAL_SEGMENT_HEADER_BYTES + write->stored_bytes;
 }
 
 static enum error open_segment(struct wal_write *write, struct disk *disk)
@@ -110,20 +119,21 @@ static void wal_append_done(struct disk_job *job)
         segment->size_bytes = write->header.size_bytes;
         wal->roll = wal->roll_again;
         wal->roll_again = false;
-        write->file_bytes += WAL_SEGMENT_HEADER_BYTES;
+        write->uncompressed_bytes += WAL_SEGMENT_HEADER_BYTES;
         logger_info(wal->config.logger, "started a new WAL segment",
                     "number=%" PRIu64 " first_index=%" PRIu64 " bytes=%" PRIu64, segment->file.number, first_index,
                     segment->size_bytes);
     }
     struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
     if (first_index <= wal->last_index) wal_index_truncate(wal, first_index);
-    wal_index_add(segment, first_index, write->location.offset, write->batch_bytes);
-    segment->used_bytes = write->location.offset + write->batch_bytes;
+    wal_index_add(segment, first_index, write->location.offset, write->stored_bytes);
+    segment->used_bytes = write->location.offset + write->stored_bytes;
+    if (write->stored_bytes < write->batch_bytes) PROBE(LOG_BATCH_COMPRESSED);
     wal->next_batch_number++;
     wal->last_index = entry_index(last);
     wal->last_term = entry_term(last);
     wal->last_chain = entry_chain(last);
-    write->file_bytes += write->batch_bytes;
+    write->uncompressed_bytes += write->batch_bytes;
     write->begins_segment = false;
 
     if (write->batch_end < write->entry_count) {
@@ -137,7 +147,7 @@ static void wal_append_done(struct disk_job *job)
     release_written_entries(write);
     write->active = false;
     wal_schedule_maintenance(wal);
-    wal->callbacks.written(wal->user, write->number, write->file_bytes);
+    wal->callbacks.written(wal->user, write->number, write->uncompressed_bytes);
 }
 
 void wal_submit_batch(struct wal *wal)
@@ -175,6 +185,8 @@ void wal_submit_batch(struct wal *wal)
     write->file_number = file.number;
     write->submitted = true;
     write->job = (struct disk_job){.run = wal_append_run, .done = wal_append_done, .urgent = true};
+    write->compresses = wal->config.compresses && wal_batch_looks_compressible(write->entries + write->batch_begin,
+                                                                               write->batch_end - write->batch_begin);
     reserve_buffer(write);
     if (write->path == NULL && write->batch_bytes <= SMALL_BATCH_BYTES) {
         encode_batch(write);
@@ -206,7 +218,7 @@ void wal_append(struct wal *wal, struct raft_write *from)
     write->commit = from->commit;
     write->previous_term = from->previous_term;
     write->previous_chain = from->previous_chain;
-    write->file_bytes = 0;
+    write->uncompressed_bytes = 0;
     write->batch_end = 0;
     select_next_batch(write);
     wal_submit_batch(wal);

@@ -91,6 +91,15 @@
  *          20     4  total bytes of the records
  *          24     …  the records (entry.h), with consecutive indexes
  *
+ * A compressed batch has the same header with bit 31 of the entry count set, and holds the records as one LZ4 block:
+ *
+ *          20     4  bytes that follow this field
+ *          24     4  total bytes of the records, at most WAL_BATCH_RECORD_BYTES_TARGET
+ *          28     …  the LZ4 block, which refers to nothing outside this batch
+ *
+ * Each member decides for each batch whether to compress it, and reads both kinds. Release 0.4 wrote no compressed
+ * batches. Checksums of blocks cover the stored bytes, and chain values cover the uncompressed records.
+ *
  * If a batch's first index is at or below the last index so far, the batch replaces the entries from that index on.
  * This is how a Raft conflict truncates the log: one fsync makes both the truncation and the new entries durable. A
  * committed entry may only be replaced by an identical one.
@@ -175,6 +184,16 @@ size_t wal_batch_file_bytes(size_t record_bytes);
 void wal_batch_encode(const struct wal_batch_location *location, raft_index commit, struct entry *const *entries,
                       uint32_t entry_count, uint8_t *out);
 
+/* Returns true if it is worth trying to compress these entries as one batch: most of their bytes are in large records
+   that don't look random. It reads only a few bytes of each large record. */
+bool wal_batch_looks_compressible(struct entry *const *entries, uint32_t entry_count);
+
+/* Like wal_batch_encode, but compresses the records, which must not exceed WAL_BATCH_RECORD_BYTES_TARGET. If that
+   wouldn't make the batch smaller on disk, encodes it uncompressed. `scratch` and `out` must each hold
+   wal_batch_file_bytes of the uncompressed records. Returns the on-disk size of the batch. Allocates nothing. */
+size_t wal_batch_encode_compressed(const struct wal_batch_location *location, raft_index commit,
+                                   struct entry *const *entries, uint32_t entry_count, uint8_t *scratch, uint8_t *out);
+
 /* The state of a block, determined from its bytes and its location alone. */
 enum wal_block_state {
     WAL_BLOCK_GOOD,
@@ -223,6 +242,7 @@ struct wal_batch {
     raft_index last_index;
     raft_term last_term;
     raft_index commit;
+    uint32_t record_bytes; /* uncompressed */
     struct entry **entries;
     uint32_t entry_count;
     uint32_t entry_capacity;
@@ -230,7 +250,7 @@ struct wal_batch {
 
 /*
  * Parses `content`, the concatenated content areas of a batch's blocks, into `batch`. The entry array is reused and
- * grows as needed. The caller owns the entries.
+ * grows as needed. The caller owns the entries. Decompressing takes at most WAL_BATCH_RECORD_BYTES_TARGET of memory.
  *
  * Validates the batch in isolation: sizes, consecutive indexes, non-decreasing terms, the chain values after the first
  * record, and that the last record matches `header`. The caller checks how the first record connects to the log. On
@@ -238,6 +258,14 @@ struct wal_batch {
  */
 enum error wal_batch_parse(struct wal_batch *batch, struct bytes content, const struct wal_block_header *header,
                            const char **reason);
+
+/* Returns true if `content`, the concatenated content areas of a batch's blocks, claims to be compressed. */
+bool wal_content_is_compressed(struct bytes content);
+
+/* Decompresses as much as possible of a compressed batch whose content may be cut off or corrupt. Fills the empty
+   buffer `out` with the content that the batch would have if it were uncompressed, with zeros for what is lost. Returns
+   how many bytes of `out` come from `start`, or 0 if it states no valid size. They are correct if `start` is. */
+size_t wal_content_decompress_start(struct bytes start, struct buffer *out);
 
 /* Releases the entries, but keeps the array for reuse. */
 void wal_batch_clear(struct wal_batch *batch);

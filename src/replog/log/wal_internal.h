@@ -111,14 +111,16 @@ struct wal_write {
     raft_index commit;
     struct entry **entries; /* the entries and the array are owned */
     uint32_t entry_count, entry_capacity;
-    uint64_t file_bytes;     /* written so far */
-    raft_term previous_term; /* term of the entry that precedes the next batch */
+    uint64_t uncompressed_bytes; /* written so far; see wal_callbacks.written */
+    raft_term previous_term;     /* term of the entry that precedes the next batch */
     uint32_t previous_chain;
     struct disk_job job;
     bool submitted;
     /* Used by the job, which writes entries [batch_begin, batch_end) as one batch. */
     uint32_t batch_begin, batch_end;
-    size_t batch_bytes;
+    size_t batch_bytes;  /* the batch's on-disk size if it isn't compressed; this much space is reserved for it */
+    bool compresses;     /* try to compress the batch */
+    size_t stored_bytes; /* the batch's actual on-disk size, set when it is encoded */
     struct wal_batch_location location;
     bool begins_segment;
     struct wal_segment_header header;
@@ -126,7 +128,7 @@ struct wal_write {
     uint64_t file_number;     /* the segment whose file is open or will be opened */
     char *path;               /* set if the job must open the segment's file first, else NULL */
     struct disk_write target; /* target.file stays open from one batch to the next */
-    uint8_t *buffer;          /* aligned; a segment header followed by a batch */
+    uint8_t *buffer;          /* aligned; a segment header, a batch, and scratch space if `compresses` is set */
     size_t buffer_bytes;
 };
 

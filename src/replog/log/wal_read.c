@@ -120,12 +120,18 @@ static enum error read_batch(struct wal_read *read, struct read_batch *batch, st
 static void wal_read_run(struct disk_job *job, struct disk *disk)
 {
     struct wal_read *read = CONTAINER_OF(job, struct wal_read, job);
-    for (uint32_t i = 0; i < read->batch_count; i++) {
+    /* The batches were chosen by their size on disk. If they are compressed, bytes_max may be reached much earlier. */
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < read->batch_count && (bytes == 0 || bytes < read->bytes_max); i++) {
         struct read_batch *batch = &read->batches[i];
         batch->error = read_batch(read, batch, disk);
-        if (batch->error == ERR_OK) continue;
-        if (batch->error != ERR_CORRUPT_FILE) disk_outcome_set(&read->outcome, batch->error, disk);
-        break;
+        if (batch->error != ERR_OK) {
+            if (batch->error != ERR_CORRUPT_FILE) disk_outcome_set(&read->outcome, batch->error, disk);
+            return;
+        }
+        for (uint32_t j = 0; j < batch->entry_count; j++) {
+            if (entry_index(batch->entries[j]) >= read->first_index) bytes += batch->entries[j]->record_bytes;
+        }
     }
 }
 

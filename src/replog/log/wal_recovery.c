@@ -141,7 +141,7 @@ static void replay_batches(struct wal_recovery *recovery)
            batches. */
         raft_index commit = batch.commit < recovery->last_index ? batch.commit : recovery->last_index;
         if (commit > recovery->committed) recovery->committed = commit;
-        recovery->sink->commit(recovery->sink_user, recovery->committed, batch.file_bytes);
+        recovery->sink->commit(recovery->sink_user, recovery->committed, wal_batch_file_bytes(batch.record_bytes));
     }
 }
 

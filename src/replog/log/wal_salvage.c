@@ -243,6 +243,47 @@ static void join_batch_content(const struct salvage_segment *segment, uint32_t s
     }
 }
 
+static void salvage_content_free(struct salvage_content *content)
+{
+    mem_free(content->is_good);
+    buffer_free(&content->bytes);
+}
+
+/* Decompresses the good blocks at the start of a batch. Returns how many bytes of `out` they provide. */
+static size_t decompress_good_blocks(const struct salvage_content *content, struct buffer *out)
+{
+    size_t good_bytes = 0;
+    while (good_bytes < content->bytes.size && content->is_good[good_bytes / WAL_BLOCK_CONTENT_BYTES])
+        good_bytes += WAL_BLOCK_CONTENT_BYTES;
+    return wal_content_decompress_start(bytes_of(content->bytes.data, min_u64(good_bytes, content->bytes.size)), out);
+}
+
+/* Replaces the content of a compressed batch by its uncompressed form, in which nothing after the first corrupt block
+   counts as good. Changes nothing if the result isn't a batch: then corruption may have set the flag. */
+static void decompress_batch_content(struct salvage_content *content)
+{
+    struct salvage_content result = {.last_index = content->last_index, .last_term = content->last_term};
+    size_t correct_bytes = decompress_good_blocks(content, &result.bytes);
+
+    /* Corrupt blocks often decompress, too. That yields fragments, and entries that their chain value proves. */
+    struct buffer all = {0};
+    if (wal_content_decompress_start(buffer_bytes(&content->bytes), &all) > correct_bytes)
+        buffer_set(&result.bytes, buffer_bytes(&all));
+    buffer_free(&all);
+
+    size_t count = result.bytes.size / WAL_BLOCK_CONTENT_BYTES + 1;
+    result.is_good = mem_alloc(count * sizeof result.is_good[0]);
+    for (size_t i = 0; i < count; i++)
+        result.is_good[i] = min_u64((i + 1) * WAL_BLOCK_CONTENT_BYTES, result.bytes.size) <= correct_bytes;
+
+    if (first_index_of(&result) == 0) {
+        salvage_content_free(&result);
+        return;
+    }
+    salvage_content_free(content);
+    *content = result;
+}
+
 /* For a batch without any good block, decodes the header of block `start` without verifying it. `limit` is the first
    block of the next batch. Returns false if the header is implausible. */
 static bool guess_header(const struct wal_salvage *salvage, const struct salvage_segment *segment, uint32_t start,
@@ -281,9 +322,9 @@ static uint32_t salvage_batch_at(struct wal_salvage *salvage, const struct salva
     }
     struct salvage_content content;
     join_batch_content(segment, start, &header, &content);
+    if (wal_content_is_compressed(buffer_bytes(&content.bytes))) decompress_batch_content(&content);
     salvage_batch(salvage, &content);
-    mem_free(content.is_good);
-    buffer_free(&content.bytes);
+    salvage_content_free(&content);
     return start + (header.count + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * ALIGNMENT_BLOCKS;
 }
 

@@ -7,7 +7,7 @@
  *
  * An entry is intact if all its blocks are good, or if its chain value verifies against the previous entry. Anything
  * else that looks like an entry is kept as a fragment. Fragments are only for showing to an operator, and must never be
- * applied.
+ * applied. In a compressed batch, a corrupt block may also destroy the rest of that batch.
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_SALVAGE_H
 #define CORACLE_REPLOG_LOG_WAL_SALVAGE_H

@@ -854,6 +854,7 @@ static bool emit_batch(struct wal_scan *scan, struct wal_scan_batch *out)
         .segment_number = scan->file.number,
         .offset = (uint64_t)scan->batch_start * WAL_BLOCK_BYTES,
         .file_bytes = (uint64_t)(scan->batch_blocks + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * WAL_BATCH_ALIGNMENT,
+        .record_bytes = batch->record_bytes,
         .entries = batch->entries + covered,
         .entry_count = batch->entry_count - covered,
     };

@@ -151,6 +151,7 @@ struct wal_scan_batch {
     uint64_t segment_number;
     uint64_t offset; /* file offset of the batch */
     uint64_t file_bytes;
+    uint32_t record_bytes; /* uncompressed */
     /* The entries are owned by the caller. The array belongs to the scan, and is valid until wal_scan_next_batch is
        called again. */
     struct entry **entries;

@@ -329,9 +329,9 @@ static void replay_entry(void *user, struct entry *entry)
     replog_recover_entry(user, entry);
 }
 
-static void replay_commit(void *user, raft_index commit, uint64_t file_bytes)
+static void replay_commit(void *user, raft_index commit, uint64_t uncompressed_bytes)
 {
-    replog_recover_commit(user, commit, file_bytes);
+    replog_recover_commit(user, commit, uncompressed_bytes);
 }
 
 static struct replog *create_replog(const struct startup *startup, const struct raft_state *state)

@@ -100,7 +100,7 @@ def drop_log(nodes, after_index):
 
     def dropped():
         # The condition is false, so this fills the log but not the store.
-        ballast = {"if": [{"k": "ballast", "v": "never"}], "then": [{"op": "put", "k": "ballast", "v": "x" * 1_000_000}]}
+        ballast = {"if": [{"k": "ballast", "v": "never"}], "then": [{"op": "put", "k": "ballast", "v": e2e.incompressible(1_000_000)}]}
         succeed(nodes[0], "POST", "/v1/txn", ballast)
         for node in nodes:
             snapshot(node)

@@ -30,6 +30,7 @@ void sim_script_config(struct server_config *config)
     config->member.segment_bytes = UINT64_C(64) * 1024;
     config->member.snapshot_log_bytes_min = UINT64_C(1) << 40;
     config->member.log_tail_bytes = 0;
+    config->member.compresses = false; /* scripts choose the sizes of batches by the sizes of values */
 }
 
 /* ---- log output and exits of nodes ---- */

@@ -49,6 +49,31 @@ static void write_small_log(struct fixture *fixture)
     fixture_write_entries(fixture, &second, 1);
 }
 
+static void a_compressed_batch_shows_both_sizes(void **state)
+{
+    (void)state;
+    struct fixture fixture;
+    fixture_init(&fixture, 1);
+    struct fixture_segment *segment = fixture_add_segment(&fixture, 20480);
+    fixture_write_header(&fixture);
+    char payload[5001] = "";
+    memset(payload, 'x', sizeof payload - 1);
+    struct entry *entry = command(payload, 1, 3, 0);
+    uint8_t scratch[8192], batch[8192];
+    struct wal_batch_location location = {FIXTURE_LOG_ID, segment->file, 4096, 1};
+    memcpy(segment->data + 4096, batch, wal_batch_encode_compressed(&location, 0, &entry, 1, scratch, batch));
+
+    struct buffer out = {0};
+    struct debug_print_options options = {.kind = DEBUG_PRINT_LOG, .entries = true};
+    assert_true(debug_print(&options, bytes_of(segment->data, segment->size), &out));
+    const char *text = buffer_string(&out);
+    assert_non_null(strstr(text, " blocks=1 first_index=1 last_index=1 last_term=3 commit=0 records=5032 compressed="));
+    assert_non_null(strstr(text, " payload=5000 "));
+    buffer_free(&out);
+    entry_unref(entry);
+    fixture_free(&fixture);
+}
+
 static void a_log_segment_as_text_and_json(void **state)
 {
     (void)state;
@@ -374,6 +399,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_log_segment_as_text_and_json),
+        cmocka_unit_test(a_compressed_batch_shows_both_sizes),
         cmocka_unit_test(entries_show_their_commands),
         cmocka_unit_test(a_corrupt_log_segment),
         cmocka_unit_test(a_spare_segment_and_an_owing_one),

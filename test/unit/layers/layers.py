@@ -84,7 +84,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^uv\.h$"): {"os", "embed"},
     re.compile(r"^curl/"): {"backup"},
     re.compile(r"^expat\.h$"): {"backup"},
-    re.compile(r"^lz4\.h$"): {"store"},
+    re.compile(r"^lz4\.h$"): {"replog", "store"},
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/(core_names|crypto)\.h$"): {"base", "os"},
     re.compile(r"^openssl/evp\.h$"): {"base", "codec", "os"},
@@ -210,7 +210,7 @@ ALLOWED_SYMBOLS = re.compile(
 # among them.
 LIBRARY_SYMBOLS = [
     (re.compile(r"^nghttp2_\w+$"), {"http"}),  # its clock only feeds rate limiters, which http2.c disables
-    (re.compile(r"^LZ4_\w+$"), {"store"}),
+    (re.compile(r"^LZ4_\w+$"), {"replog", "store"}),
     (re.compile(r"^protobuf_c_\w+$"), {"codec", "api", "proto", "replog", "peer_proto"}),
     (re.compile(r"^(?:EVP_(?:En|De)codeBlock|UTF8_(?:get|put)c)$"), {"codec"}),
     # jansson has a global seed, but it only chooses buckets: objects keep the order of their text.

@@ -12,6 +12,7 @@ replog_tests = [
     'leadership_transfer',
     'linearizable_reads',
     'wal_live_copy',
+    'wal_compression',
     'wal_crash',
     'wal_corruption',
     'wal_faults',

@@ -91,6 +91,7 @@ static void live(unsigned steps)
 /* Starts with the configured fault, and again without it if the fault occurred. */
 static void start_again(bool power_loss)
 {
+    fixture.compresses = !fixture.compresses; /* so the log has both kinds of batches */
     wal_fixture_restart(&fixture, power_loss);
     fixture.term++; /* an election has increased the term */
     raft_index acknowledged = fixture.log.last_index;
@@ -125,6 +126,8 @@ static void test_a_crash_at_every_operation(void **state)
         bool crashed = true;
         for (uint64_t at = 1; crashed; at += quick_step(5)) {
             wal_fixture_init(&fixture, seed, 64 * KIB);
+            fixture.compresses = seed == 2;
+            wal_fixture_restart(&fixture, false);
             fixture.disk_fixture.disk.crash_at = at;
             if (wal_fixture_recover(&fixture) == ERR_OK) live(70);
             crashed = fixture.disk_fixture.disk.dead;

@@ -54,6 +54,7 @@ static void open_manager(struct wal_fixture *fixture)
                                 .fill_bytes = fill_bytes,
                                 .metadata_file = LOG_METADATA,
                                 .segment_bytes = fixture->segment_bytes,
+                                .compresses = fixture->compresses,
                                 .disk = &fixture->disk_fixture.disk.disk,
                                 .queue = &fixture->disk_fixture.queue,
                                 .logger = &fixture->disk_fixture.logger};
@@ -104,6 +105,7 @@ static void on_commit(void *user, raft_index commit, uint64_t file_bytes)
     assert_true(commit <= fixture->found.last_index);
     assert_true(commit >= fixture->found_commit);
     fixture->found_commit = commit;
+    fixture->replayed_bytes += file_bytes;
 }
 
 enum error wal_fixture_recover(struct wal_fixture *fixture)
@@ -114,6 +116,7 @@ enum error wal_fixture_recover(struct wal_fixture *fixture)
     fixture->found.last_index = base;
     fixture->found.entries[base] = fixture->log.entries[base];
     fixture->found_commit = base;
+    fixture->replayed_bytes = 0;
     bool fresh = fixture->log.last_index == 0 && fixture->next.last_index == 0;
     enum error error = wal_recover(fixture->manager, LOG_ID, fresh, base, fixture->log.entries[base].term,
                                    fixture->log.entries[base].chain, &sink, fixture, &fixture->result, fixture->text);
@@ -163,7 +166,8 @@ static struct entry *make_entry(struct wal_fixture *fixture, raft_index index, u
     struct entry *entry = entry_new(ENTRY_COMMAND, payload_bytes);
     uint8_t *payload = entry_payload(entry);
     uint64_t noise = random_u64(&fixture->random);
-    for (size_t i = 0; i < payload_bytes; i++) payload[i] = (uint8_t)(noise >> (i % 8 * 8));
+    /* Each 64 bytes repeat a pattern of their own, so the payload compresses to about a fifth. */
+    for (size_t i = 0; i < payload_bytes; i++) payload[i] = (uint8_t)(random_mix(noise + i / 64) >> (i % 8 * 8)) % 64;
     entry_seal(entry, index, fixture->term, previous_chain);
     return entry;
 }

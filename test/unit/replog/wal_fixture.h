@@ -30,6 +30,7 @@ struct wal_fixture {
     struct disk_fixture disk_fixture;
     struct wal *manager;
     uint64_t segment_bytes;
+    bool compresses; /* takes effect at the next restart */
     struct random random;
 
     struct model_log log;   /* acknowledged */
@@ -43,7 +44,8 @@ struct wal_fixture {
 
     uint64_t write_number;
     unsigned written_count, full_count, not_full_count, failed_count, reset_count, corrupt_count;
-    uint64_t written_bytes;
+    uint64_t written_bytes;  /* as reported for the last write */
+    uint64_t replayed_bytes; /* as reported for the last recovery */
     char failed_text[ERROR_TEXT_BYTES];
 
     /* The last read: */

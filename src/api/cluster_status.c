@@ -41,11 +41,11 @@ static uint64_t saturating_excess(uint64_t value, uint64_t over)
 }
 
 /* Returns the size of the data that this member's snapshots must hold. A witness has no data of its own, but stores the
-   snapshots of data members. So for a witness, returns the size of their data. */
+   snapshots of data members. So for a witness, returns the uncompressed size of their data. */
 static uint64_t state_bytes_of(const struct api *api)
 {
     const struct api_host *host = api->host;
-    if (!host->is_witness) return api->kv != NULL ? store_logical_bytes(kv_store(api->kv)) : 0;
+    if (!host->is_witness) return api->kv != NULL ? kv_snapshot_estimate_bytes(api->kv) : 0;
     uint64_t largest = host->member.snapshot_bytes;
     for (uint32_t i = 0; i < host->member.peer_count; i++) {
         struct member_report report;
@@ -62,14 +62,18 @@ struct disk_headroom api_disk_headroom(const struct api *api)
     if (!space->is_known) return (struct disk_headroom){0};
     const struct member_config *config = host->member_config;
     uint64_t state_bytes = state_bytes_of(api);
-    /* The WAL grows until a snapshot is due, retains a tail for peers, and always needs space for the next segment. */
-    uint64_t due_bytes = host->is_witness ? state_bytes : state_bytes / 100 * config->snapshot_state_percent;
+    /* The WAL grows until a snapshot is due, retains a tail for peers, and always needs space for the next segment.
+       Future entries may not compress, so they count in full. */
+    uint64_t due_bytes = state_bytes;
+    if (!host->is_witness && api->kv != NULL)
+        due_bytes = kv_state_bytes(api->kv) / 100 * config->snapshot_state_percent;
     if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
     uint64_t growth_bytes = saturating_excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
     struct disk_headroom log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
     /* Reserve space for two snapshots, because the old one stays on disk until the new one is complete. */
+    uint64_t kept_bytes = host->member.snapshot_bytes / KV_COMPRESSED_UNIT_BYTES * KV_COMPRESSED_UNIT_BYTES;
     struct disk_headroom snapshots = {space->snapshot_free_bytes,
-                                      state_bytes + saturating_excess(state_bytes, host->member.snapshot_bytes)};
+                                      state_bytes + saturating_excess(state_bytes, kept_bytes)};
     if (space->is_shared) return (struct disk_headroom){log.free_bytes, log.needed_bytes + snapshots.needed_bytes};
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }

@@ -130,6 +130,14 @@ struct watch_registry *kv_watch_registry(const struct kv *kv);
 /* Returns the seed for hash tables whose keys clients choose. The seed differs between members. */
 uint64_t kv_hash_seed(const struct kv *kv);
 
+/* Compressed sizes depend on the content of values. So clients see them only in these units (SECURITY.md). */
+#define KV_COMPRESSED_UNIT_BYTES (UINT64_C(1) << 20)
+/* Returns an estimate of the size of a snapshot of the present state, which clients may see. */
+uint64_t kv_snapshot_estimate_bytes(const struct kv *kv);
+/* Returns the size of the state that decides when a snapshot is due (replog_config.snapshot_state_percent): the
+   uncompressed size, but at most three times the compressed one. Clients may see it. */
+uint64_t kv_state_bytes(const struct kv *kv);
+
 /*
  * A view keeps one revision readable, for a response that is produced in several steps. A view becomes invalid in two
  * cases: it keeps more than KV_VIEW_BYTES_MAX of compacted history from being freed, or a snapshot from the leader

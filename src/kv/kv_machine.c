@@ -138,10 +138,26 @@ static time_ns kv_deadline(const void *machine)
     return MIN(lessor, requests);
 }
 
-static uint64_t kv_state_bytes(const void *machine)
+uint64_t kv_snapshot_estimate_bytes(const struct kv *kv)
 {
-    const struct kv *kv = machine;
-    return store_live_bytes(kv->store) + store_history_bytes(kv->store);
+    uint64_t units = (store_memory_bytes(kv->store) + KV_COMPRESSED_UNIT_BYTES - 1) / KV_COMPRESSED_UNIT_BYTES;
+    return min_u64(store_logical_bytes(kv->store), units * KV_COMPRESSED_UNIT_BYTES);
+}
+
+/* A compressed snapshot is cheap to write and to load, but the log after it must be compressed again when it is
+   replayed. Going by the uncompressed size would make restarts slow. Going by the compressed size would write as many
+   bytes of snapshots as if nothing were compressed. This factor is the compromise. */
+#define STATE_BYTES_PER_SNAPSHOT_BYTE_MAX 3u
+
+uint64_t kv_state_bytes(const struct kv *kv)
+{
+    uint64_t uncompressed_bytes = store_live_bytes(kv->store) + store_history_bytes(kv->store);
+    return min_u64(uncompressed_bytes, STATE_BYTES_PER_SNAPSHOT_BYTE_MAX * kv_snapshot_estimate_bytes(kv));
+}
+
+static uint64_t kv_on_state_bytes(const void *machine)
+{
+    return kv_state_bytes(machine);
 }
 
 /* Each step of releasing the store visits this many keys or versions, which takes a few milliseconds. */
@@ -167,7 +183,7 @@ static bool kv_release(void *machine)
 const struct replog_machine kv_machine = {
     .apply = apply_entry,
     .respond = kv_on_response,
-    .snapshot = {.state_bytes = kv_state_bytes,
+    .snapshot = {.state_bytes = kv_on_state_bytes,
                  .begin = kv_snapshot_begin,
                  .next = kv_snapshot_next,
                  .end = kv_snapshot_end},

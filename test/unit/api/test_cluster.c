@@ -189,9 +189,11 @@ static void test_disk_headroom(void **state)
     assert_true(data > 0);
     assert_int_equal(member_field(0, "disk_free_bytes"), 70);
     assert_int_equal(member_field(0, "disk_needed_bytes"), 6100 + 2 * data);
-    /* Existing files need no further space. */
+    /* Existing files need no further space. A snapshot counts in whole MiB, so that its exact size stays secret. */
     fixture.host.member.log_bytes = 9000;
-    fixture.host.member.snapshot_bytes = (uint64_t)data;
+    fixture.host.member.snapshot_bytes = (1 << 20) - 1;
+    assert_int_equal(member_field(0, "disk_needed_bytes"), 100 + 2 * data);
+    fixture.host.member.snapshot_bytes = 1 << 20;
     assert_int_equal(member_field(0, "disk_needed_bytes"), 100 + data);
     /* With two disks, the one with less headroom counts. */
     fixture.host.disk_space.is_shared = false;
@@ -201,6 +203,41 @@ static void test_disk_headroom(void **state)
     fixture.host.disk_space.log_free_bytes = 101;
     assert_int_equal(member_field(0, "disk_free_bytes"), data);
     assert_int_equal(member_field(0, "disk_needed_bytes"), data);
+}
+
+/* Puts 16 MiB of values that are either equal or random. */
+static void put_large_values(bool similar)
+{
+    uint8_t value[16384];
+    struct random random;
+    for (unsigned i = 0; i < 1024; i++) {
+        random_seed(&random, similar ? 0 : i);
+        for (size_t at = 0; at < sizeof value; at++) value[at] = (uint8_t)random_below(&random, similar ? 32 : 256);
+        char key[32];
+        snprintf(key, sizeof key, "%s/%04u", similar ? "similar" : "random", i);
+        fixture_put(&fixture, bytes_of(key, strlen(key)), bytes_of(value, sizeof value));
+    }
+}
+
+static void test_compression_brings_snapshots_forward_and_needs_less_disk(void **state)
+{
+    (void)state;
+    const uint64_t mib = 1 << 20;
+    struct member_config config = {.snapshot_state_percent = 100};
+    fixture.host.member_config = &config;
+    fixture.host.disk_space = (struct disk_space){.is_known = true, .is_shared = true, .log_free_bytes = 70};
+    struct store *store = fixture_store(&fixture);
+    store_set_compression(store, true);
+
+    /* The values take less than 1 MiB. The disk must hold three times that in the log, and two snapshots. */
+    put_large_values(true);
+    assert_int_equal(kv_state_bytes(fixture.api.kv), 3 * mib);
+    assert_int_equal(member_field(0, "disk_needed_bytes"), 3 * mib / 100 * 100 + 2 * mib);
+
+    /* If the data shrinks to no less than a third, snapshots are due as they are without compression. */
+    put_large_values(false);
+    assert_int_equal(kv_state_bytes(fixture.api.kv), store_live_bytes(store) + store_history_bytes(store));
+    assert_int_equal(kv_snapshot_estimate_bytes(fixture.api.kv), 17 * mib);
 }
 
 static void test_names_are_escaped(void **state)
@@ -226,6 +263,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_follower_without_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_shows_the_view_of_the_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_headroom, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_compression_brings_snapshots_forward_and_needs_less_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(test_names_are_escaped, setup, teardown),
     };
     return cmocka_run_group_tests_name("cluster", tests, NULL, NULL);

@@ -265,3 +265,23 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
     arena_free(&arena);
     return error;
 }
+
+void backup_quota_revision_encode(uint64_t revision, struct buffer *response)
+{
+    Coracle__AuthStatusResponseExtension extension = CORACLE__AUTH_STATUS_RESPONSE_EXTENSION__INIT;
+    extension.quota_revision = revision;
+    if (revision != 0) protobuf_pack(&extension.base, response);
+}
+
+uint64_t backup_quota_revision_decode(struct bytes response)
+{
+    struct arena arena = {0};
+    ProtobufCMessage *unpacked;
+    uint64_t revision = 0;
+    if (protobuf_unpack(&coracle__auth_status_response_extension__descriptor, response, PROTOBUF_MEMORY_BYTES_MAX,
+                        &arena, &unpacked, NULL) == PROTOBUF_OK) {
+        revision = ((const Coracle__AuthStatusResponseExtension *)unpacked)->quota_revision;
+    }
+    arena_free(&arena);
+    return revision;
+}

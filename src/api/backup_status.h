@@ -63,6 +63,11 @@ void backup_report_encode(const struct backup_report *report, struct buffer *req
  */
 enum error backup_report_decode(struct bytes request, struct backup_report *out);
 
+/* An AuthStatusResponse carries prefix_quotas.revision, so that an archiver notices changes of quotas. A revision of 0
+   adds no bytes. Decoding returns 0 if the response has none, as with etcd, or if it is malformed. */
+void backup_quota_revision_encode(uint64_t revision, struct buffer *response);
+uint64_t backup_quota_revision_decode(struct bytes response);
+
 /* Copies as much of a text as fits, with %XX for each byte that isn't printable ASCII. */
 void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES]);
 

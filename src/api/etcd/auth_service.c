@@ -277,10 +277,7 @@ static void auth_status_finish(struct etcd_call *call, const struct kv_result *r
     response.authrevision = users->revision;
     etcd_append_header_now(call);
     protobuf_pack(&response.base, call->out);
-
-    Coracle__AuthStatusResponseExtension extension = CORACLE__AUTH_STATUS_RESPONSE_EXTENSION__INIT;
-    extension.quota_revision = kv_prefix_quotas(call->api->kv)->revision;
-    if (extension.quota_revision != 0) protobuf_pack(&extension.base, call->out);
+    backup_quota_revision_encode(kv_prefix_quotas(call->api->kv)->revision, call->out);
 }
 
 static void respond_with_names(struct etcd_call *call, const struct users_names *names)

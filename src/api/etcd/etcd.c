@@ -99,7 +99,8 @@ enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind,
 
 const char *etcd_explain_result(const struct kv_result *result, struct buffer *text)
 {
-    if (result->error != ERR_PREFIX_QUOTA) return etcd_error_text(etcd_error_of(result->error));
+    if (result->error != ERR_PREFIX_QUOTA || result->outcome == NULL)
+        return etcd_error_text(etcd_error_of(result->error));
     buffer_set(text, bytes_of_string("coracle: "));
     buffer_append(text, result->outcome->text.data, result->outcome->text.size);
     return buffer_string(text);

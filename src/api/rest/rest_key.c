@@ -136,7 +136,7 @@ static enum api_wait continue_write(struct api_call *call, const struct kv_resul
     enum error error = result->error;
     if (error == ERR_OK && !result->outcome->response.succeeded) error = ERR_PRECONDITION;
     if (error == ERR_OK) return reply_changed(call, result);
-    if (error == ERR_PREFIX_QUOTA) buffer_set(&write->why, result->outcome->text);
+    if (error == ERR_PREFIX_QUOTA && result->outcome != NULL) buffer_set(&write->why, result->outcome->text);
     if (write->step == GRANT || write->lease == 0 || !is_definite_failure(error))
         return api_fail(call, error, &write->why);
     write->rejected = error;

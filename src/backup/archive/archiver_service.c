@@ -17,7 +17,6 @@
 #include "base/mem.h"
 #include "kv/lessor.h"
 #include "os/thread.h"
-#include "proto/coracle.pb-c.h"
 #include "session/session.h"
 #include "store/store_leases.h"
 
@@ -277,9 +276,7 @@ static void feed_client_users_message(void *user, struct bytes message)
     feed_client->users = response != NULL ? 2 * response->authrevision + (response->enabled != 0) : 0;
 
     /* Like users, prefix quotas are only in base backups. Both revisions only grow, so their sum shows any change. */
-    const Coracle__AuthStatusResponseExtension *extension =
-        (void *)client_unpack(&coracle__auth_status_response_extension__descriptor, message, &feed_client->unpacked);
-    if (response != NULL && extension != NULL) feed_client->users += 2 * extension->quota_revision;
+    if (response != NULL) feed_client->users += 2 * backup_quota_revision_decode(message);
 }
 
 static void feed_client_users_closed(void *user, const struct client_outcome *outcome)

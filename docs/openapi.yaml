@@ -341,6 +341,7 @@ paths:
                   term: {type: integer}
                   witness: {const: true, description: 'This member is a witness. Only then `revision` and `alarms` are missing'}
                   catching_up: {const: true, description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
+                  memory_full: {const: true, description: This member has no memory for new data}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
                   admission: {$ref: '#/components/schemas/Admission'}
@@ -990,6 +991,8 @@ components:
           match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
           log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log took on average in the last three minutes. 0 if there was none}
           data_bytes: {type: integer, minimum: 0, description: 'Memory of the member''s keys, values and history'}
+          memory_used_bytes: {type: integer, minimum: 0, description: 'Memory that counts against the limit, in whole MiB. The member is full at three quarters of the limit'}
+          memory_limit_bytes: {type: integer, minimum: 0, description: The memory that the member may use}
           disk_free_bytes: {type: integer, minimum: 0, description: 'Free space on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
           disk_needed_bytes: {type: integer, minimum: 0, description: How much of that the log and two snapshots of the present state need}
           needs_snapshot: {type: boolean}

@@ -61,6 +61,7 @@ if unit_tests
             'lifecycle',
             'live_copy',
             'members',
+            'memory',
             'mirror',
             'peer_tls',
             'permissions',

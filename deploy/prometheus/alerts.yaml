@@ -83,7 +83,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The live keys of {{ $labels.instance }} take {{ $value | humanize1024 }}B, more than 80 % of its quota."
-          description: "At the quota, puts are rejected. Delete keys, or raise --quota-bytes if there is memory."
+          description: "At the quota, puts are rejected. Delete keys, or raise --quota-bytes."
 
       - alert: CoracleQuotaReachedSoon
         expr: >
@@ -109,6 +109,22 @@ groups:
         annotations:
           summary: "A prefix quota keeps rejecting writes, according to {{ $labels.instance }}."
           description: "`coracle quota list` shows which prefix is full. Writes to other prefixes continue."
+
+      - alert: CoracleMemoryLow
+        expr: coracle_memory_used_bytes > 0.6 * coracle_memory_limit_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanize1024 }}B, more than 60 % of its memory."
+          description: "History is compacted early at 70 %, and new keys are rejected at 75 %. Delete keys, compact more often, or give the member more memory."
+
+      - alert: CoracleMemoryFull
+        expr: coracle_memory_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The memory of {{ $labels.instance }} is full."
+          description: "If the quorum needs this member, new keys are rejected. Otherwise it stops once the data doesn't fit. See 'Memory is full' in docs/OPERATIONS.md."
 
       - alert: CoracleAlarm
         expr: coracle_alarms > 0

@@ -58,7 +58,6 @@ struct api_host {
     uint64_t value_bytes_max;
     uint32_t txn_ops_max;    /* the maximum number of compares, or of operations in one branch, of a transaction */
     uint64_t quota_bytes;    /* the size limit of the store; 0 means no limit */
-    bool quota_is_lowered;   /* the configured quota was reduced to fit into memory */
     int64_t lease_ttl_min_s; /* the minimum TTL of a lease */
     uint64_t lease_ids;      /* the number of lease IDs that this node has generated */
     uint64_t member_ids;     /* the number of member IDs that this node has generated */

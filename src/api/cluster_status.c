@@ -130,6 +130,9 @@ static struct member_report build_own_report(const struct api *api)
         .unguarded_ports = (host->encryption[API_CLIENT_PORT].is_unguarded ? 1u : 0u) |
                            (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,
+        .memory_limit_bytes = status.memory_limit_bytes,
+        .memory_used_bytes = status.memory_used_bytes,
+        .is_memory_full = status.memory_is_full,
         .audit_lines_missing = audit.sink.lines_missing,
         .audit_gap_count = audit.sink.gap_count,
         .audit_level = audit.level,
@@ -401,6 +404,10 @@ static void write_member_json(struct buffer *out, const struct api *api, const s
         json_append_format(out, ",'data_bytes':%" PRIu64 ",'priority':%" PRIu64, report.data_bytes, report.priority);
         if (learns && report.serves_as_learner != 0) json_append_format(out, ",'serves_clients':true");
     }
+    if (has_report && report.memory_limit_bytes > 0) {
+        json_append_format(out, ",'memory_used_bytes':%" PRIu64 ",'memory_limit_bytes':%" PRIu64,
+                           report.memory_used_bytes, report.memory_limit_bytes);
+    }
     if (has_report && report.disk_needed_bytes > 0) {
         json_append_format(out, ",'disk_free_bytes':%" PRIu64 ",'disk_needed_bytes':%" PRIu64, report.disk_free_bytes,
                            report.disk_needed_bytes);
@@ -464,6 +471,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
     if (!api->caught_up || !api_has_store(api)) json_append_format(out, ",'catching_up':true");
+    if (kv_status(api->kv).memory_is_full) json_append_format(out, ",'memory_full':true");
     if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
     /* The ports that other hosts can reach without TLS. */
     buffer_append_string(out, ",\"unencrypted_ports\":[");

@@ -182,6 +182,25 @@ static void check_audit(const struct cluster_state *cluster, const struct member
     }
 }
 
+static void check_memory(const struct member_state *state, struct diagnostics *out)
+{
+    const struct member_report *report = state->report;
+    if (report->is_memory_full != 0) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_BAD, "The memory of %s is full", member_label(state));
+        WHY(diagnostic, "If the cluster needs this member for a quorum, new keys are rejected. Otherwise the member "
+                        "stops once the data doesn't fit. Delete keys, or give the member more memory.");
+        COMMAND(diagnostic, "coracle usage");
+    } else if (report->memory_limit_bytes > 0 && report->memory_used_bytes > report->memory_limit_bytes / 5 * 3) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its memory", member_label(state),
+                           percent_of(report->memory_used_bytes, report->memory_limit_bytes));
+        WHY(diagnostic, "History is compacted early at 70 %%, and new keys are rejected at 75 %%. Delete keys, compact "
+                        "more often, or give the member more memory.");
+        COMMAND(diagnostic, "coracle usage");
+    }
+}
+
 static void check_limits(const struct member_state *state, struct diagnostics *out)
 {
     const struct member_report *report = state->report;
@@ -211,8 +230,8 @@ static void check_limits(const struct member_state *state, struct diagnostics *o
         struct diagnostic *diagnostic =
             add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has compacted the history early %" PRIu64 " time%s",
                            member_label(state), report->early_compactions, plural_suffix(report->early_compactions));
-        WHY(diagnostic, "The history exceeded its memory budget. Clients that read old revisions may find them "
-                        "compacted. Give the nodes more memory or a larger --history-bytes.");
+        WHY(diagnostic, "Memory was short, or the history exceeded its budget. Clients that read old revisions may "
+                        "find them compacted. Give the nodes more memory or a larger --history-bytes.");
     }
 }
 
@@ -616,6 +635,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
         if (state->report == NULL) continue;
         check_disk(state, out);
         check_audit(cluster, state, out);
+        check_memory(state, out);
         check_limits(state, out);
         diagnostics_check_certificate(state, out);
         check_access(cluster, state, out);

@@ -12,6 +12,9 @@
     FIELD(data_bytes)                                                                                                  \
     FIELD(quota_bytes)                                                                                                 \
     FIELD(quota_used_bytes)                                                                                            \
+    FIELD(memory_limit_bytes)                                                                                          \
+    FIELD(memory_used_bytes)                                                                                           \
+    FIELD(is_memory_full)                                                                                              \
     FIELD(disk_needed_bytes)                                                                                           \
     FIELD(disk_free_bytes)                                                                                             \
     FIELD(open_files)                                                                                                  \

@@ -42,11 +42,12 @@ struct member_report {
     uint64_t exposed_ports; /* ports reachable without TLS: bit 0 for clients, bit 1 for peers */
     /* Ports reachable without a client certificate or the cluster secret; same bits as exposed_ports. */
     uint64_t unguarded_ports;
-    /* Compactions since startup that were forced because the history exceeded its memory budget. */
+    /* Compactions since startup that were forced by the history's budget, or by a lack of memory. */
     uint64_t early_compactions;
     uint64_t durable_index; /* the last log index that is on disk */
     uint64_t is_recovering; /* the member may have lost data, and doesn't count toward a quorum */
     uint64_t is_disk_full;
+    uint64_t memory_limit_bytes, memory_used_bytes, is_memory_full; /* see struct kv_status */
     uint64_t has_other_secret; /* the member's configured cluster secret differs from the one in the replicated state */
     uint64_t priority;
     uint64_t serves_as_learner;

@@ -166,22 +166,26 @@ static void write_store(struct buffer *out, const struct store *store)
                  store_history_bytes(store));
 }
 
-static void write_limits(struct buffer *out, const struct kv_status *status, const struct api_host *host)
+static void write_limits(struct buffer *out, const struct kv_status *status)
 {
     metric_gauge(out, "coracle_history_budget_bytes",
                  "Memory budget for the history in bytes: the smallest of all members' budgets. Part of the quota.",
                  status->history_bytes_budget);
-    metric_counter(
-        out, "coracle_history_early_compactions_total",
-        "Compactions that this member proposed early, as the leader, because the history exceeded its budget.",
-        status->early_compactions);
+    metric_counter(out, "coracle_history_early_compactions_total",
+                   "Compactions that this member proposed early, as the leader, because of the history's budget or for "
+                   "lack of memory.",
+                   status->early_compactions);
     metric_counter(out, "etcd_debugging_lease_renewed_total", "Leases that this member renewed as the leader.",
                    status->leases_renewed);
     metric_counter(out, "etcd_debugging_server_lease_expired_total",
                    "Leases that expired while this member was the leader.", status->leases_expired);
-    metric_gauge(out, "coracle_quota_lowered",
-                 "1 if the configured quota doesn't fit into memory, so that a lower one is used.",
-                 host->quota_is_lowered);
+    metric_gauge(out, "coracle_memory_limit_bytes", "The memory that this member may use, in bytes.",
+                 status->memory_limit_bytes);
+    metric_gauge(out, "coracle_memory_used_bytes",
+                 "Memory that counts against the limit, in whole MiB. History is compacted early at 70 % of the limit, "
+                 "and the member is full at 75 %.",
+                 status->memory_used_bytes);
+    metric_gauge(out, "coracle_memory_full", "1 if this member has no memory for new data.", status->memory_is_full);
 }
 
 static void write_watches(struct buffer *out, const struct api *api)
@@ -555,7 +559,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
         metric_counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
                        api->host->logins_rejected);
         struct kv_status kv = kv_status(api->kv);
-        write_limits(&body, &kv, api->host);
+        write_limits(&body, &kv);
         write_prefix_quotas(&body, &kv, &fullest);
         write_watches(&body, api);
         write_backups(&body, api);

@@ -24,6 +24,7 @@ static const struct {
     {"etcdserver: leader changed", ERR_LEADER_CHANGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: a witness serves no clients", ERR_WITNESS},
+    {"coracle: the cluster's memory is full; delete keys, or give the members more memory", ERR_NO_MEMORY},
     /* Sent to an anonymous caller, and also when adding a user without a name. */
     {"etcdserver: user name is empty", ERR_ANONYMOUS},
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},

@@ -122,6 +122,9 @@ struct kv_status kv_status(const struct kv *kv)
         .prefix_quota_rejections = kv->prefix_quota_rejections,
         .leases_expired = kv->lessor.expired,
         .leases_renewed = kv->lessor.renewed,
+        .memory_limit_bytes = kv->memory_guard.measured.limit_bytes,
+        .memory_used_bytes = kv->memory_guard.used_bytes,
+        .memory_is_full = kv->memory_guard.state.level >= MEMORY_FULL,
     };
 }
 
@@ -129,22 +132,59 @@ struct kv_status kv_status(const struct kv *kv)
 
 void kv_view_open(struct kv *kv, store_revision revision, struct kv_view *out)
 {
-    *out = (struct kv_view){.revision = revision,
-                            .pin = store_pin(kv->store, revision),
-                            .store_number = kv->store_number,
-                            .compacted_bytes = store_compacted_bytes_at(kv->store, revision)};
+    struct kv_views *views = &kv->views;
+    uint32_t slot = 0;
+    while (slot < views->count && views->slots[slot].state != VIEW_UNUSED) slot++;
+    if (slot == views->count) {
+        MEM_GROW(views->slots, views->count, views->capacity);
+        views->count++;
+    }
+    views->slots[slot] = (struct view_slot){.state = VIEW_PINNED,
+                                            .revision = revision,
+                                            .pin = store_pin(kv->store, revision),
+                                            .store_number = kv->store_number,
+                                            .compacted_bytes = store_compacted_bytes_at(kv->store, revision)};
+    *out = (struct kv_view){.revision = revision, .slot = slot};
+}
+
+static bool view_is_valid(const struct kv *kv, const struct view_slot *slot)
+{
+    if (slot->state != VIEW_PINNED || slot->store_number != kv->store_number) return false;
+    if (kv->time->memory.level >= MEMORY_FULL && slot->revision < store_compacted_revision(kv->store)) return false;
+    return store_compacted_bytes(kv->store) <= slot->compacted_bytes + KV_VIEW_BYTES_MAX;
 }
 
 const struct store *kv_view_store(const struct kv *kv, const struct kv_view *view)
 {
-    if (view->store_number != kv->store_number) return NULL;
-    bool keeps_too_much = store_compacted_bytes(kv->store) > view->compacted_bytes + KV_VIEW_BYTES_MAX;
-    return keeps_too_much ? NULL : kv->store;
+    return view_is_valid(kv, &kv->views.slots[view->slot]) ? kv->store : NULL;
+}
+
+static void view_unpin(struct kv *kv, struct view_slot *slot, enum view_state next)
+{
+    if (slot->state == VIEW_PINNED && slot->store_number == kv->store_number) {
+        store_unpin(kv->store, slot->pin);
+        kv->compaction_pending = true; /* compaction can now free the versions that this view had pinned */
+    }
+    slot->state = next;
 }
 
 void kv_view_close(struct kv *kv, const struct kv_view *view)
 {
-    if (view->store_number != kv->store_number) return;
-    store_unpin(kv->store, view->pin);
-    kv->compaction_pending = true; /* compaction can now free the versions that this view had pinned */
+    struct kv_views *views = &kv->views;
+    view_unpin(kv, &views->slots[view->slot], VIEW_UNUSED);
+    while (views->count > 0 && views->slots[views->count - 1].state == VIEW_UNUSED) views->count--;
+}
+
+void kv_expire_views(struct kv *kv)
+{
+    kv->views.hold_compacted = false;
+    for (uint32_t i = 0; i < kv->views.count; i++) {
+        struct view_slot *slot = &kv->views.slots[i];
+        if (slot->state != VIEW_PINNED || slot->revision >= store_compacted_revision(kv->store)) continue;
+        if (view_is_valid(kv, slot)) {
+            kv->views.hold_compacted = true;
+        } else {
+            view_unpin(kv, slot, VIEW_EXPIRED);
+        }
+    }
 }

@@ -26,12 +26,26 @@
    work takes about 10 ms. */
 #define KV_APPLY_VISITS_MAX TXN_VISITS_MAX
 
+struct memory_measurement {
+    uint64_t limit_bytes;     /* of this process; at least 1, and below 2^54 */
+    uint64_t resident_bytes;  /* the process's anonymous resident memory; 0 if unknown */
+    uint64_t available_bytes; /* what the machine has left; 0 if unknown */
+};
+
+/* The host's side of memory_guard.h. The callbacks also run during startup. */
+struct kv_memory_host {
+    struct memory_measurement (*measure)(void *user); /* NULL if memory isn't guarded */
+    void (*release)(void *user);                      /* returns freed memory to the system; may be NULL */
+    void *user;
+};
+
 struct kv_config {
     uint64_t snapshot_step_bytes;     /* approximate bytes written per snapshot step; 0 for the default */
     uint64_t quota_bytes;             /* see quota.h; 0 for no limit */
     bool compresses;                  /* see store_set_compression */
     time_ns history_age;              /* the leader compacts history older than this (retention.h); 0 if unset */
     store_revision history_revisions; /* the leader keeps only this many revisions; 0 if unset */
+    struct kv_memory_host memory;
     /* The limits of the content scrub. They must be the same on all members. Loading a snapshot replaces them with the
        limits stored in that snapshot. */
     struct content_scrub_limits content_scrub;
@@ -139,17 +153,15 @@ uint64_t kv_snapshot_estimate_bytes(const struct kv *kv);
 uint64_t kv_state_bytes(const struct kv *kv);
 
 /*
- * A view keeps one revision readable, for a response that is produced in several steps. A view becomes invalid in two
- * cases: it keeps more than KV_VIEW_BYTES_MAX of compacted history from being freed, or a snapshot from the leader
- * replaces the store.
+ * A view keeps one revision readable, for a response that is produced in several steps. A view becomes invalid, and
+ * stops retaining anything, in three cases: it keeps more than KV_VIEW_BYTES_MAX of compacted history from being freed;
+ * its revision is compacted and memory is full (memory_guard.h); or a snapshot from the leader replaces the store.
  */
 #define KV_VIEW_BYTES_MAX (64ull * 1024 * 1024)
 
 struct kv_view {
     store_revision revision;
-    uint32_t pin, store_number;
-    /* A baseline for store_compacted_bytes. Compacted bytes above this value count against KV_VIEW_BYTES_MAX. */
-    uint64_t compacted_bytes;
+    uint32_t slot; /* the index in the state machine's table of views */
 };
 /* Opens a view. The revision must be readable. */
 void kv_view_open(struct kv *kv, store_revision revision, struct kv_view *out);
@@ -188,9 +200,13 @@ uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count);
 
 struct kv_status {
     uint64_t history_bytes_budget;
-    uint64_t early_compactions;              /* compactions forced by the history budget, counted on the leader */
+    uint64_t early_compactions;              /* compactions forced by the budget or by memory, counted on the leader */
     uint64_t prefix_quota_rejections;        /* commands that this process has applied and rejected */
     uint64_t leases_expired, leases_renewed; /* counted on the leader */
+    /* The member's memory limit, and its pressure (memory_guard.h), rounded down to MiB because it depends on how well
+       values compress. Both are 0 if memory isn't guarded. */
+    uint64_t memory_limit_bytes, memory_used_bytes;
+    bool memory_is_full;
 };
 struct kv_status kv_status(const struct kv *kv);
 

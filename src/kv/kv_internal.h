@@ -8,6 +8,7 @@
  *     lessor.c           expires leases, on the leader
  *     retention.c        automatic compaction, and the history budget
  *     quota.c            the storage quota
+ *     memory_guard.c     protects real memory
  *     log_clock.c        records the leader's wall clock in the log
  *     kv.c               results, views and accessors
  *
@@ -134,6 +135,37 @@ struct log_clock {
     time_ns quiet_since;
 };
 
+struct memory_guard {
+    struct replog_memory state;
+    uint64_t used_bytes; /* see struct kv_status */
+
+    struct memory_measurement measured;
+    uint64_t measured_store_bytes; /* the store's memory at that measurement */
+    time_ns measure_at;
+    uint64_t compacted_resident_bytes; /* the lowest resident memory since it last caused a compaction */
+
+    /* Returning memory to the system */
+    uint64_t peak_store_bytes; /* since the last release */
+    time_ns release_at;
+    bool releases_again; /* once all compacted versions are freed */
+};
+
+enum view_state { VIEW_UNUSED, VIEW_PINNED, VIEW_EXPIRED };
+
+struct view_slot {
+    enum view_state state;
+    store_revision revision;
+    uint32_t pin, store_number;
+    /* A baseline for store_compacted_bytes. Compacted bytes above this value count against KV_VIEW_BYTES_MAX. */
+    uint64_t compacted_bytes;
+};
+
+struct kv_views {
+    struct view_slot *slots;
+    uint32_t count, capacity;
+    bool hold_compacted; /* at the last kv_expire_views, a valid view had a compacted revision */
+};
+
 struct kv {
     struct kv_config config;
     struct logger *logger;
@@ -172,6 +204,9 @@ struct kv {
     uint64_t changes_seen;   /* the store's change count at the last loop iteration */
     bool compaction_pending; /* compacted versions remain to be freed */
     bool compaction_held;    /* watchers still need compacted versions, which can't be freed yet */
+    bool writes_snapshot;    /* a snapshot has pinned its revision */
+    struct kv_views views;
+    struct memory_guard memory_guard;
 
     /* The snapshot that is being written. Each buffer holds one part of the state, encoded as of the snapshot's log
        index. A buffer shrinks as its contents are written to the snapshot. */
@@ -208,6 +243,8 @@ void kv_add_result(struct kv *kv, const struct kv_result *result);
 /* Leader only. Proposes a command on the cluster's own behalf. While authentication is enabled, the command runs as the
    root user. On success, its log index is in effects->raft.proposed_index. */
 enum error kv_propose(struct kv *kv, const struct command *command, struct replog_effects *effects);
+/* Unpins the views that have become invalid. Their readers may be stalled, and so might never notice. */
+void kv_expire_views(struct kv *kv);
 
 /* ---- apply_command.c ---- */
 /* Callbacks; see struct replog_machine. A command's cost is the number of store keys that it visits. */

@@ -2,6 +2,7 @@
 #include <sys/param.h>
 
 #include "kv/kv_internal.h"
+#include "kv/memory_guard.h"
 
 /* ---- creation ---- */
 
@@ -47,22 +48,25 @@ void kv_free(struct kv *kv)
     buffer_free(&kv->times.markers);
     prefix_quotas_free(&kv->prefix_quotas);
     kv_results_free(&kv->results);
+    mem_free(kv->views.slots);
     mem_free(kv);
 }
 
 /* ---- callbacks ---- */
 
-static bool kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects)
+static enum error kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects)
 {
     struct kv *kv = machine;
     struct command command;
-    if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return false;
+    if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return ERR_BAD_REQUEST;
+    enum error error = memory_guard_admit(kv, &command);
+    if (error != ERR_OK) return error;
 
     enum command_kind kind = command.kind;
     bool may_change =
         kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_TXN || kind == COMMAND_LEASE_REVOKE;
     if (may_change) log_clock_precede_change(kv, effects);
-    return true;
+    return ERR_OK;
 }
 
 static void kv_on_response(void *machine, const struct replog_response *response)
@@ -119,13 +123,17 @@ static void kv_after_step(void *machine, struct replog_effects *effects)
     lease_requests_after_apply(kv, effects);
 }
 
-/* While the log is replayed at startup, this many slots of compacted history are freed after each batch of entries. */
+/* While the log is replayed at startup, this many slots of compacted history are freed after each batch of entries.
+   If memory is short, all are. */
 #define RECOVERY_COMPACT_SLOTS 4096u
 
 static void kv_after_replay(void *machine)
 {
     struct kv *kv = machine;
-    if (kv->compaction_pending) kv->compaction_pending = store_compact_step(kv->store, RECOVERY_COMPACT_SLOTS);
+    while (kv->compaction_pending) {
+        kv->compaction_pending = store_compact_step(kv->store, RECOVERY_COMPACT_SLOTS);
+        if (kv->time->memory.level == MEMORY_OK) break;
+    }
 }
 
 static time_ns kv_deadline(const void *machine)
@@ -212,4 +220,5 @@ const struct replog_machine kv_machine = {
               .after_replay = kv_after_replay,
               .deadline = kv_deadline},
     .authorize_change = kv_authorize_change,
+    .check_memory = memory_guard_check,
 };

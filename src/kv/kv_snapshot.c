@@ -22,6 +22,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     prefix_quotas_encode(&kv->prefix_quotas, &kv->snapshot_prefix_quotas);
     buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
     store_snapshot_begin(kv->store, &kv->snapshot_writer);
+    kv->writes_snapshot = true;
     header->position = store_current_revision(kv->store);
     header->floor = store_compacted_revision(kv->store);
 }
@@ -89,6 +90,7 @@ void kv_snapshot_end(void *machine)
 {
     struct kv *kv = machine;
     store_snapshot_end(kv->store, &kv->snapshot_writer);
+    kv->writes_snapshot = false;
     kv->compaction_pending = true; /* compaction can now free the versions that the snapshot had pinned */
     buffer_free(&kv->snapshot_scratch);
     buffer_free(&kv->snapshot_leases);

@@ -11,6 +11,7 @@ kv_sources = files(
     'lease_requests.c',
     'lessor.c',
     'log_clock.c',
+    'memory_guard.c',
     'permissions.c',
     'prefix_quota.c',
     'quota.c',

@@ -50,7 +50,9 @@ enum error quota_admit(const struct kv *kv, const struct caller *caller, const s
 {
     uint64_t quota = kv->config.quota_bytes;
     if (quota == 0 || !command_may_grow(command)) return ERR_OK;
-    uint64_t leases_max = quota / QUOTA_SHARE_OF_LEASES / QUOTA_LEASE_BYTES;
+    uint64_t memory_bytes = kv->memory_guard.measured.limit_bytes; /* 0 if memory isn't guarded */
+    uint64_t leases_max =
+        (memory_bytes > 0 ? MIN(quota, memory_bytes) : quota) / QUOTA_SHARE_OF_LEASES / QUOTA_LEASE_BYTES;
     bool is_grant = command->kind == COMMAND_LEASE_GRANT;
     if (is_grant && !shares_allow(&kv->lease_shares, quota_lease_owner(caller_owner(caller)), 1, leases_max)) {
         return ERR_TOO_MANY_LEASES;

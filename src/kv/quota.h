@@ -1,6 +1,8 @@
 /*
  * quota.h - enforces the storage quota (kv_config.quota_bytes; 0 disables it), and the alarms that block writes.
  *
+ * The quota counts uncompressed bytes. Real memory is protected separately (memory_guard.h).
+ *
  * As in etcd, the quota is a soft limit. Members don't compare sizes when they apply a command, because their memory
  * use may differ. Instead the leader proposes ALARM_NO_SPACE when its own store exceeds the quota. The alarm is
  * replicated (alarms.h), so all members reject the same commands, until an operator disarms it.
@@ -10,7 +12,7 @@
  *     history   is reserved for history. Beyond this share, history only gets what live data leaves free, and is
  *               compacted (retention.h) rather than counted against the quota.
  *     leases    limits the number of leases. It is divided among users, or among client hosts while authentication is
- *               disabled (base/shares.h).
+ *               disabled (base/shares.h). If the member's memory limit is below the quota, the share is taken of that.
  *     root      may only be filled by users with the root role while authentication is enabled.
  *
  * The last two are checked by the member that admits a request, and not again when the command is applied.

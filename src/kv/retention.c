@@ -13,7 +13,8 @@
    compactions rare. */
 #define BUDGET_SHARE_FREED 8u
 /* Each loop iteration frees COMPACT_STEP_SLOTS slots of compacted history. To keep up with a busy cluster, it also
-   frees one slot for each key changed since the last iteration, but at most COMPACT_FOR_CHANGES_MAX more. */
+   frees one slot for each key changed since the last iteration, but at most COMPACT_FOR_CHANGES_MAX more. While
+   memory is short, it always frees that maximum. */
 #define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 
@@ -68,16 +69,22 @@ static bool retention_is_due(const struct kv *kv)
     return kv->config.history_age > 0 || store_history_bytes(kv->store) > RETENTION_BYTES_FREE;
 }
 
-static void retention_report_early(struct kv *kv, store_revision revision, uint64_t limit)
+static void retention_report_early(struct kv *kv, store_revision revision, uint64_t limit, bool is_for_memory)
 {
     struct kv_retention *retention = &kv->retention;
     retention->early_count++;
     if (kv->time->now < retention->quiet_until) return;
     retention->quiet_until = kv->time->now + EARLY_LOG_INTERVAL;
+    if (is_for_memory) {
+        logger_warn(kv->logger, "compacting history early because memory is short",
+                    "revision=%" PRId64 " history_bytes=%" PRIu64
+                    " remedy=\"give the nodes more memory, or compact more often\"",
+                    revision, store_history_bytes(kv->store));
+        return;
+    }
     logger_warn(kv->logger, "compacting history early because it exceeds its memory budget",
                 "revision=%" PRId64 " history_bytes=%" PRIu64 " room_bytes=%" PRIu64 " budget_bytes=%" PRIu64
-                " remedy=\"give the nodes more memory, "
-                "or compact more often\"",
+                " remedy=\"raise --history-bytes or --quota-bytes, or compact more often\"",
                 revision, store_history_bytes(kv->store), limit, replog_machine_number(kv->replog));
 }
 
@@ -99,11 +106,18 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
         if (needed > revision) revision = needed;
         is_early = needed > kept;
     }
+    uint64_t requested = MIN(replog_cluster_memory(kv->replog).compact_to, (uint64_t)store_current_revision(kv->store));
+    bool is_for_memory = (store_revision)requested > MAX(revision, store_compacted_revision(kv->store));
+    if (is_for_memory) {
+        PROBE(MEMORY_COMPACTED);
+        revision = (store_revision)requested;
+        is_early = revision > kept;
+    }
     if (revision > store_compacted_revision(kv->store)) {
         enum error error = kv_propose(kv, &(struct command){COMMAND_COMPACT, .compact = revision}, effects);
         if (error != ERR_OK) return; /* retried in the next loop iteration */
         retention->compaction_index = effects->raft.proposed_index;
-        if (is_early) retention_report_early(kv, revision, limit);
+        if (is_early) retention_report_early(kv, revision, limit, is_for_memory);
     }
     if (due) retention->revisions_due = next_due;
 }
@@ -126,9 +140,11 @@ void retention_flush(struct kv *kv, struct replog_effects *effects)
     bool held = watch_holds_compacted(kv->watch_registry);
     if (kv->compaction_held && !held) kv->compaction_pending = true;
     kv->compaction_held = held;
+    kv_expire_views(kv);
     uint64_t changes = store_change_count(kv->store) - kv->changes_seen;
     if (kv->compaction_pending) {
-        uint64_t more = MIN(changes, COMPACT_FOR_CHANGES_MAX);
+        uint64_t more =
+            kv->time->memory.level == MEMORY_OK ? MIN(changes, COMPACT_FOR_CHANGES_MAX) : COMPACT_FOR_CHANGES_MAX;
         kv->compaction_pending = store_compact_step(kv->store, COMPACT_STEP_SLOTS + more);
     }
     kv->changes_seen += changes;

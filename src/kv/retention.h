@@ -6,8 +6,8 @@
  * - revisions older than `history_age`, if that is set;
  * - all but the last `history_revisions` revisions, every RETENTION_REVISIONS_INTERVAL, if that is set;
  * - revisions older than RETENTION_AGE_DEFAULT, if neither is set and the history exceeds RETENTION_BYTES_FREE;
- * - the oldest revisions, regardless of age, if the history exceeds its budget. If the rules above would have kept
- *   them, the leader logs a warning and counts an early compaction.
+ * - the oldest revisions, regardless of age, if the history exceeds its budget, or if memory is short (memory_guard.h).
+ *   If the rules above would have kept them, the leader logs a warning and counts an early compaction.
  *
  * The history budget is replicated state: the minimum of the members' configured budgets. Members report theirs in
  * their acknowledgments. Once all have done so, the leader proposes a COMMAND_HISTORY_BUDGET whenever the minimum

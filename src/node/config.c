@@ -149,14 +149,18 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_SCRUB_RATE] = {
         "scrub_bytes_per_second", "scrub-bytes-per-second", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 64 * GIB, NULL,
         "Maximum read rate of a scrub."},
+    [SETTING_MEMORY_LIMIT] = {
+        "memory_limit_bytes", "memory-limit-bytes", NULL, NULL, SETTING_IS_BYTES, "0", 0, 65536 * GIB, NULL,
+        "The memory that this node may use, if that is less than its machine or container has. Data can fill "
+        "three quarters of it. Set it if other services share the memory. 0 means all of it."},
     [SETTING_QUOTA] = {
         "quota_bytes", "quota-bytes", "quota-backend-bytes", NULL, SETTING_IS_BYTES, NULL, 0, 1024 * GIB, NULL,
-        "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history use "
-        "more memory than this. 0 disables the quota. Capped at a third of the process's memory limit."},
+        "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history are "
+        "larger than this before compression. 0 disables the quota. Real memory is protected in any case."},
     [SETTING_HISTORY] = {
         "history_bytes", "history-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, MIB, 1024 * GIB, NULL,
-        "Maximum size of the history, which counts toward the quota. The smallest value among the members "
-        "applies to the whole cluster. Unless set, capped at a quarter of the process's memory limit."},
+        "Maximum uncompressed size of the history, which counts toward the quota. The smallest value among the "
+        "members applies to the whole cluster. History is also compacted when memory is short."},
     [SETTING_COMPRESSION] = {
         "compression", "compression", NULL, NULL, SETTING_IS_CHOICE, "lz4", 0, 0, "lz4|off",
         "How this node compresses large values in memory and on disk. Clients see no difference, and the "
@@ -177,7 +181,7 @@ const struct setting settings_table[SETTING_COUNT] = {
         1024 * GIB, NULL,
         "Memory limit for all client connections together. At the limit, the largest unauthenticated "
         "connection is closed first, then the largest one of the user or host that uses the most. Unless set, "
-        "capped at an eighth of the process's memory limit."},
+        "capped at a sixteenth of the process's memory limit."},
     [SETTING_IDLE_TIMEOUT] = {
         "idle_timeout_in_millis", "idle-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 100, 24 * HOUR_MS, NULL,
         "Close a client connection that has been idle for this long."},

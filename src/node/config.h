@@ -58,6 +58,7 @@ enum setting_id {
     SETTING_SCRUB_INTERVAL,
     SETTING_SCRUB_RATE,
     SETTING_MAX_CONNECTIONS,
+    SETTING_MEMORY_LIMIT,
     SETTING_QUOTA,
     SETTING_HISTORY,
     SETTING_COMPRESSION,
@@ -302,18 +303,17 @@ struct server_config;
 /*
  * How the process's memory limit (os/limits.h) is divided:
  *
- *      the store          at most a third. Another third is reserved for installing a leader's snapshot,
- *                         because the old store keeps serving until the new one is complete.
- *      its history        a quarter, unless configured. This is part of the store's third, and history
- *                         gets only the space that live keys leave free.
- *      clients            at most an eighth, unless configured
- *      the rest           the log cache, unapplied entries, and allocator overhead
+ *      the store          three quarters, with its history (kv/memory_guard.h)
+ *      clients            at most a sixteenth, unless configured; their watchers get the same again
+ *      unapplied entries  at most a thirty-second
+ *      the rest           the log cache, compacted versions that a snapshot retains, and allocator overhead
  *
  * A witness has neither a store nor clients. It always gets small limits, regardless of the available memory.
  */
 
-/* Lowers the limits in `server`, which was filled in from `config`, to fit into `limit_bytes`. Logs a warning if that
-   lowers an explicitly configured quota, or if `limit_bytes` is too low for a typical load. */
+/* Sets server->memory_limit_bytes to the system's `limit_bytes`, unless a lower one is configured, and lowers the
+   budgets in `server`, which was filled in from `config`, to fit. Logs a warning if the limit is too low for a typical
+   load. */
 void memory_budget_apply(const struct config *config, uint64_t limit_bytes, struct server_config *server,
                          struct logger *logger);
 

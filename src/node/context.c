@@ -39,6 +39,9 @@
 /* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */
 #define CONNECTIONS_ADVISED_COUNT 10000u
 
+/* Prefaulting runs up to 32 MiB ahead of the heap, which a lower memory limit can't spare. */
+#define PREFAULT_LIMIT_BYTES_MIN (512ull * 1024 * 1024)
+
 struct context {
     const struct config *config;
     struct server_config server_config;
@@ -107,6 +110,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.scrub_interval = (time_ns)config_number(config, SETTING_SCRUB_INTERVAL) * TIME_NS_PER_MS;
     out->member.scrub_bytes_per_second = config_number(config, SETTING_SCRUB_RATE);
     out->connections_max = (uint32_t)config_number(config, SETTING_MAX_CONNECTIONS);
+    out->memory_limit_bytes = config_number(config, SETTING_MEMORY_LIMIT);
     out->quota_bytes = config_number(config, SETTING_QUOTA);
     out->member.memory_budget = config_number(config, SETTING_HISTORY);
     out->member.compresses = config_number(config, SETTING_COMPRESSION) != COMPRESSION_OFF;
@@ -211,6 +215,20 @@ static enum error context_start_limits(void *user, char text[static ERROR_TEXT_B
     if (context_is_witness(context)) os_keep_heap_small();
     memory_budget_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
     return apply_open_files_limit(context, text);
+}
+
+static struct memory_measurement context_measure_memory(void *user)
+{
+    const struct context *context = user;
+    return (struct memory_measurement){.limit_bytes = context->server_config.memory_limit_bytes,
+                                       .resident_bytes = os_anonymous_bytes(),
+                                       .available_bytes = os_available_bytes()};
+}
+
+static void context_release_memory(void *user)
+{
+    (void)user;
+    os_release_free_memory();
 }
 
 /* Returns true if other hosts can connect to the client port without TLS. */
@@ -566,10 +584,13 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
         .refresh_host = context_refresh_host,
         .refresh_user = context,
     };
+    uint64_t limit_bytes = context->server_config.memory_limit_bytes;
+    if (limit_bytes > 0)
+        ports.memory = (struct kv_memory_host){context_measure_memory, context_release_memory, context};
     static const struct server_handler handler = {
         .ended = context_on_server_exit, .ready = context_on_server_ready, .waits = context_on_server_waiting};
     context->server = server_new(&context->server_config, &ports, &handler, context);
-    struct heap_prefault *ahead = context_is_witness(context) ? NULL : heap_prefault_begin();
+    struct heap_prefault *ahead = limit_bytes >= PREFAULT_LIMIT_BYTES_MIN ? heap_prefault_begin() : NULL;
     error = server_start(context->server, text);
     if (ahead != NULL) heap_prefault_end(ahead);
     if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);

@@ -1,5 +1,6 @@
 #include "node/config.h"
 
+#include "os/limits.h"
 #include "server/server_config.h"
 #include <inttypes.h>
 #include <sys/param.h>
@@ -10,9 +11,8 @@
 #define KIB 1024u
 #define MIB (1024u * KIB)
 
-#define STORE_SHARE 3u
-#define HISTORY_SHARE 4u
-#define CLIENTS_SHARE 8u
+#define CLIENTS_SHARE 16u
+#define UNAPPLIED_SHARE 32u
 
 static bool is_setting_given(const struct config *config, enum setting_id id)
 {
@@ -29,7 +29,7 @@ static void apply_witness_budgets(const struct config *config, struct server_con
     /* A witness needs few client connections, since it serves only health checks and rejects other requests. */
     if (!is_setting_given(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
-    server->quota_bytes = 0;
+    server->quota_bytes = server->memory_limit_bytes = 0;
 }
 
 void memory_budget_apply(const struct config *config, uint64_t limit_bytes, struct server_config *server,
@@ -39,28 +39,21 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
         apply_witness_budgets(config, server);
         return;
     }
+    if (server->memory_limit_bytes > 0) limit_bytes = MIN(limit_bytes, server->memory_limit_bytes);
+    if (limit_bytes == OS_NO_LIMIT) return;
+    server->memory_limit_bytes = limit_bytes;
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
         logger_warn(logger, "the memory limit is low",
                     "limit_bytes=%" PRIu64 " advised_bytes=%" PRIu64 " remedy=\"raise the "
                     "container's limit; all keys and values are kept in memory\"",
                     limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED);
     }
-    uint64_t quota_bytes = server->quota_bytes;
-    server->quota_bytes = MIN(server->quota_bytes, limit_bytes / STORE_SHARE);
-    server->quota_is_lowered = is_setting_given(config, SETTING_QUOTA) && server->quota_bytes < quota_bytes;
-    if (server->quota_is_lowered) {
-        logger_warn(logger, "lowered the quota to fit the memory limit",
-                    "wanted_bytes=%" PRIu64 " quota_bytes=%" PRIu64 " limit_bytes=%" PRIu64
-                    " remedy=\"raise the memory limit to three times the quota, or lower quota_bytes\"",
-                    quota_bytes, server->quota_bytes, limit_bytes);
-    }
-    if (!is_setting_given(config, SETTING_HISTORY))
-        server->member.memory_budget = MIN(server->member.memory_budget, limit_bytes / HISTORY_SHARE);
-    if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {
-        server->connection_memory_max = MIN(server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
-        /* Keep the limit high enough for one request of the maximum size. That takes up to four times the size, since
-           the value may arrive base64-encoded, in a buffer that grows by doubling. */
-        uint64_t minimum = 4 * server->value_bytes_max;
-        if (server->connection_memory_max < minimum) server->connection_memory_max = minimum;
-    }
+
+    /* Keep the budgets high enough for one request of the maximum size. That takes up to four times the size, since the
+       value may arrive base64-encoded, in a buffer that grows by doubling. */
+    uint64_t minimum = 4 * server->value_bytes_max;
+    if (!is_setting_given(config, SETTING_CONNECTION_MEMORY))
+        server->connection_memory_max = MAX(MIN(server->connection_memory_max, limit_bytes / CLIENTS_SHARE), minimum);
+    struct member_config *member = &server->member;
+    member->unapplied_bytes_max = MIN(member->unapplied_bytes_max, MAX(limit_bytes / UNAPPLIED_SHARE, minimum));
 }

@@ -338,6 +338,16 @@ struct os_usage os_usage(void)
     return usage;
 }
 
+uint64_t os_anonymous_bytes(void)
+{
+    return read_labeled_bytes("/proc/self", "status", "RssAnon:", 0);
+}
+
+uint64_t os_available_bytes(void)
+{
+    return read_labeled_bytes("/proc", "meminfo", "MemAvailable:", 0);
+}
+
 /* ---- heap tuning ---- */
 
 #define TUNABLES "GLIBC_TUNABLES"
@@ -379,6 +389,11 @@ void os_keep_heap_small(void)
     mallopt(M_ARENA_MAX, 1);
     mallopt(M_MMAP_THRESHOLD, SMALL_THRESHOLD_BYTES);
     mallopt(M_TRIM_THRESHOLD, 2 * SMALL_THRESHOLD_BYTES);
+    malloc_trim(0);
+}
+
+void os_release_free_memory(void)
+{
     malloc_trim(0);
 }
 

@@ -60,6 +60,11 @@ struct os_usage {
 /* Values that the system doesn't provide are 0. */
 struct os_usage os_usage(void);
 
+/* These return the process's resident memory that no file backs, and the machine's MemAvailable, or 0 if unknown. Each
+   takes some tens of microseconds. */
+uint64_t os_anonymous_bytes(void);
+uint64_t os_available_bytes(void);
+
 /*
  * ---- heap tuning ----
  *
@@ -79,6 +84,9 @@ void os_prefer_huge_pages(char **arguments);
 
 /* Minimizes the memory footprint: disables huge pages, and makes malloc return freed memory promptly. */
 void os_keep_heap_small(void);
+
+/* Returns the heap's free pages to the system. The time this takes grows with their number. */
+void os_release_free_memory(void);
 
 struct heap_prefault;
 

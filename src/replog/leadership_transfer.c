@@ -1,6 +1,6 @@
 /*
- * leadership_transfer.c - decides when to transfer leadership: on request, away from a full or slow disk, or to a
- * member with a higher priority.
+ * leadership_transfer.c - decides when to transfer leadership: on request, away from a full or slow disk or from
+ * full memory, or to a member with a higher priority.
  *
  * A leader with a full disk must reject writes, even if a majority has free space. Members therefore report in their
  * acknowledgments whether their disk is full, and the leader transfers to one of them once a quorum has space. Without
@@ -8,6 +8,9 @@
  *
  * A leader whose disk is slow or hung still commits, because the followers form a quorum. But entries stay in its
  * memory until they are durable locally, so it transfers leadership before they use too much.
+ *
+ * A leader whose memory is full must reject new data. It transfers leadership if the other data members form a quorum
+ * and aren't even close to full, so that members of equal size don't pass leadership around.
  *
  * Members also report their priorities. Three rules prevent flapping:
  * - A leader transfers by priority only after it has led for priority_pause, and at most once per priority_pause. Each
@@ -17,11 +20,12 @@
  * - Transfers to a member that doesn't keep leadership back off exponentially.
  */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
-/* The minimum time between two leadership transfers caused by a full or slow disk. It prevents flapping when disks are
+/* The minimum time between two leadership transfers caused by a disk or by memory. It prevents flapping when they are
    repeatedly filled and freed. */
 #define TRANSFER_INTERVAL(replog) (5 * (replog)->config.raft.election_timeout)
 
@@ -89,6 +93,7 @@ static uint32_t claimed_priority(const struct replog *replog)
 {
     if (replog->config.priority == 0 || replog->current.now < replog->priority_suspended_until) return 0;
     if (replog->stopped || replog->current.diverged || replog_disk_hangs(replog)) return 0;
+    if (replog->current.memory.level != MEMORY_OK) return 0;
     bool applies_late = raft_status(replog->raft).unapplied_bytes > replog->config.raft.unapplied_bytes_max / 2;
     return applies_late ? 0 : replog->config.priority;
 }
@@ -100,6 +105,8 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
         if (message->type != PEER_APPEND_REPLY) continue;
         message->disk_full = replog->current.disk_full;
         message->budget = replog->config.memory_budget;
+        message->memory_level = replog->current.memory.level;
+        message->compact_to = replog->current.memory.compact_to;
         message->priority = claimed_priority(replog);
     }
 }
@@ -110,6 +117,9 @@ void leadership_receive(struct replog *replog, const struct peer_message *messag
     if (peer_view == NULL) return;
     peer_view->has_space = !message->disk_full;
     peer_view->memory_budget = message->budget;
+    peer_view->memory =
+        (struct replog_memory){.level = (enum memory_level)MIN(message->memory_level, (uint32_t)MEMORY_CRITICAL),
+                               .compact_to = message->compact_to};
     peer_view->priority = message->priority;
 }
 
@@ -118,6 +128,7 @@ void leadership_reset(struct replog *replog)
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         replog->peer_views[i].has_space = false;
         replog->peer_views[i].memory_budget = 0;
+        replog->peer_views[i].memory = (struct replog_memory){.level = MEMORY_OK};
         replog->peer_views[i].demand = (struct snapshot_demand){.index = 0};
         replog->peer_views[i].priority = 0;
         replog->peer_views[i].eligible_since = 0;
@@ -136,6 +147,65 @@ uint64_t replog_min_memory_budget(const struct replog *replog)
         if (replog->peer_views[i].memory_budget < smallest) smallest = replog->peer_views[i].memory_budget;
     }
     return smallest;
+}
+
+/* Returns true if the peer is a voter that stores data and currently counts toward a quorum. */
+static bool peer_is_data_voter(const struct replog *replog, member_id id)
+{
+    struct raft_peer_status peer = raft_peer_status(replog->raft, id);
+    return peer_is_healthy(&peer) && configuration_may_lead(raft_members(replog->raft), id);
+}
+
+struct replog_memory replog_cluster_memory(const struct replog *replog)
+{
+    const struct configuration *members = raft_members(replog->raft);
+    struct replog_memory highest = replog->current.memory;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct replog_memory *report = &replog->peer_views[i].memory;
+        if (report->level <= highest.level && report->compact_to <= highest.compact_to) continue;
+        if (!peer_is_data_voter(replog, replog->peer_views[i].id)) continue;
+
+        /* The report counts unless the members that report less form a quorum. */
+        member_set lower_level = configuration_set_of(members, replog->config.raft.self), lower_position = lower_level;
+        for (uint32_t j = 0; j < replog->peer_view_count; j++) {
+            const struct peer_view *other = &replog->peer_views[j];
+            if (!peer_is_data_voter(replog, other->id)) continue;
+            if (other->memory.level < report->level) lower_level |= configuration_set_of(members, other->id);
+            if (other->memory.compact_to < report->compact_to)
+                lower_position |= configuration_set_of(members, other->id);
+        }
+        if (!configuration_is_quorum(members, lower_level)) highest.level = MAX(highest.level, report->level);
+        if (!configuration_is_quorum(members, lower_position))
+            highest.compact_to = MAX(highest.compact_to, report->compact_to);
+    }
+    return highest;
+}
+
+/* ---- full memory ---- */
+
+void leadership_check_memory(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->current.memory.level < MEMORY_FULL || !raft_status(replog->raft).may_serve) return;
+    if (replog->current.now < replog->transfer_after || replog->move_request != 0) return;
+    const struct configuration *members = raft_members(replog->raft);
+    struct raft_peer_status best = {.id = 0};
+    member_set with_memory = 0;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_view *view = &replog->peer_views[i];
+        struct raft_peer_status peer = raft_peer_status(replog->raft, view->id);
+        /* A member that lags doesn't know yet whether the data fits. */
+        if (!peer_is_data_voter(replog, view->id) || !peer.caught_up) continue;
+        if (!view->has_space || view->memory.level != MEMORY_OK) continue;
+        with_memory |= configuration_set_of(members, view->id);
+        if (best.id == 0 || peer.match > best.match) best = peer;
+    }
+    if (best.id == 0 || !configuration_is_quorum(members, with_memory)) return;
+
+    PROBE(MEMORY_TRANSFER);
+    logger_info(replog->logger, "memory is full; transferring leadership to a member with more memory",
+                "member=%016" PRIx64, best.id);
+    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
+    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best.id}, effects);
 }
 
 /* ---- a full or slow disk ---- */

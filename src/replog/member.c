@@ -25,7 +25,10 @@
 
 static void member_on_failed(void *user, const char *text)
 {
-    member_fail(user, text);
+    struct member *member = user;
+    /* A snapshot that doesn't fit into memory also fails here. */
+    bool lacks_memory = member->replog != NULL && replog_current(member->replog)->memory.action == MEMORY_STOP;
+    member_fail(member, lacks_memory ? REPLOG_NO_MEMORY_TEXT : text);
 }
 
 static void member_continue_install(struct member *member);

@@ -92,7 +92,7 @@ bool proposals_entry_is_valid(const struct entry *entry)
 /*
  * Appends an entry to the local log, and takes ownership of it. Local, forwarded and internal commands all pass through
  * here. The entry is validated first, because Raft would commit an invalid one like any other. Errors: ERR_BAD_REQUEST
- * if it is invalid, those of RAFT_PROPOSE, and those of member_change_prepare.
+ * if it is invalid, and those of commands.before_append, RAFT_PROPOSE and member_change_prepare.
  */
 static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
                                   struct replog_effects *effects)
@@ -107,15 +107,18 @@ static enum error proposal_append(struct replog *replog, struct entry *entry, ui
         entry_unref(request);
         if (error != ERR_OK) return error;
     }
-    bool is_valid = proposals_entry_is_valid(entry);
-    if (is_valid && entry_type_of(entry) == ENTRY_COMMAND && replog->functions->commands.before_append != NULL) {
-        is_valid = replog->functions->commands.before_append(replog->machine, entry, effects);
+    enum error rejected = proposals_entry_is_valid(entry) ? ERR_OK : ERR_BAD_REQUEST;
+    if (rejected == ERR_OK && entry_type_of(entry) == ENTRY_COMMAND &&
+        replog->functions->commands.before_append != NULL) {
+        rejected = replog->functions->commands.before_append(replog->machine, entry, effects);
     }
-    if (!is_valid) {
+    if (rejected == ERR_BAD_REQUEST) {
         logger_error(replog->logger, "rejected a command that cannot be decoded", "bytes=%zu",
                      entry_payload_bytes(entry).size);
+    }
+    if (rejected != ERR_OK) {
         entry_unref(entry);
-        return ERR_BAD_REQUEST;
+        return rejected;
     }
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_PROPOSE, .entry = entry}, effects);
     return effects->raft.propose_error;

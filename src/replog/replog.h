@@ -43,6 +43,32 @@ struct replog_effects;
 
 /* ---- the state machine ---- */
 
+/* How short of memory a member is. The state machine defines the thresholds. The numbers are sent to peers. */
+enum memory_level {
+    MEMORY_OK = 0,
+    MEMORY_TIGHT = 1, /* the member shouldn't be given leadership */
+    MEMORY_FULL = 2,  /* a leader transfers leadership if a quorum is at MEMORY_OK */
+    MEMORY_CRITICAL = 3,
+};
+
+enum memory_action {
+    MEMORY_APPLY,
+    MEMORY_WAIT, /* apply no entry now, because memory is about to be freed */
+    MEMORY_STOP, /* the state doesn't fit. This is final: nothing more is applied or loaded, and the member fails */
+};
+
+/* The fatal error of a member at MEMORY_STOP. */
+#define REPLOG_NO_MEMORY_TEXT                                                                                          \
+    "not enough memory for the cluster's data; nothing on disk is lost. Give this node more memory, or raise "         \
+    "--memory-limit-bytes if that is set, and start it again. See 'Memory is full' in docs/OPERATIONS.md"
+
+/* A member reports `level` and `compact_to` to the leader in its acknowledgments. */
+struct replog_memory {
+    enum memory_level level;
+    uint64_t compact_to; /* the state machine's position up to which it asks to discard history; 0 if none */
+    enum memory_action action;
+};
+
 /* The log's current time and position. The state machine may read them in any callback. */
 struct replog_current {
     time_ns now;        /* the latest timestamp of any event */
@@ -54,6 +80,7 @@ struct replog_current {
     /* The state was released (restore.release), and the snapshot that replaces it isn't installed yet. The host must
        serve no data, not even for a read that has succeeded. */
     bool released;
+    struct replog_memory memory; /* the last result of replog_machine.check_memory */
 };
 
 /* One entry that is being applied. */
@@ -138,9 +165,10 @@ struct replog_restore_callbacks {
 
 /* Optional callbacks, for a state machine whose commands have an encoding to validate, or differ in cost. */
 struct replog_command_callbacks {
-    /* Called on the leader before a command is appended. Returns false to reject a command that no member could decode.
-       If the callback proposes commands of its own, they are appended before `entry`. */
-    bool (*before_append)(void *machine, const struct entry *entry, struct replog_effects *effects);
+    /* Called on the leader before a command is appended. An error rejects the command, and is its response;
+       ERR_BAD_REQUEST means that no member could decode it. If the callback proposes commands of its own, they are
+       appended before `entry`. */
+    enum error (*before_append)(void *machine, const struct entry *entry, struct replog_effects *effects);
     /* Announces the entries that will be applied next, in order, so that the memory they need can be prefetched. */
     void (*prefetch)(const void *machine, const struct entry *const *entries, unsigned count);
     /* Decodes a committed entry into `command`. That buffer has decoded_bytes bytes, belongs to the replicated log, and
@@ -209,6 +237,9 @@ struct replog_machine {
     /* Returns ERR_OK if the requester may change the membership. The leader calls it once it has applied everything
        that is committed. NULL allows all changes. */
     enum error (*authorize_change)(const void *machine, uint64_t requester);
+    /* Called before each entry is applied, after each chunk of a snapshot is loaded, and in each loop iteration. The
+       result may delay or stop this member, but must not influence what `apply` does. */
+    struct replog_memory (*check_memory)(void *machine);
 };
 
 /* ---- settings, events, effects ---- */
@@ -323,7 +354,7 @@ void replog_free(struct replog *replog);
 /*
  * Loads a snapshot, either at startup or when a running member has received one from the leader. The caller passes the
  * chunks in order, except END. `header` is borrowed.
- * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
+ * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_WRONG_CLUSTER, ERR_NO_MEMORY; after an error, call replog_load_abort.
  */
 enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
 enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
@@ -413,6 +444,9 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
 /* Each member reports its memory budget (replog_config.memory_budget) to the leader in its acknowledgments. Returns the
    smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
 uint64_t replog_min_memory_budget(const struct replog *replog);
+/* Leader only. Returns the highest `level` and `compact_to` of this member, and of the voters without which it has no
+   quorum. Only data members that respond count toward that quorum, so a witness never replaces a copy of the data. */
+struct replog_memory replog_cluster_memory(const struct replog *replog);
 /* See raft_status. */
 struct raft_status replog_consensus(const struct replog *replog);
 /* These get and set one replicated number whose meaning is up to the state machine. src/kv uses it for the memory

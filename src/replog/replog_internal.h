@@ -108,9 +108,10 @@ struct peer_view {
     /* The sequence number of the newest command that this peer forwarded and that was applied since the last flush. 0
        if there is none. */
     uint64_t replied;
-    /* The next three fields are the peer's latest report, and are reset when the leader changes. */
+    /* The next four fields are the peer's latest report, and are reset when the leader changes. */
     bool has_space;                /* the peer's disk isn't full */
     uint64_t memory_budget;        /* the peer's replog_config.memory_budget; 0 if not reported yet */
+    struct replog_memory memory;   /* without `action` */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
     /* The fields below are for leadership transfers by priority. priority and eligible_since are reset when the leader
@@ -233,6 +234,8 @@ struct peer_view *replog_peer_view(struct replog *replog, member_id id);
 bool replog_member_is_active(const struct replog *replog, member_id id);
 /* Returns true if the WAL write in flight has taken an election timeout or longer. */
 bool replog_disk_hangs(const struct replog *replog);
+/* Updates current.memory from the state machine, and returns its action. */
+enum memory_action replog_check_memory(struct replog *replog);
 /* Responds to a request through the state machine. Does nothing if `request` is 0. */
 void replog_respond(struct replog *replog, uint64_t request, enum error error);
 /* Calls a hook of the state machine, unless it is NULL. */
@@ -359,15 +362,17 @@ void leadership_move(struct replog *replog, const struct replog_request *request
 /* Responds to the pending REPLOG_MOVE_LEADER if the target leads or the request has timed out. Called after each
    step. */
 void leadership_complete_move(struct replog *replog);
-/* Each acknowledgment reports whether the sender's disk is full, its memory budget and its priority.
+/* Each acknowledgment reports whether the sender's disk is full, its memory, its budget and its priority.
    leadership_annotate_messages adds these fields, and leadership_receive records them. */
 void leadership_annotate_messages(const struct replog *replog, struct replog_effects *effects);
 void leadership_receive(struct replog *replog, const struct peer_message *message);
-/* Discards the disk state, memory budget and priority that each peer has reported. Called when the leader changes. */
+/* Discards what each peer has reported. Called when the leader changes. */
 void leadership_reset(struct replog *replog);
 /* On the leader, transfers leadership if the local disk is full or slow and a quorum of the other members has free
    space. */
 void leadership_check_disk(struct replog *replog, struct replog_effects *effects);
+/* On the leader, transfers leadership if its memory is full, and a quorum of the other data members has enough. */
+void leadership_check_memory(struct replog *replog, struct replog_effects *effects);
 /* On the leader, transfers leadership to a healthy voter with a higher priority. Called on each tick. */
 void leadership_check_priorities(struct replog *replog, struct replog_effects *effects);
 

@@ -144,7 +144,10 @@ enum error replog_load_begin(struct replog *replog, const struct snapshot_header
 enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload)
 {
     CHECK(replog->loading);
-    if (type != SNAPSHOT_CHUNK_SESSIONS) return replog->functions->restore.chunk(replog->machine, type, payload);
+    if (type != SNAPSHOT_CHUNK_SESSIONS) {
+        enum error error = replog->functions->restore.chunk(replog->machine, type, payload);
+        return error == ERR_OK && replog_check_memory(replog) == MEMORY_STOP ? ERR_NO_MEMORY : error;
+    }
     if (replog->load_sessions_seen) return ERR_CORRUPT_FILE;
     replog->load_sessions_seen = true;
     return sessions_decode(&replog->load_sessions, payload);

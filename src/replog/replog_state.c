@@ -57,6 +57,14 @@ bool replog_disk_hangs(const struct replog *replog)
            replog->current.now >= replog->log_write_began + replog->config.raft.election_timeout;
 }
 
+enum memory_action replog_check_memory(struct replog *replog)
+{
+    struct replog_memory *memory = &replog->current.memory;
+    if (replog->functions->check_memory != NULL && memory->action != MEMORY_STOP)
+        *memory = replog->functions->check_memory(replog->machine);
+    return memory->action;
+}
+
 void replog_sync_peer_views(struct replog *replog)
 {
     const struct configuration *members = raft_members(replog->raft);

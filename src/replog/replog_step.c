@@ -67,11 +67,16 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot)
 
 void replog_recover_entry(struct replog *replog, struct entry *entry)
 {
+    if (replog->current.memory.action == MEMORY_STOP) {
+        entry_unref(entry);
+        return;
+    }
     raft_recover_entry(replog->raft, entry);
 }
 
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes)
 {
+    if (replog->current.memory.action == MEMORY_STOP) return;
     if (raft_status(replog->raft).last_index > replog->snapshot_index)
         replog->log_bytes_since_snapshot += uncompressed_bytes;
     raft_recover_commit(replog->raft, commit);
@@ -149,6 +154,7 @@ static void replog_flush(struct replog *replog, struct replog_effects *effects)
 {
     proposals_retry_waiting(replog, effects);
     replog_call_hook(replog, replog->functions->hooks.before_flush, effects);
+    replog_check_memory(replog);
     snapshot_check_due(replog, effects);
     reads_flush(replog, effects);
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_FLUSH}, effects);
@@ -182,6 +188,7 @@ static void replog_tick(struct replog *replog, struct replog_effects *effects)
     replog_call_hook(replog, replog->functions->hooks.tick, effects);
     promotion_continue(replog, effects);
     leadership_check_disk(replog, effects);
+    leadership_check_memory(replog, effects);
     witness_send_snapshots(replog, effects);
     leadership_check_priorities(replog, effects);
 }

@@ -541,7 +541,6 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .encrypts_members = config->encrypts_members,
                                      .client_urls = &member_config_self(&server->config.member)->client_urls,
                                      .quota_bytes = config->quota_bytes,
-                                     .quota_is_lowered = config->quota_is_lowered,
                                      .lease_ttl_min_s = lessor_ttl_min_s(config->member.election_timeout),
                                      .watch_progress_interval = config->watch_progress_interval,
                                      .watch_memory_max = config->connection_memory_max,
@@ -551,6 +550,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                            .compresses = config->member.compresses,
                            .history_age = config->history_age,
                            .history_revisions = config->history_revisions,
+                           .memory = ports->memory,
                            .content_scrub = config->content_scrub};
     server->kv = kv_new(&kv, ports->logger);
     kv_set_clock(server->kv, loop_wall_clock(ports->loop), now_of(server));

@@ -6,6 +6,10 @@
 #include "kv/kv.h"
 #include "server/authenticator.h"
 
+/* The default quota and history budget. Both count uncompressed bytes, so no fixed share of memory would be right. They
+   are so high that real memory is the limit (kv/memory_guard.h). */
+#define STORE_BYTES_DEFAULT (1024ull * 1024 * 1024 * 1024)
+
 void server_config_defaults(struct server_config *config)
 {
     *config = (struct server_config){
@@ -14,7 +18,7 @@ void server_config_defaults(struct server_config *config)
         .value_bytes_max = API_VALUE_BYTES_MAX_DEFAULT,
         .txn_ops_max = ETCD_TXN_OPS_MAX_DEFAULT,
         .streams_max = HTTP2_STREAMS_MAX_DEFAULT,
-        .quota_bytes = 8ull * 1024 * 1024 * 1024,
+        .quota_bytes = STORE_BYTES_DEFAULT,
         .content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT,
         .snapshot_step_bytes = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
         .connections_max = 20000,
@@ -26,7 +30,7 @@ void server_config_defaults(struct server_config *config)
     };
     member_config_defaults(&config->member);
     config->member.apply_work_max = KV_APPLY_VISITS_MAX;
-    config->member.memory_budget = 4ull * 1024 * 1024 * 1024;
+    config->member.memory_budget = STORE_BYTES_DEFAULT;
 }
 
 bool server_config_is_shared(const struct member_urls *urls, const struct member_url *url)

@@ -25,9 +25,9 @@ struct server_config {
     bool api_timeout_is_limit;        /* api_timeout also caps the deadlines of clients */
     uint64_t value_bytes_max;
     uint32_t txn_ops_max;
-    uint32_t streams_max;  /* the maximum number of concurrent streams on a client's HTTP/2 connection */
-    uint64_t quota_bytes;  /* store size that raises the NOSPACE alarm; 0 means no limit */
-    bool quota_is_lowered; /* the configured quota was reduced so that the store fits into memory */
+    uint32_t streams_max;        /* the maximum number of concurrent streams on a client's HTTP/2 connection */
+    uint64_t quota_bytes;        /* store size that raises the NOSPACE alarm; 0 means no limit */
+    uint64_t memory_limit_bytes; /* what the process may use; 0 if unknown */
     /* How much history is retained, by age and by number of revisions (kv/retention.h). The history's memory budget is
        set in `member`. */
     time_ns history_age;
@@ -70,6 +70,7 @@ struct server_ports {
     struct passwords *passwords; /* hashes passwords; if NULL, users with passwords can neither be created nor log in */
     struct signer *signer;       /* signs JWTs; NULL selects built-in auth tokens */
     struct audit_sink *audit;    /* NULL if there is no audit log */
+    struct kv_memory_host memory; /* all zero if memory isn't guarded */
     /* Updates the operating system stats in `host`. May be NULL. */
     void (*refresh_host)(void *user, struct api_host *host);
     void *refresh_user;

@@ -249,8 +249,14 @@ static void store_link_newest(struct store *store, struct store_record *record, 
     store_record_set_previous(record, previous);
     history_append(&store->history, record);
     skip_index_add(&store->skip_index, record);
-    if (previous && !store_record_is_tombstone(previous)) store->live_bytes -= store_payload_bytes(previous);
-    if (!store_record_is_tombstone(record)) store->live_bytes += store_payload_bytes(record);
+    if (previous && !store_record_is_tombstone(previous)) {
+        store->live_bytes -= store_payload_bytes(previous);
+        store->live_key_bytes -= previous->key_bytes;
+    }
+    if (!store_record_is_tombstone(record)) {
+        store->live_bytes += store_payload_bytes(record);
+        store->live_key_bytes += record->key_bytes;
+    }
 }
 
 void store_put(struct store *store, struct bytes key, struct bytes value, uint64_t lease,
@@ -340,6 +346,7 @@ static uint32_t store_delete_leaf(struct store *store, const struct index_path *
     index_delete_leaf(&store->index, path, &deletion);
     store->sub_revision += keys.count;
     store->live_bytes -= keys.key_bytes + keys.value_bytes;
+    store->live_key_bytes -= keys.key_bytes;
     store->record_bytes += tombstone_bytes;
     store->record_count += keys.count;
     store->delete_count += keys.count;
@@ -640,6 +647,11 @@ uint64_t store_compacted_bytes_at(const struct store *store, store_revision revi
 uint64_t store_live_bytes(const struct store *store)
 {
     return store->live_bytes;
+}
+
+uint64_t store_live_key_bytes(const struct store *store)
+{
+    return store->live_key_bytes;
 }
 
 uint64_t store_change_count(const struct store *store)

@@ -176,6 +176,8 @@ uint64_t store_compacted_bytes(const struct store *store);
 uint64_t store_compacted_bytes_at(const struct store *store, store_revision revision);
 /* Returns the total size of the keys and values that currently exist, excluding old versions. O(1). */
 uint64_t store_live_bytes(const struct store *store);
+/* Returns the size of those keys alone. O(1). */
+uint64_t store_live_key_bytes(const struct store *store);
 /* Returns a counter of changes, including compacted ones. It only grows. O(1). */
 uint64_t store_change_count(const struct store *store);
 /* Returns the number of live keys. O(1). */

@@ -28,6 +28,7 @@ struct store {
     uint64_t live_bytes;   /* keys and values of all live versions */
     uint64_t record_bytes; /* store_record_bytes of all records in the store */
     uint64_t record_count;
+    uint64_t live_key_bytes; /* the keys' part of live_bytes */
     bool compresses;
     uint64_t compressed_value_bytes;  /* the uncompressed size of all values that are stored compressed */
     uint64_t compressed_memory_bytes; /* the memory that these values occupy, with their bases */

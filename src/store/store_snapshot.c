@@ -451,7 +451,10 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
         if (!is_retained || !record_may_supersede(last, record)) return false;
     } else {
         index_append(&store->index, record);
-        if (!item->is_deletion) store->live_bytes += store_payload_bytes(record);
+        if (!item->is_deletion) {
+            store->live_bytes += store_payload_bytes(record);
+            store->live_key_bytes += record->key_bytes;
+        }
         lease_table_key_changed(&store->leases, NULL, record);
     }
     if (record->mod_revision >= loader->compacted_revision) loader->slots++;

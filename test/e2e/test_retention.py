@@ -30,15 +30,8 @@ class RetentionTest(e2e.TestCase):
             e2e.wait_until(lambda: node.request("GET", f"/v1/data/a?revision={first}").status == 410, "the first is compacted")
             self.assertEqual(node.request("GET", f"/v1/data/a?revision={last}").status, 200)
 
-    def test_a_quota_that_does_not_fit(self):
-        (node,) = self.cluster(1, {"quota-backend-bytes": "1024GiB"}).start().nodes
-        e2e.wait_until(node.cluster, "it serves")
-        self.assertEqual(node.metrics()["coracle_quota_lowered"], 1)
-        self.assertIn("lowered the quota to fit the memory limit", node.log())
-
     def test_two_states_fit_into_memory(self):
-        """The quota is a third of the memory that a node may use. Here the quota is full, mostly with history, when a
-        follower comes back that needs a snapshot."""
+        """The quota is full, mostly with history, when a follower comes back that needs a snapshot."""
         quota = 128 * MIB
         settings = {"quota-bytes": quota, "snapshot-log-bytes": "4MiB", "log-tail-bytes": "1MiB", "log-segment-bytes": "4MiB"}
         cluster = self.cluster(3, settings).start()

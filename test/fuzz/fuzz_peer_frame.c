@@ -88,6 +88,7 @@ static void check_values(const struct peer_message *ours, const Coracle__Peer__M
     CHECK(ours->requester == theirs->requester && ours->held_index == theirs->held_index);
     CHECK(ours->wanted_index == theirs->wanted_index && ours->urgent == theirs->urgent);
     CHECK(ours->priority == theirs->priority && ours->open == theirs->open);
+    CHECK(ours->memory_level == theirs->memory_level && ours->compact_to == theirs->compact_to);
     CHECK(ours->machine[0] == theirs->machine_0 && ours->machine[1] == theirs->machine_1);
     CHECK(ours->machine[2] == theirs->machine_2);
 }

@@ -88,6 +88,7 @@
     X(CONTENT_SCRUB_SEES_DEAD, "the content scrub reads tombstones that aren't freed yet")                             \
     X(PREFIX_QUOTAS_NOT_LOADED, "a member that loads a snapshot loses the prefix quotas")                              \
     X(COMPARES_WITH_THE_PAST, "a transaction's comparisons see the state before the last change")                      \
+    X(APPLY_CHECKS_MEMORY, "a member whose memory is full rejects puts when it applies them")                          \
     X(OLD_RANGE_LACKS_DELETED, "a range of an old revision leaves out keys that were deleted since")                   \
     X(WATCHER_JOINS_EARLY, "a watcher that is catching up switches to live events one revision too early")             \
     X(WATCHER_NOTIFIED_TWICE, "a slow watcher receives the last revision twice")                                       \

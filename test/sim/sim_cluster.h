@@ -53,6 +53,7 @@ struct sim_node {
     time_ns down_for; /* how long it stays down after the pending exit */
     uint64_t starts;
     uint32_t priority;
+    uint64_t memory_limit_bytes; /* 0 if there is none; has an effect only with sim_cluster.guards_memory */
 
     /* The credentials that it was last started with. */
     bool has_secret, has_token;
@@ -95,6 +96,7 @@ struct sim_cluster {
     struct server_config config;         /* shared by all nodes; each node's own fields are set when it starts */
     uint32_t without_secret;             /* the nodes that are started without config.member.secret, one bit each */
     struct configuration expected_nodes; /* see sim_cluster_expect_all */
+    bool guards_memory;
     unsigned node_count;
     unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
     /* The node at index node_count, if running, is a clone of another node. It is exempt from all checks. */

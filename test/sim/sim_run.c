@@ -49,6 +49,8 @@ struct run {
     /* A scheduled change to the set of nodes that lack the cluster secret. */
     time_ns secret_change_at; /* TIME_NS_NEVER if none is scheduled */
     uint32_t without_secret_afterward;
+    struct random memory_random;
+    time_ns memory_change_at; /* when the memory limits are drawn again */
 };
 
 #define PICK(random, ...)                                                                                              \
@@ -259,6 +261,38 @@ static const struct store *store_of(const struct sim_node *node)
 {
     bool running = node->state == SIM_NODE_UP && node->server != NULL && server_replog(node->server) != NULL;
     return running ? kv_store(server_kv(node->server)) : NULL;
+}
+
+/* Share of the seeds without users in which memory is short. */
+#define MEMORY_PER_MILLE 120u
+/* With this stream of random numbers, the seeds that were recorded earlier (test/sim/seeds) aren't among them. */
+#define MEMORY_STREAM 112u
+
+static void draw_memory(struct run *run, const struct sim_run_options *options, bool has_users)
+{
+    sim_world_random(&run->world, "memory", MEMORY_STREAM, &run->memory_random);
+    bool may_stop_nodes = sim_faults_have(options->faults, SIM_FAULT_KILL_ONE) && options->writes_max == 0;
+    run->cluster.guards_memory = may_stop_nodes && !has_users && random_chance(&run->memory_random, MEMORY_PER_MILLE);
+    run->memory_change_at = run->cluster.guards_memory ? 0 : TIME_NS_NEVER;
+}
+
+/* Gives each node a limit of its own, of which the largest store fills some percent. A node whose data doesn't fit
+   stops, and fails to start, until its limit changes. */
+static void change_memory_limits(struct run *run)
+{
+    struct random *random = &run->memory_random;
+    uint64_t store_bytes = 0;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        const struct store *store = store_of(&run->cluster.nodes[i]);
+        if (store != NULL && store_memory_bytes(store) > store_bytes) store_bytes = store_memory_bytes(store);
+    }
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        struct sim_node *node = &run->cluster.nodes[i];
+        node->memory_limit_bytes = store_bytes * 100 / PICK(random, 1, 1, 1, 50, 65, 70, 75, 80, 100);
+        node->may_fail = true;
+        sim_world_note(&run->world, i, "memory limit: %llu bytes", (unsigned long long)node->memory_limit_bytes);
+    }
+    run->memory_change_at = run->world.now + (time_ns)random_between(random, 1, 8) * TIME_NS_PER_S;
 }
 
 static void on_change(void *user, const struct sim_change *change)
@@ -618,7 +652,9 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
         sim_world_step(world, end);
         /* Initial members must agree on the secret until they have bootstrapped. */
         if (world->now >= run->secret_change_at && run->cluster.checker.commit > 0) change_secrets(run);
+        if (world->now >= run->memory_change_at) change_memory_limits(run);
     }
+    for (unsigned i = 0; i < run->cluster.node_count; i++) run->cluster.nodes[i].memory_limit_bytes = 0;
     if (violated(run, report)) return;
 
     CHECK(!MUTANT(ABORT));
@@ -800,6 +836,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     /* In half of the runs, the operator left this one-time setting on all nodes. It must never take effect. */
     run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
     draw_priorities(&run->cluster);
+    draw_memory(run, &options, has_users);
     if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
     for (unsigned i = 0; i < node_count; i++) {
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);

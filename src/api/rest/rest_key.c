@@ -122,7 +122,7 @@ static enum api_wait reply_changed(const struct api_call *call, const struct kv_
 static bool is_definite_failure(enum error error)
 {
     return error == ERR_PRECONDITION || error == ERR_DENIED || error == ERR_QUOTA || error == ERR_PREFIX_QUOTA ||
-           error == ERR_TOO_LARGE;
+           error == ERR_TOO_LARGE || error == ERR_NO_MEMORY;
 }
 
 static enum api_wait continue_write(struct api_call *call, const struct kv_result *result)

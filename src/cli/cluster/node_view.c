@@ -154,6 +154,7 @@ bool node_view_read(const char *text, struct node_view *out)
     out->catching_up = json_get_flag(root, "catching_up");
     out->diverged = json_get_flag(root, "diverged");
     out->disk_full = json_get_flag(root, "disk_full");
+    out->memory_full = json_get_flag(root, "memory_full");
     out->over_quota = has_alarm(root, "NOSPACE");
     out->corrupt = has_alarm(root, "CORRUPT");
     out->is_exposed = json_array_size(json_object_get(root, "unencrypted_ports")) > 0;
@@ -194,6 +195,7 @@ const char *node_view_health(const struct node_view *view)
     if (view->diverged) return "diverged";
     if (view->recovering) return "recovering";
     if (view->disk_full) return "disk full";
+    if (view->memory_full) return "memory full";
     if (view->corrupt) return "alarm CORRUPT";
     if (view->over_quota) return "over quota";
     if (view->leader[0] == '\0') return "no leader";

@@ -20,7 +20,7 @@ _Static_assert(PEER_FRAME_BYTES_MAX >= PEER_PROTOBUF_BYTES_MAX + ENTRY_HEADER_BY
 #define CHECKED_OFFSET 8
 
 /* The maximum encoded size of a message's fields: two bytes per tag, and ten per varint. */
-#define FIELDS_BYTES_MAX (32u * 12)
+#define FIELDS_BYTES_MAX (34u * 12)
 _Static_assert(FIELDS_BYTES_MAX <= PEER_PROTOBUF_BYTES_MAX, "a message's fields fit into a frame");
 
 /* ---- frames ---- */
@@ -131,7 +131,9 @@ static inline uint8_t *put_message_field(uint8_t *at, uint32_t tag, uint64_t val
     FIELD(28, VARINT, wanted_index)                                                                                    \
     FIELD(29, VARINT, urgent)                                                                                          \
     FIELD(30, VARINT, priority)                                                                                        \
-    FIELD(31, VARINT, open)
+    FIELD(31, VARINT, open)                                                                                            \
+    FIELD(32, VARINT, memory_level)                                                                                    \
+    FIELD(33, VARINT, compact_to)
 
 #define WRITE(number, form, name)                                                                                      \
     at = put_message_field(at, PROTOBUF_TAG(number, PROTOBUF_##form), (uint64_t)from->name);

@@ -80,6 +80,9 @@ struct peer_message {
     bool disk_full;      /* APPEND_REPLY: the sender would reject writes if it were the leader */
     uint64_t budget;     /* APPEND_REPLY: the sender's memory budget for old revisions; 0 if it has none */
     uint32_t priority;   /* APPEND_REPLY: the sender's priority (replog_config); 0 if it shouldn't lead now */
+    /* APPEND_REPLY: the sender's struct replog_memory. */
+    uint32_t memory_level;
+    uint64_t compact_to;
     /* Both fields are set in a PEER_APPEND to a witness. held_index: all data members have persisted the committed log
        up to this index. open: nodes may join without being added by an operator. */
     raft_index held_index;

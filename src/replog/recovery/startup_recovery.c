@@ -473,6 +473,8 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         error = wal_recover(startup->wal, state->log_id, state->term == 0, status.raft.last_index,
                             status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
     }
+    if (replog_current(replog)->memory.action == MEMORY_STOP)
+        error = error_format(text, ERR_NO_MEMORY, REPLOG_NO_MEMORY_TEXT);
     if (error == ERR_OK && scan.outcome == WAL_TORN && scan.gap.segment_number != 0) {
         logger_warn(logger,
                     "the data directory was copied while the node was running; truncated the WAL at the first gap",

@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import unittest
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(REPOSITORY / "test/e2e"))
@@ -270,6 +271,16 @@ class AlertsTest(e2e.TestCase):
             self.assertEqual(node.request("PUT", f"/v1/data/app/a/{minute}", b"").status, 200 if minute < 2 else 507)
             recording.minute()
         self.assert_fire(recording, "CoraclePrefixQuotaNearlyReached", "CoraclePrefixQuotaRejects")
+
+    @unittest.skipIf(e2e.SANITIZED, "sanitizers multiply the resident memory")
+    def test_memory_that_fills_up(self):
+        (node,) = self.started(1, {"memory-limit-bytes": "64MiB", "compression": "off"}).nodes
+        recording = Recording([node])
+        for number in range(120):
+            node.request("PUT", f"/v1/data/{number}", b"x" * 500_000)
+        for _ in range(20):
+            recording.minute()
+        self.assert_fire(recording, "CoracleMemoryLow", "CoracleMemoryFull")
 
     def test_slow_disks(self):
         cluster = self.cluster(3)

@@ -39,7 +39,7 @@ bool sim_outcome_of_error(enum error error, enum sim_operation_outcome *outcome)
 {
     *outcome = SIM_UNKNOWN;
     if (error == ERR_OK) *outcome = SIM_DONE;
-    if (error_may_retry(error)) *outcome = SIM_REJECTED;
+    if (error_may_retry(error) || error == ERR_NO_MEMORY) *outcome = SIM_REJECTED;
     return *outcome != SIM_UNKNOWN || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED;
 }
 

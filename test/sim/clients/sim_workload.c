@@ -189,6 +189,8 @@ static void on_response(void *user, const struct sim_response *response)
     struct sim_operation *operation = &workload->history.operations[client->operation];
     enum sim_operation_outcome outcome = response->outcome;
     if (response->problem != NULL) violated(workload, "%s", response->problem);
+    if (response->error == ERR_NO_MEMORY && operation->kind != SIM_PUT)
+        violated(workload, "%s", "a read or a delete was rejected for lack of memory");
     sim_world_fold(world, (uint64_t)outcome << 32 | (uint64_t)response->status);
     if (outcome != SIM_UNKNOWN) {
         operation = sim_history_respond(&workload->history, client->operation, outcome, world->now);

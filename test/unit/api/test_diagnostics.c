@@ -136,6 +136,7 @@ static void test_one_problem_each(void **state)
         CASE(early_compactions, 2, NOTE, "node-2 has compacted the history early 2 times"),
         CASE(is_recovering, 1, WARNING, "node-2 is recovering and doesn't vote"),
         CASE(is_disk_full, 1, BAD, "The disk of node-2 is full"),
+        CASE(is_memory_full, 1, BAD, "The memory of node-2 is full"),
 #undef CASE
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -151,6 +152,10 @@ static void test_limits(void **state)
 {
     (void)state;
     struct scene *scene = scene_new(1);
+    scene->reports[0].memory_limit_bytes = 1000;
+    scene->reports[0].memory_used_bytes = 650;
+    assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 65 % of its memory");
+    scene = scene_new(1);
     scene->reports[0].quota_bytes = 1000;
     scene->reports[0].quota_used_bytes = 900;
     assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 90 % of its quota");

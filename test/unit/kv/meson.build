@@ -6,6 +6,7 @@ kv_tests = [
     'lease_queue',
     'leases',
     'many_leases',
+    'memory_guard',
     'outcomes',
     'prefix_quota',
     'retention',

@@ -37,23 +37,23 @@ static void test_lost_when_it_keeps_too_much(void **state)
     struct kv_view view;
     kv_view_open(kv, revision, &view);
     const struct store_record *first = value_at(store, 0, revision);
-    uint64_t before = store_logical_bytes(store), rounds = 0;
+    uint64_t before = store_logical_bytes(store), rounds = 0, kept = 0;
     while (kv_view_store(kv, &view) != NULL) {
         assert_ptr_equal(kv_view_store(kv, &view), store);
         if (store_compacted_revision(store) <= revision) assert_ptr_equal(value_at(store, 0, revision), first);
         assert_int_equal(first->value_bytes >= VALUE_BYTES, true); /* the record is still readable */
+        kept = store_logical_bytes(store) - before;
         for (uint32_t key = 0; key < KEYS; key++) harness_put(harness, 1, key);
         harness_stabilize(harness);
         rounds++;
     }
     assert_true(store_compacted_revision(store) > revision);
-    uint64_t kept = store_logical_bytes(store) - before;
-    assert_in_range(kept, KV_VIEW_BYTES_MAX, KV_VIEW_BYTES_MAX + 3 * KEYS * VALUE_BYTES);
+    assert_in_range(kept, KV_VIEW_BYTES_MAX - KEYS * VALUE_BYTES, KV_VIEW_BYTES_MAX + KEYS * VALUE_BYTES);
     assert_in_range(rounds, KV_VIEW_BYTES_MAX / (KEYS * VALUE_BYTES), 30);
-    /* Closing the view frees the records that it kept, without another compaction. */
-    kv_view_close(kv, &view);
+    /* The records that it kept are freed, although a stalled reader never closes the view. */
     harness_run(harness, HARNESS_HEARTBEAT);
     assert_true(store_logical_bytes(store) < before + 2 * KEYS * VALUE_BYTES);
+    kv_view_close(kv, &view);
     requests_end(harness);
 }
 

@@ -43,17 +43,16 @@ static struct server_config share(char *setting, uint64_t limit_bytes)
     return server;
 }
 
-static void a_small_machine_gets_a_small_quota(void **state)
+static void a_small_machine_gets_small_buffers(void **state)
 {
     (void)state;
-    struct server_config server = share(NULL, 4 * GIB);
-    assert_int_equal(server.quota_bytes, 4 * GIB / 3);
-    assert_int_equal(server.member.memory_budget, GIB);
-    assert_int_equal(server.connection_memory_max, 512 * MIB);
-    assert_false(server.quota_is_lowered); /* the quota wasn't set explicitly */
+    struct server_config server = share(NULL, GIB);
+    assert_int_equal(server.memory_limit_bytes, GIB);
+    assert_int_equal(server.connection_memory_max, 64 * MIB);
+    assert_int_equal(server.member.unapplied_bytes_max, 32 * MIB);
     assert_int_equal(warnings, 0);
-    /* Two copies of the state and the clients' connections fit. */
-    assert_true(2 * server.quota_bytes + server.connection_memory_max < 4 * GIB);
+    /* The limits on uncompressed bytes aren't in the way of data that compresses well. */
+    assert_true(server.quota_bytes > 100 * GIB && server.member.memory_budget > 100 * GIB);
 }
 
 static void a_large_machine_has_the_defaults(void **state)
@@ -66,25 +65,21 @@ static void a_large_machine_has_the_defaults(void **state)
     assert_int_equal(server.connection_memory_max, defaults.connection_memory_max);
 }
 
-static void a_quota_that_does_not_fit_is_lowered(void **state)
+static void the_lower_limit_applies(void **state)
 {
     (void)state;
-    char too_much[] = "--quota-backend-bytes=8GiB", fits[] = "--quota-backend-bytes=1GiB", none[] = "--quota-bytes=0";
-    struct server_config server = share(too_much, 6 * GIB);
-    assert_int_equal(server.quota_bytes, 2 * GIB);
-    assert_true(server.quota_is_lowered);
-    assert_int_equal(warnings, 1);
-    server = share(fits, 3 * GIB);
-    assert_int_equal(server.quota_bytes, GIB);
-    assert_false(server.quota_is_lowered);
-    assert_int_equal(warnings, 0);
-    assert_int_equal(share(none, 3 * GIB).quota_bytes, 0);
+    char limit[] = "--memory-limit-bytes=2GiB";
+    assert_int_equal(share(limit, 6 * GIB).memory_limit_bytes, 2 * GIB);
+    assert_int_equal(share(limit, 6 * GIB).connection_memory_max, 128 * MIB);
+    assert_int_equal(share(limit, GIB).memory_limit_bytes, GIB);
 }
 
 static void what_is_set_for_others_stays(void **state)
 {
     (void)state;
     char history[] = "--history-bytes=3GiB", connections[] = "--connection-memory-bytes=1GiB";
+    char quota[] = "--quota-backend-bytes=8GiB";
+    assert_int_equal(share(quota, 4 * GIB).quota_bytes, 8 * GIB);
     assert_int_equal(share(history, 4 * GIB).member.memory_budget, 3 * GIB);
     assert_int_equal(share(connections, 4 * GIB).connection_memory_max, GIB);
 }
@@ -92,7 +87,7 @@ static void what_is_set_for_others_stays(void **state)
 static void hardly_any_memory_is_worth_a_warning(void **state)
 {
     (void)state;
-    assert_int_equal(share(NULL, 64 * MIB).quota_bytes, 64 * MIB / 3);
+    assert_int_equal(share(NULL, 64 * MIB).memory_limit_bytes, 64 * MIB);
     assert_int_equal(warnings, 1);
 }
 
@@ -109,9 +104,12 @@ static void a_witness_needs_little_memory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_small_machine_gets_a_small_quota),   cmocka_unit_test(a_large_machine_has_the_defaults),
-        cmocka_unit_test(a_quota_that_does_not_fit_is_lowered), cmocka_unit_test(what_is_set_for_others_stays),
-        cmocka_unit_test(hardly_any_memory_is_worth_a_warning), cmocka_unit_test(a_witness_needs_little_memory),
+        cmocka_unit_test(a_small_machine_gets_small_buffers),
+        cmocka_unit_test(a_large_machine_has_the_defaults),
+        cmocka_unit_test(the_lower_limit_applies),
+        cmocka_unit_test(what_is_set_for_others_stays),
+        cmocka_unit_test(hardly_any_memory_is_worth_a_warning),
+        cmocka_unit_test(a_witness_needs_little_memory),
     };
     return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
 }

@@ -77,6 +77,8 @@ static struct peer_message random_message(struct random *random, struct bytes da
         .machine = {random_value(random), random_value(random), random_value(random)},
         .disk_full = random_chance(random, 500),
         .budget = random_value(random),
+        .memory_level = (uint32_t)random_value(random),
+        .compact_to = random_value(random),
         .priority = (uint32_t)random_value(random),
         .requester = random_value(random),
     };
@@ -123,6 +125,8 @@ static void assert_same(const struct peer_message *a, const struct peer_message 
     assert_memory_equal(a->machine, b->machine, sizeof a->machine);
     assert_int_equal(a->disk_full, b->disk_full);
     assert_int_equal(a->budget, b->budget);
+    assert_int_equal(a->memory_level, b->memory_level);
+    assert_int_equal(a->compact_to, b->compact_to);
     assert_int_equal(a->priority, b->priority);
     assert_int_equal(a->requester, b->requester);
     assert_true(bytes_equal(a->data, b->data));
@@ -223,6 +227,8 @@ static void test_schema(void **state)
         assert_int_equal(same->machine_2, message.machine[2]);
         assert_int_equal(same->disk_full, message.disk_full);
         assert_int_equal(same->budget, message.budget);
+        assert_int_equal(same->memory_level, message.memory_level);
+        assert_int_equal(same->compact_to, message.compact_to);
         assert_int_equal(same->priority, message.priority);
         uint8_t *packed = mem_alloc(frame.message.size + 1);
         assert_int_equal(coracle__peer__message__get_packed_size(same), frame.message.size);

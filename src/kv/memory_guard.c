@@ -1,0 +1,276 @@
+#include "kv/memory_guard.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "base/probe.h"
+#include "kv/kv_internal.h"
+
+#define MIB (1024ull * 1024)
+
+/* Pressures, in thousandths of the limit. memory_guard.h explains them. */
+#define PRESSURE_COMPACTED 675u
+#define PRESSURE_TIGHT 700u
+#define PRESSURE_RESUME 720u
+#define PRESSURE_FULL 750u
+#define PRESSURE_CRITICAL 790u
+#define PRESSURE_WAIT 800u
+#define PRESSURE_STOP 850u
+#define MARGIN_TOMBSTONES 100u
+#define MARGIN_PROCESS 110u
+
+/* The process is measured at this interval, and whenever the store has changed by 1/MEASURE_SHARE of the limit. */
+#define MEASURE_INTERVAL (200 * TIME_NS_PER_MS)
+#define MEASURE_SHARE 256u
+
+/* An early compaction leaves 1/HISTORY_SHARE_KEPT of the store as history. Otherwise a store that is full of live keys
+   would be compacted after every change. */
+#define HISTORY_SHARE_KEPT 128u
+
+/* Memory is returned to the system each time 1/RELEASE_SHARE of the store is freed, within these bounds. The upper
+   bound keeps each call short. */
+#define RELEASE_SHARE 8u
+#define RELEASE_BYTES_MIN (8 * MIB)
+#define RELEASE_BYTES_MAX (256 * MIB)
+/* While the process is short of memory, it is also returned at this interval. */
+#define RELEASE_INTERVAL (10 * TIME_NS_PER_S)
+
+/* ---- measuring ---- */
+
+static uint64_t excess_over(uint64_t value, uint64_t base)
+{
+    return value > base ? value - base : 0;
+}
+
+static uint64_t per_mille(uint64_t part, uint64_t total)
+{
+    return part * 1000 / total;
+}
+
+static uint64_t guard_store_bytes(const struct kv *kv)
+{
+    return store_memory_bytes(kv->store) + (kv->load_store != NULL ? store_memory_bytes(kv->load_store) : 0);
+}
+
+static void guard_measure(struct kv *kv, uint64_t store_bytes)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    guard->measured = kv->config.memory.measure(kv->config.memory.user);
+    guard->measured_store_bytes = store_bytes;
+    guard->measure_at = kv->time->now + MEASURE_INTERVAL;
+}
+
+/* Returns the pressure of the process, if `discount_bytes` of its memory were free. */
+static uint64_t process_pressure(const struct memory_guard *guard, uint64_t store_bytes, uint64_t discount_bytes)
+{
+    uint64_t bytes = excess_over(MAX(guard->measured.resident_bytes, store_bytes), discount_bytes);
+    return excess_over(per_mille(bytes, guard->measured.limit_bytes), MARGIN_PROCESS);
+}
+
+/* Like process_pressure, but takes the memory that other processes leave as the limit. */
+static uint64_t machine_pressure(const struct memory_measurement *measured, uint64_t discount_bytes)
+{
+    if (measured->resident_bytes == 0 || measured->available_bytes == 0) return 0;
+    uint64_t bytes = excess_over(measured->resident_bytes, discount_bytes);
+    return excess_over(per_mille(bytes, measured->resident_bytes + measured->available_bytes), MARGIN_PROCESS);
+}
+
+static uint64_t data_pressure(const struct kv *kv, uint64_t data_bytes)
+{
+    uint64_t limit_bytes = kv->memory_guard.measured.limit_bytes;
+    uint64_t tombstone_bytes = store_key_count(kv->store) * STORE_RECORD_COST_BYTES + store_live_key_bytes(kv->store);
+    uint64_t deleted = excess_over(per_mille(data_bytes + tombstone_bytes, limit_bytes), MARGIN_TOMBSTONES);
+    return MAX(per_mille(data_bytes, limit_bytes), deleted);
+}
+
+/* Returns the uncompressed size of the compacted versions that are still in memory. */
+static uint64_t guard_unfreed_bytes(const struct kv *kv)
+{
+    return store_logical_bytes(kv->store) - store_used_bytes(kv->store);
+}
+
+/* Returns true if those versions will be freed without another compaction. Otherwise they are the tombstones of the
+   compacted revision (store_compact). */
+static bool guard_expects_freeing(const struct kv *kv)
+{
+    return kv->compaction_pending || kv->compaction_held || kv->writes_snapshot || kv->views.hold_compacted;
+}
+
+/* ---- returning memory to the system ---- */
+
+static void guard_release(struct kv *kv, uint64_t store_bytes)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    guard->peak_store_bytes = store_bytes;
+    guard->release_at = kv->time->now + RELEASE_INTERVAL;
+    guard->releases_again = kv->compaction_pending; /* the last versions to be freed may be spread over all pages */
+    if (kv->config.memory.release == NULL) return;
+    kv->config.memory.release(kv->config.memory.user);
+    guard_measure(kv, store_bytes);
+}
+
+static bool guard_release_is_due(const struct kv *kv, uint64_t store_bytes)
+{
+    const struct memory_guard *guard = &kv->memory_guard;
+    if (kv->time->released) return false; /* the snapshot that is being loaded reuses the memory */
+    uint64_t freed_bytes = guard->peak_store_bytes - store_bytes;
+    if (freed_bytes >= MIN(MAX(guard->peak_store_bytes / RELEASE_SHARE, RELEASE_BYTES_MIN), RELEASE_BYTES_MAX))
+        return true;
+    if (kv->compaction_pending) return false;
+    if (guard->releases_again) return true;
+
+    uint64_t pressure = MAX(process_pressure(guard, store_bytes, 0), machine_pressure(&guard->measured, 0));
+    if (pressure < PRESSURE_TIGHT) return false;
+    return freed_bytes > guard->measured.limit_bytes / MEASURE_SHARE || kv->time->now >= guard->release_at;
+}
+
+/* ---- early compaction ---- */
+
+/* Asks for the compaction that lowers `pressure` to PRESSURE_COMPACTED, if history compresses like the other data. The
+   request is a revision, so it does no harm if it reaches the leader late or twice. */
+static void guard_request_compaction(struct kv *kv, uint64_t pressure)
+{
+    const struct store *store = kv->store;
+    uint64_t history_bytes = store_history_bytes(store), floor_bytes = store_memory_bytes(store) / HISTORY_SHARE_KEPT;
+    uint64_t tombstone_bytes = guard_expects_freeing(kv) ? 0 : guard_unfreed_bytes(kv);
+    if (history_bytes + tombstone_bytes <= 2 * floor_bytes) return;
+
+    uint64_t excess_bytes = (store_used_bytes(store) + tombstone_bytes) * (pressure - PRESSURE_COMPACTED) / pressure;
+    uint64_t kept_bytes = MAX(excess_over(history_bytes + tombstone_bytes, excess_bytes), floor_bytes);
+    store_revision revision = MAX(store_revision_within_budget(store, kept_bytes), store_compacted_revision(store) + 1);
+    struct replog_memory *state = &kv->memory_guard.state;
+    state->compact_to = MAX(state->compact_to, (uint64_t)MIN(revision, store_current_revision(store)));
+}
+
+/* Returns the pressure for which the resident memory justifies a compaction, or 0. Freed memory may stay resident, and
+   is then reused. So until writes are rejected, another compaction is needed only if the process has grown again. */
+static uint64_t guard_resident_pressure(struct memory_guard *guard, uint64_t store_bytes, uint64_t freeing_bytes)
+{
+    const struct memory_measurement *measured = &guard->measured;
+    uint64_t own = process_pressure(guard, store_bytes, freeing_bytes);
+    if (own >= PRESSURE_RESUME && guard->state.level >= MEMORY_FULL) return own;
+
+    uint64_t pressure = MAX(own, machine_pressure(measured, freeing_bytes));
+    guard->compacted_resident_bytes = MIN(guard->compacted_resident_bytes, measured->resident_bytes);
+    bool has_grown = measured->resident_bytes > guard->compacted_resident_bytes + store_bytes / HISTORY_SHARE_KEPT;
+    if (pressure < PRESSURE_TIGHT || !has_grown) return 0;
+    guard->compacted_resident_bytes = measured->resident_bytes;
+    return pressure;
+}
+
+/* ---- this member's state ---- */
+
+static enum memory_level level_of_pressure(uint64_t pressure, enum memory_level previous)
+{
+    if (pressure >= PRESSURE_CRITICAL) return MEMORY_CRITICAL;
+    if (pressure >= (previous >= MEMORY_FULL ? PRESSURE_RESUME : PRESSURE_FULL)) return MEMORY_FULL;
+    return pressure >= PRESSURE_TIGHT ? MEMORY_TIGHT : MEMORY_OK;
+}
+
+static void guard_set_pressure(struct kv *kv, uint64_t pressure)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    bool was_full = guard->state.level >= MEMORY_FULL;
+    guard->state.level = level_of_pressure(pressure, guard->state.level);
+    guard->used_bytes = guard->measured.limit_bytes * pressure / 1000 / MIB * MIB;
+    if (was_full == (guard->state.level >= MEMORY_FULL)) return;
+
+    if (was_full) {
+        logger_info(kv->logger, "this member has free memory again", "used_bytes=%" PRIu64, guard->used_bytes);
+    } else {
+        logger_warn(kv->logger, "this member's memory is full",
+                    "used_bytes=%" PRIu64 " limit_bytes=%" PRIu64 " remedy=\"delete keys, or give it more memory\"",
+                    guard->used_bytes, guard->measured.limit_bytes);
+    }
+}
+
+static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_bytes)
+{
+    const struct memory_guard *guard = &kv->memory_guard;
+    uint64_t pressure = process_pressure(guard, store_bytes, 0);
+    if (pressure < PRESSURE_WAIT) return MEMORY_APPLY;
+    /* Wait only for what completes without applying an entry. */
+    if ((kv->compaction_pending || kv->writes_snapshot) && kv->load_store == NULL && guard_unfreed_bytes(kv) > 0)
+        return MEMORY_WAIT;
+    if (pressure < PRESSURE_STOP) return MEMORY_APPLY;
+
+    guard_release(kv, store_bytes);
+    if (process_pressure(guard, store_bytes, 0) < PRESSURE_STOP) return MEMORY_APPLY;
+    PROBE(MEMORY_EXHAUSTED);
+    logger_error(kv->logger, "the data doesn't fit into this member's memory",
+                 "data_bytes=%" PRIu64 " resident_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
+                 (uint64_t)(store_bytes / MIB * MIB), (uint64_t)(guard->measured.resident_bytes / MIB * MIB),
+                 guard->measured.limit_bytes);
+    return MEMORY_STOP;
+}
+
+static void guard_evaluate(struct kv *kv, uint64_t store_bytes)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    guard->peak_store_bytes = MAX(guard->peak_store_bytes, store_bytes);
+    if (guard_release_is_due(kv, store_bytes)) guard_release(kv, store_bytes);
+
+    uint64_t freeing_share = per_mille(guard_unfreed_bytes(kv), store_logical_bytes(kv->store));
+    uint64_t freeing_bytes = guard_expects_freeing(kv) ? store_memory_bytes(kv->store) * freeing_share / 1000 : 0;
+    uint64_t data = data_pressure(kv, store_bytes - freeing_bytes);
+    guard_set_pressure(kv, MAX(data, process_pressure(guard, store_bytes, 0)));
+
+    uint64_t resident = guard_resident_pressure(guard, store_bytes, freeing_bytes);
+    if (MAX(data, resident) >= PRESSURE_TIGHT) guard_request_compaction(kv, MAX(data, resident));
+    guard->state.action = guard_choose_action(kv, store_bytes);
+}
+
+struct replog_memory memory_guard_check(void *machine)
+{
+    struct kv *kv = machine;
+    struct memory_guard *guard = &kv->memory_guard;
+    if (kv->config.memory.measure == NULL) return guard->state;
+
+    uint64_t store_bytes = guard_store_bytes(kv);
+    uint64_t change_bytes =
+        MAX(store_bytes, guard->measured_store_bytes) - MIN(store_bytes, guard->measured_store_bytes);
+    if (kv->time->now >= guard->measure_at || change_bytes > guard->measured.limit_bytes / MEASURE_SHARE) {
+        guard_measure(kv, store_bytes);
+    } else if (guard->state.level == MEMORY_OK) {
+        return guard->state; /* this runs for every entry, so it must be cheap */
+    }
+    guard_evaluate(kv, store_bytes);
+    return guard->state;
+}
+
+/* ---- admission ---- */
+
+static bool put_is_small_update(const struct store *store, const struct put_request *put)
+{
+    const struct store_record *current;
+    if (store_get(store, put->key, 0, &current) != ERR_OK) return false;
+    return put->value.size <= (uint64_t)current->value_bytes + MEMORY_UPDATE_BYTES_MAX;
+}
+
+/* Returns true if every put, in either branch, is a small update. */
+static bool txn_has_only_small_updates(const struct store *store, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == TXN_PUT && !put_is_small_update(store, &op->put)) return false;
+        if (op->kind == TXN_NESTED && !txn_has_only_small_updates(store, &op->nested)) return false;
+    }
+    return true;
+}
+
+static bool command_passes_when_full(const struct kv *kv, const struct command *command)
+{
+    struct caller caller = {.user = command->user, .quiet = true};
+    if (kv->users->enabled && users_check_admin(kv->users, &caller) == ERR_OK) return true;
+    if (command->kind == COMMAND_PUT) return put_is_small_update(kv->store, &command->put);
+    return command->kind == COMMAND_TXN && txn_has_only_small_updates(kv->store, &command->txn);
+}
+
+enum error memory_guard_admit(const struct kv *kv, const struct command *command)
+{
+    enum memory_level level = replog_cluster_memory(kv->replog).level;
+    if (level < MEMORY_FULL || !command_may_grow(command)) return ERR_OK;
+    if (level == MEMORY_FULL && command_passes_when_full(kv, command)) return ERR_OK;
+    PROBE(MEMORY_REJECTED);
+    return ERR_NO_MEMORY;
+}

@@ -45,7 +45,7 @@ static bool item_read_compressed_value(struct snapshot_item_reader *reader, uint
     out->contains_base = base_bytes > 0;
     out->compressed = (struct compressed_value){value_bytes, reader->bases[slot], reader_bytes(chunk, block_bytes)};
     reader->decompressed_bytes += value_bytes;
-    if (chunk->failed || !value_sizes_are_valid(&out->compressed)) return false;
+    if (chunk->failed || !value_is_well_formed(&out->compressed)) return false;
     if (reader->decompressed_bytes > SNAPSHOT_DECOMPRESSED_BYTES_MAX) return false;
 
     buffer_reserve(&reader->value, value_bytes);

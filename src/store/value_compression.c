@@ -47,10 +47,38 @@ bool value_compress(struct bytes value, const struct value_base *base, struct bu
     return size > 0;
 }
 
-bool value_sizes_are_valid(const struct compressed_value *value)
+/* Reads a length of an LZ4 sequence: four bits of the token and, if they are all set, further bytes. */
+static size_t block_read_length(struct reader *block, unsigned token_bits)
+{
+    size_t length = token_bits;
+    for (bool more = token_bits == 15; more;) {
+        uint8_t byte = reader_u8(block);
+        length += byte;
+        more = byte == 255;
+    }
+    return length;
+}
+
+/* The format forbids a match at offset 0, but LZ4 1.9.4 accepts it, and may leave that part of the output unwritten. A
+   hostile block could then show clients what the buffer held before. */
+static bool block_offsets_are_valid(struct bytes bytes)
+{
+    struct reader block = reader_of(bytes);
+    while (!block.failed) {
+        uint8_t token = reader_u8(&block);
+        reader_bytes(&block, block_read_length(&block, token >> 4));
+        if (reader_left(&block) == 0) break; /* the last sequence has no match */
+        if (reader_u16(&block) == 0) return false;
+        block_read_length(&block, token & 15);
+    }
+    return !block.failed;
+}
+
+bool value_is_well_formed(const struct compressed_value *value)
 {
     if (value->size == 0 || value->size > VALUE_COMPRESSED_MAX || value->base.size > VALUE_BASE_BYTES_MAX) return false;
-    return value->block.size > 0 ? value->block.size <= value->size : value->base.size == value->size;
+    if (value->block.size == 0) return value->base.size == value->size;
+    return value->block.size <= value->size && block_offsets_are_valid(value->block);
 }
 
 bool value_decompress(const struct compressed_value *value, uint8_t *out, size_t size)

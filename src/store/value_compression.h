@@ -64,8 +64,9 @@ bool value_may_compress(struct bytes value);
    false if the block would be too large to be worth keeping. Requires value_may_compress(value). */
 bool value_compress(struct bytes value, const struct value_base *base, struct buffer *block);
 
-/* Returns true if the sizes are within the limits above. Check this before decompressing untrusted input. */
-bool value_sizes_are_valid(const struct compressed_value *value);
+/* Checks what decompression doesn't: that the sizes are within the limits above, and that the block has no match at
+   offset 0. Call it before decompressing untrusted input. */
+bool value_is_well_formed(const struct compressed_value *value);
 
 /* Writes the first `size` bytes of the value to `out`. `size` must not exceed value->size. Returns false if the block
    is corrupt; only decompressing the entire value validates the entire block. Never accesses memory outside the base,

@@ -315,6 +315,10 @@ static void a_hostile_block_is_an_error(void **state)
     assert_false(value_is_valid((struct compressed_value){good.size + 1, good.base, none}, 1));
     assert_false(value_is_valid((struct compressed_value){0, none, none}, 1));
 
+    /* One literal, a match of 20 bytes at offset 1 or 0, and 12 literals. */
+    assert_true(value_is_valid((struct compressed_value){33, none, bytes_of("\x1fz\1\0\1\xc0twelve bytes", 18)}, 1));
+    assert_false(value_is_valid((struct compressed_value){33, none, bytes_of("\x1fz\0\0\1\xc0twelve bytes", 18)}, 1));
+
     /* A small chunk can't make its reader decompress without limit. */
     assert_true(value_is_valid(good, SNAPSHOT_DECOMPRESSED_BYTES_MAX / OBJECT_BYTES));
     assert_false(value_is_valid(good, SNAPSHOT_DECOMPRESSED_BYTES_MAX / OBJECT_BYTES + 1));

@@ -31,6 +31,13 @@ static void metric_gauge(struct buffer *out, const char *name, const char *help,
     buffer_append_format(out, "%s %" PRIu64 "\n", name, value);
 }
 
+/* For a size that depends on how well values compress: rounds it up, so that it says little about them (SECURITY.md). */
+static void metric_coarse_gauge(struct buffer *out, const char *name, const char *help, uint64_t bytes)
+{
+    metric_gauge(out, name, help,
+                 (bytes + KV_COMPRESSED_UNIT_BYTES - 1) / KV_COMPRESSED_UNIT_BYTES * KV_COMPRESSED_UNIT_BYTES);
+}
+
 /* `label` is "" or `Name="value",`, and is written before the `le` label. */
 static void histogram_rows(struct buffer *out, const char *name, const char *label,
                            const struct duration_histogram *values)
@@ -214,7 +221,8 @@ static void write_disk(struct buffer *out, const struct api *api)
     metric_histogram(out, "coracle_state_sync_duration_seconds", "Time to persist the term and vote.",
                      &host->member.state_sync);
     metric_gauge(out, "coracle_log_bytes", "Size of the WAL files in bytes.", host->member.log_bytes);
-    metric_gauge(out, "coracle_snapshot_bytes", "Bytes of the last snapshot.", host->member.snapshot_bytes);
+    metric_coarse_gauge(out, "coracle_snapshot_bytes", "Size of the last snapshot in bytes, rounded up to whole MiB.",
+                        host->member.snapshot_bytes);
     struct disk_headroom headroom = api_disk_headroom(api);
     if (headroom.needed_bytes > 0) {
         metric_gauge(out, "coracle_disk_free_bytes",
@@ -422,7 +430,7 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 
 static void write_process(struct buffer *out, const struct api_host *host)
 {
-    metric_gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.", host->resident_bytes);
+    metric_coarse_gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.", host->resident_bytes);
     metric_header(out, "process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.");
     buffer_append_format(out, "%s %.9g\n", "process_cpu_seconds_total", host->cpu_seconds);
     metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size in bytes.", host->virtual_bytes);

@@ -195,7 +195,7 @@ static void test_values(void **state)
     status->proposals_failed = 15;
     status->proposals_applied = 16;
     status->snapshot_index = 17;
-    fixture.host.resident_bytes = 18;
+    fixture.host.resident_bytes = 18 << 20;
     fixture.host.cpu_seconds = 19.25;
     fixture.host.open_files = 20;
     fixture.host.open_files_max = 21;
@@ -229,7 +229,7 @@ static void test_values(void **state)
         "etcd_server_proposals_failed_total 15",
         "coracle_commands_applied_total 16",
         "coracle_raft_snapshot_index 17",
-        "process_resident_memory_bytes 18",
+        "process_resident_memory_bytes 18874368",
         "process_cpu_seconds_total 19.25",
         "process_open_fds 20",
         "process_max_fds 21",
@@ -246,7 +246,7 @@ static void test_values(void **state)
         "etcd_network_client_grpc_received_bytes_total 25",
         "coracle_client_connections 26",
         "coracle_log_bytes 27",
-        "coracle_snapshot_bytes 28",
+        "coracle_snapshot_bytes 1048576",
         "coracle_snapshots_made_total 29",
         "coracle_snapshots_installed_total 30",
         "coracle_requests_total 31",

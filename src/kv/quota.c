@@ -5,6 +5,9 @@
 
 #include "kv/kv_internal.h"
 
+/* A memory limit never lowers the number of leases below what this size allows: 16,384. */
+#define LEASE_BASIS_BYTES_MIN (16ull * 1024 * 1024)
+
 /* ---- accounting ---- */
 
 static uint64_t quota_history_share(const struct kv *kv)
@@ -31,6 +34,13 @@ uint64_t quota_history_limit(const struct kv *kv)
     return MIN(limit, budget);
 }
 
+/* Returns the size of which leases may take their share. */
+static uint64_t quota_lease_basis(const struct kv *kv)
+{
+    uint64_t quota = kv->config.quota_bytes, memory_bytes = kv->memory_guard.measured.limit_bytes;
+    return memory_bytes == 0 ? quota : MIN(quota, MAX(memory_bytes, LEASE_BASIS_BYTES_MIN));
+}
+
 /* Hashes the 64-bit ID of a user or client host to 32 bits, because struct lease has no space for the full ID.
    kv->lease_shares counts leases by this hash. */
 static uint32_t quota_lease_owner(uint64_t owner)
@@ -50,9 +60,7 @@ enum error quota_admit(const struct kv *kv, const struct caller *caller, const s
 {
     uint64_t quota = kv->config.quota_bytes;
     if (quota == 0 || !command_may_grow(command)) return ERR_OK;
-    uint64_t memory_bytes = kv->memory_guard.measured.limit_bytes; /* 0 if memory isn't guarded */
-    uint64_t leases_max =
-        (memory_bytes > 0 ? MIN(quota, memory_bytes) : quota) / QUOTA_SHARE_OF_LEASES / QUOTA_LEASE_BYTES;
+    uint64_t leases_max = quota_lease_basis(kv) / QUOTA_SHARE_OF_LEASES / QUOTA_LEASE_BYTES;
     bool is_grant = command->kind == COMMAND_LEASE_GRANT;
     if (is_grant && !shares_allow(&kv->lease_shares, quota_lease_owner(caller_owner(caller)), 1, leases_max)) {
         return ERR_TOO_MANY_LEASES;

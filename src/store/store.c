@@ -19,13 +19,12 @@
 
 /* ---- records ---- */
 
-static struct store_record *record_alloc_charged(struct bytes key, struct bytes value,
-                                                 const struct store_record_numbers *numbers)
+/* Charges for a new record. The cost is the same with compression, because it counts against TXN_WORK_MAX. */
+static void charge_new_record(struct bytes key, size_t value_bytes)
 {
     CHECK(key.size >= 1);
     work_add_key_visits(1);
-    work_add_bytes(value.size);
-    return store_record_alloc(key, value, numbers);
+    work_add_bytes(value_bytes);
 }
 
 struct value_base *store_candidate_base(struct bytes key, const struct store_record *record)
@@ -76,6 +75,7 @@ struct store_record *store_record_new(struct store *store, struct bytes key, str
                                       const struct store_record_numbers *numbers,
                                       const struct store_record *const *similar, size_t similar_count)
 {
+    charge_new_record(key, value.size);
     struct store_record *record = NULL;
     if (store->compresses && value_may_compress(value)) {
         struct buffer block = {0};
@@ -85,7 +85,7 @@ struct store_record *store_record_new(struct store *store, struct bytes key, str
             record = store_record_alloc_compressed(key, (uint32_t)value.size, base, buffer_bytes(&block), numbers);
         buffer_free(&block);
     }
-    return store_adopt_record(store, record != NULL ? record : record_alloc_charged(key, value, numbers));
+    return store_adopt_record(store, record != NULL ? record : store_record_alloc(key, value, numbers));
 }
 
 /* Drops the store's reference. The record must already be unlinked from its version chain. */
@@ -127,7 +127,8 @@ static struct store_record *store_create_tombstone(struct leaf_deletion *deletio
     struct store *store = CONTAINER_OF(deletion->factory, struct store, factory);
     struct store_record_numbers numbers = {.mod_revision = deletion->revision,
                                            .sub_revision = deletion->sub_revision++};
-    struct store_record *tombstone = record_alloc_charged(store_record_key(record), bytes_of(NULL, 0), &numbers);
+    charge_new_record(store_record_key(record), 0);
+    struct store_record *tombstone = store_record_alloc(store_record_key(record), bytes_of(NULL, 0), &numbers);
     work_add(record->key_bytes / 2); /* the extra cost of copying the key into newly allocated memory */
     store_record_set_previous(tombstone, record);
     skip_index_add(&store->skip_index, tombstone);

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/work.h"
 
 #define REFS_MAX ((1u << 23) - 1)
 /* What precedes the block in a compressed record. */
@@ -86,14 +87,18 @@ int store_record_compare_values(const struct store_record *a, const struct store
 {
     struct buffer left_scratch = {0}, right_scratch = {0};
     struct bytes left, right;
-    size_t size = a->is_compressed || b->is_compressed ? COMPARE_PREFIX_BYTES : SIZE_MAX;
-    for (;; size *= COMPARE_PREFIX_GROWTH) {
+    /* The steps and their cost don't depend on whether the values are compressed. So all members agree on whether a
+       sort exceeds TXN_WORK_MAX. */
+    for (size_t size = COMPARE_PREFIX_BYTES;; size *= COMPARE_PREFIX_GROWTH) {
+        if (MAX(a->value_bytes, b->value_bytes) >= VALUE_COMPRESSED_MIN) {
+            work_add_key_visits(1);
+            work_add_bytes(MIN(size, MAX(a->value_bytes, b->value_bytes)));
+        }
         left = record_value_prefix(a, size, &left_scratch);
         right = record_value_prefix(b, size, &right_scratch);
         if (left.size < size || !bytes_equal(left, right)) break;
     }
 
-    /* Only this comparison counts as work, so that compression doesn't make a transaction exceed TXN_WORK_MAX. */
     int order = bytes_compare(left, right);
     buffer_free(&left_scratch);
     buffer_free(&right_scratch);

@@ -138,7 +138,10 @@ void snapshot_item_append_compressed(struct buffer *chunk, struct snapshot_writt
     uint8_t slot = value->base.size > 0 ? written_base_slot(bases, value->base) : 0;
     size_t base_bytes = slot == 0 ? value->base.size : 0;
     if (base_bytes > 0) {
-        slot = bases->last_slot = (uint8_t)(bases->last_slot % (SNAPSHOT_BASE_SLOTS - 1) + 1);
+        /* An item that was read from another chunk keeps its slot. With other slots, a hostile chunk could make each of
+           its items repeat a base. */
+        bases->last_slot = (uint8_t)(bases->last_slot % (SNAPSHOT_BASE_SLOTS - 1) + 1);
+        slot = item->base_slot > 0 ? item->base_slot : bases->last_slot;
         bases->sources[slot] = value->base.data;
     }
 

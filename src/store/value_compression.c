@@ -4,7 +4,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/work.h"
 
 /* A block is kept if it is at most 1/N of the value. With a base, the limit is strict, because a base that fits only
    roughly would be inherited by all later versions and neighbors, instead of being replaced by a better one. */
@@ -42,7 +41,6 @@ bool value_compress(struct bytes value, const struct value_base *base, struct bu
     /* LZ4 stops, and returns 0, as soon as the output is full. */
     int size = LZ4_compress_fast_continue(&stream, (const char *)value.data, (char *)block->data, (int)value.size,
                                           (int)size_max, 1);
-    work_add(value.size);
     block->size = (size_t)size;
     return size > 0;
 }

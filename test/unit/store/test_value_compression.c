@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "base/random.h"
+#include "base/work.h"
 #include "store/store_snapshot.h"
 #include "test/unit/store/store_invariants.h"
 
@@ -109,8 +110,11 @@ static void similar_values_are_kept_once(void **state)
 {
     (void)state;
     struct store *store = store_new(), *plain = uncompressed_store();
+    uint64_t begun = work_done();
     put_pods(store, 100, 3);
+    uint64_t middle = work_done();
     put_pods(plain, 100, 3);
+    assert_int_equal(middle - begun, work_done() - middle);
 
     assert_same_for_clients(store, plain);
     assert_int_equal(store_logical_bytes(store), store_logical_bytes(plain));
@@ -215,7 +219,13 @@ static void values_compare_as_their_bytes_do(void **state)
         for (size_t j = 0; j < ARRAY_COUNT(keys); j++) {
             struct bytes right = store_record_value(get(plain, keys[j]), NULL);
             int expected = sign(bytes_compare(store_record_value(get(plain, keys[i]), NULL), right));
-            assert_int_equal(sign(store_record_compare_values(get(store, keys[i]), get(store, keys[j]))), expected);
+            const struct store_record *a = get(store, keys[i]), *b = get(store, keys[j]);
+            const struct store_record *plain_a = get(plain, keys[i]), *plain_b = get(plain, keys[j]);
+            uint64_t begun = work_done();
+            assert_int_equal(sign(store_record_compare_values(a, b)), expected);
+            uint64_t middle = work_done();
+            assert_int_equal(sign(store_record_compare_values(plain_a, plain_b)), expected);
+            assert_int_equal(middle - begun, work_done() - middle);
             assert_int_equal(sign(store_record_compare_value(get(store, keys[i]), right)), expected);
         }
     }
@@ -325,6 +335,36 @@ static void a_hostile_block_is_an_error(void **state)
     store_free(store);
 }
 
+/* `restore` copies items from chunk to chunk. This input keeps all slots in use, and replaces only the last one. */
+static void copying_items_does_not_enlarge_a_chunk(void **state)
+{
+    (void)state;
+    static const uint8_t base[2 * SNAPSHOT_BASE_SLOTS + 1000];
+    struct buffer input = {0}, output = {0};
+    struct snapshot_written_bases input_bases = {0}, output_bases = {0};
+    for (unsigned round = 0; round < SNAPSHOT_BASE_SLOTS; round++) {
+        for (uint8_t slot = 1; slot < SNAPSHOT_BASE_SLOTS; slot++) {
+            struct bytes content = bytes_of(base + slot + (slot == SNAPSHOT_BASE_SLOTS - 1 ? round : 0), 1000);
+            struct snapshot_item item = {.key = TEXT("k"),
+                                         .version = 1,
+                                         .is_compressed = true,
+                                         .compressed = {.size = 1000, .base = content},
+                                         .base_slot = slot};
+            snapshot_item_append_compressed(&input, &input_bases, &item);
+        }
+    }
+    assert_true(input.size < SNAPSHOT_BASE_SLOTS * SNAPSHOT_BASE_SLOTS * 100);
+
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, buffer_bytes(&input));
+    for (struct snapshot_item item; snapshot_item_next(&reader, &item);)
+        snapshot_item_append_compressed(&output, &output_bases, &item);
+    assert_true(snapshot_item_reader_close(&reader));
+    assert_true(bytes_equal(buffer_bytes(&output), buffer_bytes(&input)));
+    buffer_free(&input);
+    buffer_free(&output);
+}
+
 static void the_writer_stays_within_the_readers_limit(void **state)
 {
     (void)state;
@@ -350,6 +390,7 @@ int main(void)
         cmocka_unit_test(restarts_do_not_multiply_bases),
         cmocka_unit_test(a_chunk_may_have_more_bases_than_slots),
         cmocka_unit_test(a_hostile_block_is_an_error),
+        cmocka_unit_test(copying_items_does_not_enlarge_a_chunk),
         cmocka_unit_test(the_writer_stays_within_the_readers_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

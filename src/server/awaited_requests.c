@@ -197,7 +197,8 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     CHECK(request->wait != API_DONE && request->wait != API_STREAM);
     uint64_t number = pending->number = allocate_request_number(requests, pending);
     pending->key = request->key;
-    pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
+    pending->needs_store =
+        request->wait != API_HASH_PASSWORD && request->wait != API_CHECK_PASSWORD && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.origin = pending->flow->origin;
@@ -232,7 +233,7 @@ static void deliver_pending_result(struct awaited_requests *requests, struct pen
        is a timeout, because the call's command may have been applied. */
     const struct kv_result timeout = {.request = result->request, .error = ERR_TIMEOUT};
     const struct api *api = requests->api;
-    if (result->error == ERR_OK && !pending->is_password && api->kv != NULL && !api_has_store(api)) result = &timeout;
+    if (result->error == ERR_OK && pending->needs_store && api->kv != NULL && !api_has_store(api)) result = &timeout;
     awaited_requests_cancel(requests, pending);
     pending->on_result(pending, result);
     scheduler_charge(&requests->scheduler, flow, begun);

@@ -31,7 +31,7 @@ struct pending {
     uint64_t number;
     struct bytes key; /* the first key to read, for prefetching; from awaited_request.key */
     struct flow *flow;
-    bool is_password; /* the result doesn't depend on the store */
+    bool needs_store; /* the call may read the store once it has the result */
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
 };

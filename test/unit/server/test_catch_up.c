@@ -120,7 +120,7 @@ static enum error accept_request(void *user, uint64_t number, const struct await
     return ERR_OK;
 }
 
-/* A call would read the store after a successful read barrier. Checking a password needs only the users. */
+/* A call would read the store after a successful read barrier. Password checks and lease renewals don't read it. */
 static void a_read_in_flight_fails(void **state)
 {
     (void)state;
@@ -139,6 +139,9 @@ static void a_read_in_flight_fails(void **state)
     awaited_requests_complete(&requests, &(struct kv_result){.request = pending.number});
     assert_int_equal(last_error, ERR_TIMEOUT);
     awaited_requests_submit(&requests, &pending, &(struct awaited_request){.wait = API_CHECK_PASSWORD});
+    awaited_requests_complete(&requests, &(struct kv_result){.request = pending.number});
+    assert_int_equal(last_error, ERR_OK);
+    awaited_requests_submit(&requests, &pending, &(struct awaited_request){.wait = API_LEASE_RENEW});
     awaited_requests_complete(&requests, &(struct kv_result){.request = pending.number});
     assert_int_equal(last_error, ERR_OK);
     awaited_requests_free(&requests);

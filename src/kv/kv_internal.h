@@ -135,8 +135,15 @@ struct log_clock {
     time_ns quiet_since;
 };
 
+/* Describes some puts that the leader has appended. */
+struct appended_puts {
+    uint64_t copied_bytes;    /* an upper bound on the values that they keep, and therefore copy */
+    uint64_t value_bytes_max; /* the largest value that they carry */
+};
+
 struct memory_guard {
     struct replog_memory state;
+    uint64_t pressure;   /* in thousandths of the limit, without the machine's */
     uint64_t used_bytes; /* see struct kv_status */
 
     struct memory_measurement measured;
@@ -144,10 +151,19 @@ struct memory_guard {
     time_ns measure_at;
     uint64_t compacted_resident_bytes; /* the lowest resident memory since it last caused a compaction */
 
+    /* The store and the process, when the store was at its largest since the process became short of memory */
+    uint64_t high_store_bytes, high_process_bytes;
+    uint64_t reusable_bytes; /* what the store has freed since then, and the process hasn't returned */
+
+    /* Leader only. Together, these cover the unapplied puts: `older` up to older_index, and `newer` after it. */
+    struct appended_puts older, newer;
+    raft_index older_index;
+
     /* Returning memory to the system */
     uint64_t peak_store_bytes; /* since the last release */
     time_ns release_at;
-    bool releases_again; /* once all compacted versions are freed */
+    uint32_t futile_release_count; /* consecutive releases that returned next to nothing */
+    bool releases_again;           /* once all compacted versions are freed */
 };
 
 enum view_state { VIEW_UNUSED, VIEW_PINNED, VIEW_EXPIRED };

@@ -13,6 +13,8 @@
 #define PRESSURE_TIGHT 700u
 #define PRESSURE_RESUME 720u
 #define PRESSURE_FULL 750u
+#define PRESSURE_REUSE_RESUME 770u
+#define PRESSURE_REUSE_MAX 780u
 #define PRESSURE_CRITICAL 790u
 #define PRESSURE_WAIT 800u
 #define PRESSURE_STOP 850u
@@ -32,8 +34,10 @@
 #define RELEASE_SHARE 8u
 #define RELEASE_BYTES_MIN (8 * MIB)
 #define RELEASE_BYTES_MAX (256 * MIB)
-/* While the process is short of memory, it is also returned at this interval. */
+/* While the process is short of memory, it is also returned at this interval. A call is slow on a large heap, so the
+   interval doubles whenever it returns next to nothing. */
 #define RELEASE_INTERVAL (10 * TIME_NS_PER_S)
+#define RELEASE_DOUBLINGS_MAX 6u
 
 /* ---- measuring ---- */
 
@@ -52,14 +56,6 @@ static uint64_t guard_store_bytes(const struct kv *kv)
     return store_memory_bytes(kv->store) + (kv->load_store != NULL ? store_memory_bytes(kv->load_store) : 0);
 }
 
-static void guard_measure(struct kv *kv, uint64_t store_bytes)
-{
-    struct memory_guard *guard = &kv->memory_guard;
-    guard->measured = kv->config.memory.measure(kv->config.memory.user);
-    guard->measured_store_bytes = store_bytes;
-    guard->measure_at = kv->time->now + MEASURE_INTERVAL;
-}
-
 /* Returns the pressure of the process, if `discount_bytes` of its memory were free. */
 static uint64_t process_pressure(const struct memory_guard *guard, uint64_t store_bytes, uint64_t discount_bytes)
 {
@@ -73,6 +69,37 @@ static uint64_t machine_pressure(const struct memory_measurement *measured, uint
     if (measured->resident_bytes == 0 || measured->available_bytes == 0) return 0;
     uint64_t bytes = excess_over(measured->resident_bytes, discount_bytes);
     return excess_over(per_mille(bytes, measured->resident_bytes + measured->available_bytes), MARGIN_PROCESS);
+}
+
+static bool process_is_short(const struct memory_guard *guard, uint64_t store_bytes)
+{
+    return MAX(process_pressure(guard, store_bytes, 0), machine_pressure(&guard->measured, 0)) >= PRESSURE_TIGHT;
+}
+
+static void guard_measure(struct kv *kv, uint64_t store_bytes)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    guard->measured = kv->config.memory.measure(kv->config.memory.user);
+    guard->measured_store_bytes = store_bytes;
+    guard->measure_at = kv->time->now + MEASURE_INTERVAL;
+
+    uint64_t process_bytes = MAX(guard->measured.resident_bytes, store_bytes);
+    if (store_bytes >= guard->high_store_bytes || !process_is_short(guard, store_bytes)) {
+        guard->high_store_bytes = store_bytes;
+        guard->high_process_bytes = process_bytes;
+    }
+    /* If the process has shrunk, it has returned freed memory. If it has grown, that memory was of no use. */
+    uint64_t change_bytes =
+        MAX(process_bytes, guard->high_process_bytes) - MIN(process_bytes, guard->high_process_bytes);
+    guard->reusable_bytes = excess_over(guard->high_store_bytes - store_bytes, change_bytes);
+}
+
+/* Chooses between a pressure with and without reusable_bytes. Large values may not fit into the freed memory. The
+   process then grows, and from PRESSURE_REUSE_MAX on, all of its memory counts. */
+static uint64_t pressure_after_reuse(const struct memory_guard *guard, uint64_t resident, uint64_t discounted)
+{
+    uint64_t threshold = guard->state.level >= MEMORY_FULL ? PRESSURE_REUSE_RESUME : PRESSURE_REUSE_MAX;
+    return resident >= threshold ? resident : discounted;
 }
 
 static uint64_t data_pressure(const struct kv *kv, uint64_t data_bytes)
@@ -102,11 +129,15 @@ static void guard_release(struct kv *kv, uint64_t store_bytes)
 {
     struct memory_guard *guard = &kv->memory_guard;
     guard->peak_store_bytes = store_bytes;
-    guard->release_at = kv->time->now + RELEASE_INTERVAL;
     guard->releases_again = kv->compaction_pending; /* the last versions to be freed may be spread over all pages */
     if (kv->config.memory.release == NULL) return;
+
+    uint64_t before_bytes = guard->measured.resident_bytes;
     kv->config.memory.release(kv->config.memory.user);
     guard_measure(kv, store_bytes);
+    bool is_futile = excess_over(before_bytes, guard->measured.resident_bytes) <= before_bytes / MEASURE_SHARE;
+    guard->futile_release_count = is_futile ? MIN(guard->futile_release_count + 1, RELEASE_DOUBLINGS_MAX) : 0;
+    guard->release_at = kv->time->now + (RELEASE_INTERVAL << guard->futile_release_count);
 }
 
 static bool guard_release_is_due(const struct kv *kv, uint64_t store_bytes)
@@ -119,8 +150,7 @@ static bool guard_release_is_due(const struct kv *kv, uint64_t store_bytes)
     if (kv->compaction_pending) return false;
     if (guard->releases_again) return true;
 
-    uint64_t pressure = MAX(process_pressure(guard, store_bytes, 0), machine_pressure(&guard->measured, 0));
-    if (pressure < PRESSURE_TIGHT) return false;
+    if (!process_is_short(guard, store_bytes)) return false;
     return freed_bytes > guard->measured.limit_bytes / MEASURE_SHARE || kv->time->now >= guard->release_at;
 }
 
@@ -147,10 +177,10 @@ static void guard_request_compaction(struct kv *kv, uint64_t pressure)
 static uint64_t guard_resident_pressure(struct memory_guard *guard, uint64_t store_bytes, uint64_t freeing_bytes)
 {
     const struct memory_measurement *measured = &guard->measured;
-    uint64_t own = process_pressure(guard, store_bytes, freeing_bytes);
-    if (own >= PRESSURE_RESUME && guard->state.level >= MEMORY_FULL) return own;
+    uint64_t pressure =
+        MAX(process_pressure(guard, store_bytes, freeing_bytes), machine_pressure(measured, freeing_bytes));
+    if (pressure >= PRESSURE_RESUME && guard->state.level >= MEMORY_FULL) return pressure;
 
-    uint64_t pressure = MAX(own, machine_pressure(measured, freeing_bytes));
     guard->compacted_resident_bytes = MIN(guard->compacted_resident_bytes, measured->resident_bytes);
     bool has_grown = measured->resident_bytes > guard->compacted_resident_bytes + store_bytes / HISTORY_SHARE_KEPT;
     if (pressure < PRESSURE_TIGHT || !has_grown) return 0;
@@ -167,11 +197,12 @@ static enum memory_level level_of_pressure(uint64_t pressure, enum memory_level 
     return pressure >= PRESSURE_TIGHT ? MEMORY_TIGHT : MEMORY_OK;
 }
 
-static void guard_set_pressure(struct kv *kv, uint64_t pressure)
+static void guard_set_pressure(struct kv *kv, uint64_t pressure, uint64_t machine)
 {
     struct memory_guard *guard = &kv->memory_guard;
     bool was_full = guard->state.level >= MEMORY_FULL;
-    guard->state.level = level_of_pressure(pressure, guard->state.level);
+    guard->state.level = level_of_pressure(MAX(pressure, MIN(machine, PRESSURE_FULL)), guard->state.level);
+    guard->pressure = pressure;
     guard->used_bytes = guard->measured.limit_bytes * pressure / 1000 / MIB * MIB;
     if (was_full == (guard->state.level >= MEMORY_FULL)) return;
 
@@ -179,8 +210,10 @@ static void guard_set_pressure(struct kv *kv, uint64_t pressure)
         logger_info(kv->logger, "this member has free memory again", "used_bytes=%" PRIu64, guard->used_bytes);
     } else {
         logger_warn(kv->logger, "this member's memory is full",
-                    "used_bytes=%" PRIu64 " limit_bytes=%" PRIu64 " remedy=\"delete keys, or give it more memory\"",
-                    guard->used_bytes, guard->measured.limit_bytes);
+                    "used_bytes=%" PRIu64 " limit_bytes=%" PRIu64 " remedy=\"%s\"", guard->used_bytes,
+                    guard->measured.limit_bytes,
+                    pressure >= PRESSURE_FULL ? "delete keys, or give it more memory"
+                                              : "other processes use the machine's memory; stop some, or delete keys");
     }
 }
 
@@ -189,7 +222,7 @@ static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_byte
     const struct memory_guard *guard = &kv->memory_guard;
     uint64_t pressure = process_pressure(guard, store_bytes, 0);
     if (pressure < PRESSURE_WAIT) return MEMORY_APPLY;
-    /* Wait only for what completes without applying an entry. */
+    /* Wait only for what completes without applying an entry. The replicated log aborts a snapshot that is too slow. */
     if ((kv->compaction_pending || kv->writes_snapshot) && kv->load_store == NULL && guard_unfreed_bytes(kv) > 0)
         return MEMORY_WAIT;
     if (pressure < PRESSURE_STOP) return MEMORY_APPLY;
@@ -213,7 +246,11 @@ static void guard_evaluate(struct kv *kv, uint64_t store_bytes)
     uint64_t freeing_share = per_mille(guard_unfreed_bytes(kv), store_logical_bytes(kv->store));
     uint64_t freeing_bytes = guard_expects_freeing(kv) ? store_memory_bytes(kv->store) * freeing_share / 1000 : 0;
     uint64_t data = data_pressure(kv, store_bytes - freeing_bytes);
-    guard_set_pressure(kv, MAX(data, process_pressure(guard, store_bytes, 0)));
+    uint64_t process = pressure_after_reuse(guard, process_pressure(guard, store_bytes, 0),
+                                            process_pressure(guard, store_bytes, guard->reusable_bytes));
+    uint64_t machine = pressure_after_reuse(guard, machine_pressure(&guard->measured, 0),
+                                            machine_pressure(&guard->measured, guard->reusable_bytes));
+    guard_set_pressure(kv, MAX(data, process), machine);
 
     uint64_t resident = guard_resident_pressure(guard, store_bytes, freeing_bytes);
     if (MAX(data, resident) >= PRESSURE_TIGHT) guard_request_compaction(kv, MAX(data, resident));
@@ -266,11 +303,85 @@ static bool command_passes_when_full(const struct kv *kv, const struct command *
     return command->kind == COMMAND_TXN && txn_has_only_small_updates(kv->store, &command->txn);
 }
 
-enum error memory_guard_admit(const struct kv *kv, const struct command *command)
+/* Adds a put to `puts`. If it keeps a value, an unapplied put may first replace that by one of `unapplied_bytes`. */
+static void puts_add(struct appended_puts *puts, const struct store *store, const struct put_request *put,
+                     uint64_t unapplied_bytes)
 {
+    puts->value_bytes_max = MAX(puts->value_bytes_max, put->value.size);
+    if (!put->keep_value) return;
+    const struct store_record *current;
+    uint64_t current_bytes = store_get(store, put->key, 0, &current) == ERR_OK ? current->value_bytes : 0;
+    puts->copied_bytes += STORE_RECORD_COST_BYTES + MAX(current_bytes, unapplied_bytes);
+}
+
+static void puts_add_txn(struct appended_puts *puts, const struct store *store, const struct txn *txn,
+                         uint64_t unapplied_bytes)
+{
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == TXN_PUT) puts_add(puts, store, &op->put, unapplied_bytes);
+        if (op->kind == TXN_NESTED) puts_add_txn(puts, store, &op->nested, unapplied_bytes);
+    }
+}
+
+static struct appended_puts puts_of_command(const struct store *store, const struct command *command,
+                                            uint64_t unapplied_bytes)
+{
+    struct appended_puts puts = {0};
+    if (command->kind == COMMAND_PUT) puts_add(&puts, store, &command->put, unapplied_bytes);
+    if (command->kind == COMMAND_TXN) puts_add_txn(&puts, store, &command->txn, unapplied_bytes);
+    return puts;
+}
+
+static void guard_forget_applied_puts(struct memory_guard *guard, raft_index applied, raft_index last_index)
+{
+    if (applied < MIN(guard->older_index, last_index)) return;
+    guard->older = applied < last_index ? guard->newer : (struct appended_puts){0};
+    guard->newer = (struct appended_puts){0};
+    guard->older_index = last_index;
+}
+
+/* Returns true if memory isn't full after `copied_bytes` more are allocated. */
+static bool guard_copies_fit(const struct kv *kv, uint64_t copied_bytes)
+{
+    const struct memory_guard *guard = &kv->memory_guard;
+    uint64_t added_bytes = copied_bytes + excess_over(guard_store_bytes(kv), guard->measured_store_bytes);
+    if (guard->measured.available_bytes > 0 && added_bytes > guard->measured.available_bytes / 2) return false;
+    uint64_t added = per_mille(added_bytes, guard->measured.limit_bytes);
+    return guard->pressure + added < PRESSURE_FULL &&
+           process_pressure(guard, guard->measured_store_bytes, 0) + added < PRESSURE_REUSE_MAX;
+}
+
+/* The limit on unapplied entries bounds what ordinary puts add before the level rises. It doesn't bound the puts that
+   keep a value, because their entries are small. So these reserve their memory here. */
+static enum error guard_reserve_copies(struct kv *kv, const struct command *command)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    struct raft_status status = replog_consensus(kv->replog);
+    guard_forget_applied_puts(guard, kv->time->applied, status.last_index);
+    struct appended_puts puts =
+        puts_of_command(kv->store, command, MAX(guard->older.value_bytes_max, guard->newer.value_bytes_max));
+
+    if (puts.copied_bytes > 0) {
+        /* Nothing is reserved for the entries of earlier leaders, so they must be applied first. */
+        if (kv->time->applied_term != status.term) return ERR_NO_LEADER;
+        if (!guard_copies_fit(kv, guard->older.copied_bytes + guard->newer.copied_bytes + puts.copied_bytes))
+            return guard_copies_fit(kv, puts_of_command(kv->store, command, 0).copied_bytes) ? ERR_OVERLOADED
+                                                                                             : ERR_NO_MEMORY;
+    }
+    guard->newer.copied_bytes += puts.copied_bytes;
+    guard->newer.value_bytes_max = MAX(guard->newer.value_bytes_max, puts.value_bytes_max);
+    return ERR_OK;
+}
+
+enum error memory_guard_admit(struct kv *kv, const struct command *command)
+{
+    if (!command_may_grow(command)) return ERR_OK;
     enum memory_level level = replog_cluster_memory(kv->replog).level;
-    if (level < MEMORY_FULL || !command_may_grow(command)) return ERR_OK;
-    if (level == MEMORY_FULL && command_passes_when_full(kv, command)) return ERR_OK;
-    PROBE(MEMORY_REJECTED);
-    return ERR_NO_MEMORY;
+    if (level > MEMORY_FULL || (level == MEMORY_FULL && !command_passes_when_full(kv, command))) {
+        PROBE(MEMORY_REJECTED);
+        return ERR_NO_MEMORY;
+    }
+    bool is_guarded = kv->memory_guard.measured.limit_bytes > 0;
+    return is_guarded ? guard_reserve_copies(kv, command) : ERR_OK;
 }

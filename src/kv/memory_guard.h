@@ -11,7 +11,8 @@
  *     the data, deleted   the same plus a tombstone for each key, minus 10 %. A delete needs memory until it is
  *                         compacted, and must always fit. This matters only if values are small.
  *     the process         its resident memory, minus 11 %. This covers fragmentation, clients' buffers, and the
- *                         versions that a snapshot, a view or a watcher retains.
+ *                         versions that a snapshot, a view or a watcher retains. Below 78 %, memory that the store has
+ *                         freed doesn't count, because new data can reuse it, unless its values are too large.
  *
  *     pressure  level            effect
  *     70 %      MEMORY_TIGHT     The member asks for a compaction that brings it down to 67.5 %.
@@ -19,17 +20,21 @@
  *                                rejected, until the pressure is below 72 %. Views of compacted revisions expire.
  *     79 %      MEMORY_CRITICAL  All puts are rejected.
  *     80 %                       The member applies no entries while it waits for compacted versions to be freed.
+ *                                If a snapshot retains them for too long, it is aborted (snapshot_check_memory).
  *     85 %                       The member stops. At this point, the process uses 96 % of the limit.
  *
  * The last two rows look only at the process. Commands without a put or a lease grant always pass, and so do lease
  * renewals. Small updates pass at MEMORY_FULL because Kubernetes updates an object in order to delete it. So do the
  * commands of root, while authentication is enabled.
  *
+ * A put that keeps its value has a small entry, but copies the value. At every level, and also for root, the leader
+ * appends it only if that copy and all unapplied ones leave its own pressure below 75 %.
+ *
  * The leader acts on its own level, and on that of the voters that it needs for a quorum (replog_cluster_memory). A
  * learner or a minority therefore can't block writes. It stops once the data doesn't fit.
  *
- * Other processes may use the same machine. If they leave little memory available, the member asks for a compaction,
- * but it neither rejects writes nor stops.
+ * Other processes may use the same machine. So the level also follows the process's share of the memory that they
+ * leave, but only up to MEMORY_FULL. They never make the member wait or stop.
  */
 #ifndef CORACLE_KV_MEMORY_GUARD_H
 #define CORACLE_KV_MEMORY_GUARD_H
@@ -42,7 +47,9 @@
    freed memory to the system. */
 struct replog_memory memory_guard_check(void *machine);
 
-/* Leader only. Checks a command before it is appended. Error: ERR_NO_MEMORY. */
-enum error memory_guard_admit(const struct kv *kv, const struct command *command);
+/* Leader only. Checks a command before it is appended. Errors: ERR_NO_MEMORY. For a command that keeps a value, also
+   ERR_OVERLOADED if it may fit once earlier entries are applied, and ERR_NO_LEADER until the leader has applied an
+   entry of its own term. */
+enum error memory_guard_admit(struct kv *kv, const struct command *command);
 
 #endif

@@ -477,6 +477,7 @@ bool member_flush(struct member *member)
     member->executing = member->effects;
     member->effects = swap;
     member_execute_effects(member);
+    if (member->executing.snapshot_abort) snapshot_store_abort_create(member->snapshots);
     replog_effects_clear(&member->executing);
     return true;
 }

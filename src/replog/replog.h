@@ -336,6 +336,9 @@ struct replog_event {
 struct replog_effects {
     struct raft_effects raft; /* messages, write, save, log_reads, snapshot_peers: see raft.h */
     bool snapshot_due;        /* advisory: the host should create a snapshot now (replog_snapshot_*) */
+    /* The host must abort the snapshot that it is creating, because it retains memory for which entries wait: call
+       replog_snapshot_end now, and report REPLOG_SNAPSHOT_FAILED later. The snapshot is then due again. */
+    bool snapshot_abort;
     /* The PEER_SNAPSHOT just passed to replog_step is from the current leader, so the caller must store its chunk. */
     bool snapshot_chunk;
 };

@@ -191,7 +191,10 @@ struct replog {
     /* Snapshots. */
     uint64_t log_bytes_since_snapshot;
     uint64_t log_bytes_at_begin;
-    raft_index snapshot_index; /* of the last snapshot that is durable and verified */
+    time_ns snapshot_abort_at;     /* while entries wait for memory during a snapshot; otherwise 0 */
+    uint32_t snapshot_abort_count; /* snapshots aborted for that reason since one was saved */
+    bool snapshot_aborted;         /* the latest snapshot is one of them */
+    raft_index snapshot_index;     /* of the last snapshot that is durable and verified */
     int64_t snapshot_position;
     int64_t pending_snapshot_position;
     struct snapshot_waiter *snapshot_waiters;
@@ -295,6 +298,8 @@ time_ns proposals_deadline(const struct replog *replog);
 void proposals_free(struct replog *replog);
 
 /* ---- replog_snapshot.c ---- */
+/* Sets effects->snapshot_abort if a snapshot has kept entries waiting for memory for too long. */
+void snapshot_check_memory(struct replog *replog, struct replog_effects *effects);
 /* Sets effects->snapshot_due if a snapshot is due. Called at the end of a loop iteration. */
 void snapshot_check_due(struct replog *replog, struct replog_effects *effects);
 /* Responds to the request once a durable snapshot covers the current applied index. */

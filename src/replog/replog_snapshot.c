@@ -20,6 +20,30 @@ void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
     effects->snapshot_due = replog->current.applied <= raft_status(replog->raft).durable_index;
 }
 
+/* The wait for a snapshot stops growing after this many aborts, at 4^8 election timeouts. */
+#define ABORT_COUNT_MAX 8u
+
+/* A snapshot retains compacted state. If entries have waited for that memory for an election timeout, the snapshot is
+   aborted, so that a slow or hung disk doesn't block them. Each abort quadruples the wait for the next attempt, so that
+   a snapshot completes under any load. */
+void snapshot_check_memory(struct replog *replog, struct replog_effects *effects)
+{
+    if (!replog->snapshot_active || replog->snapshot_aborted || replog->current.memory.action != MEMORY_WAIT) {
+        replog->snapshot_abort_at = 0;
+        return;
+    }
+    time_ns wait = replog->config.raft.election_timeout << (2 * replog->snapshot_abort_count);
+    if (replog->snapshot_abort_at == 0) replog->snapshot_abort_at = replog->current.now + wait;
+    if (replog->current.now < replog->snapshot_abort_at) return;
+
+    logger_warn(replog->logger, "aborting the snapshot because memory is short",
+                "waited_ms=%lld remedy=\"give this node more memory, or a faster disk\"",
+                (long long)(wait / TIME_NS_PER_MS));
+    if (replog->snapshot_abort_count < ABORT_COUNT_MAX) replog->snapshot_abort_count++;
+    replog->snapshot_aborted = true;
+    effects->snapshot_abort = true;
+}
+
 static void snapshot_waiter_respond(struct replog *replog, uint64_t request)
 {
     struct replog_response response = {
@@ -75,6 +99,7 @@ enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, st
     if (!durable || replog->snapshot_active || replog->loading || replog->installing) return ERR_NOT_READY;
     if (current->applied <= replog->snapshot_index || current->diverged || status.recovering) return ERR_NOT_READY;
     replog->snapshot_active = true;
+    replog->snapshot_aborted = false;
     replog->log_bytes_at_begin = replog->log_bytes_since_snapshot;
     replog->snapshot_sessions_written = false;
     buffer_clear(&replog->snapshot_sessions);

@@ -5,6 +5,7 @@ void replog_effects_clear(struct replog_effects *effects)
 {
     raft_effects_clear(&effects->raft);
     effects->snapshot_due = false;
+    effects->snapshot_abort = false;
     effects->snapshot_chunk = false;
 }
 

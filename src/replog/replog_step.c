@@ -155,6 +155,7 @@ static void replog_flush(struct replog *replog, struct replog_effects *effects)
     proposals_retry_waiting(replog, effects);
     replog_call_hook(replog, replog->functions->hooks.before_flush, effects);
     replog_check_memory(replog);
+    snapshot_check_memory(replog, effects);
     snapshot_check_due(replog, effects);
     reads_flush(replog, effects);
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_FLUSH}, effects);
@@ -174,6 +175,7 @@ static void replog_on_snapshot_saved(struct replog *replog, raft_index index)
     replog->snapshot_index = index;
     replog->snapshot_position = replog->pending_snapshot_position;
     replog->witness_waits = false;
+    replog->snapshot_abort_count = 0;
     snapshot_waiters_notify(replog);
     replog->log_bytes_since_snapshot -= replog->log_bytes_at_begin;
     replog->log_bytes_at_begin = 0;
@@ -301,10 +303,11 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
         replog_on_snapshot_saved(replog, event->snapshot_index);
         break;
     case REPLOG_SNAPSHOT_FAILED:
+        replog->log_bytes_at_begin = 0;
+        if (replog->snapshot_aborted) break; /* the disk is fine, so try again at once */
         /* Back off: reduce the count of log bytes since the last snapshot by a quarter, so that the log has to grow
            before the next attempt. */
         replog->log_bytes_since_snapshot -= replog->log_bytes_since_snapshot / 4;
-        replog->log_bytes_at_begin = 0;
         snapshot_waiters_fail(replog, ERR_NOT_READY);
         break;
     case REPLOG_NEW_INCARNATION:

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -246,7 +247,8 @@ static void test_resident_memory_counts(void **state)
     assert_int_equal(harness->members[1].kv_status.early_compactions, 1);
     assert_true(hosts[1].release_count > 0);
 
-    hosts[1].measurement.resident_bytes = SMALL / 100 * 87;
+    /* At this size, it doesn't help that the compacted history can be reused. */
+    hosts[1].measurement.resident_bytes = SMALL / 100 * 89;
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(put(harness, 1, 1, 1), ERR_NO_MEMORY);
     hosts[1].measurement.resident_bytes = SMALL / 2;
@@ -255,7 +257,88 @@ static void test_resident_memory_counts(void **state)
     requests_end(harness);
 }
 
-static void test_other_processes_cost_only_history(void **state)
+static void test_freed_memory_is_reused(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 66), 66);
+    hosts[1].measurement.resident_bytes = SMALL / 100 * 87;
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(put(harness, 1, 66, 1), ERR_NO_MEMORY);
+
+    /* The deleted values were scattered, so no page is returned. */
+    assert_int_equal(delete_below(harness, 33), ERR_OK);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 10), 10);
+
+    /* Values that don't fit into the holes make the process grow, until they are rejected. */
+    unsigned key = 100;
+    for (; put(harness, 1, key, VALUE_BYTES) == ERR_OK; key++) hosts[1].measurement.resident_bytes += VALUE_BYTES;
+    assert_in_range(key, 101, 104);
+    assert_int_equal(action_of(harness, 1), MEMORY_APPLY);
+    requests_end(harness);
+}
+
+static void test_futile_releases_become_rare(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
+    hosts[1].measurement.resident_bytes = SMALL / 100 * 82;
+    harness_run(harness, 200 * TIME_NS_PER_S);
+    assert_in_range(hosts[1].release_count, 2, 4);
+    requests_end(harness);
+}
+
+/* Returns a transaction that puts the first `count` keys, and keeps their values. */
+static struct entry *keep_values(unsigned count)
+{
+    char keys[50][8];
+    struct txn_op ops[50];
+    for (unsigned i = 0; i < count; i++) {
+        memcpy(keys[i], key_of(i).data, sizeof keys[i]);
+        ops[i] = (struct txn_op){.kind = TXN_PUT, .put = {.key = bytes_of_string(keys[i]), .keep_value = true}};
+    }
+    struct txn_op nested = {.kind = TXN_NESTED, .nested = {.success = ops, .success_count = count}};
+    return command_txn(&(struct txn){.success = &nested, .success_count = 1});
+}
+
+/* Submits 200 puts at once that keep the first key's value. Returns how many succeed. */
+static unsigned pipeline_kept_values(struct harness *harness)
+{
+    uint64_t numbers[200];
+    struct command command = {COMMAND_PUT, .put = {.key = key_of(0), .keep_value = true}};
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++)
+        numbers[i] = harness_command(harness, 1, command_encode(&command));
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+
+    unsigned count = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+        assert_true(requests_done(harness, numbers[i]));
+        enum error error = harness_request(harness, numbers[i])->error;
+        if (error != ERR_OK) assert_int_equal(error, ERR_OVERLOADED);
+        count += error == ERR_OK;
+    }
+    return count;
+}
+
+static void test_kept_values_are_reserved(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){SMALL, SMALL, SMALL});
+    /* The first value isn't applied yet when the puts that keep it are appended. */
+    harness_command(harness, 1, command_put(key_of(0), value_of(VALUE_BYTES), 0));
+    assert_in_range(pipeline_kept_values(harness), 65, 74);
+    assert_in_range(pipeline_kept_values(harness), 1, 10);
+
+    /* A single transaction can be too much. A smaller one passes. */
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
+    assert_int_equal(run(harness, 2, keep_values(50)), ERR_NO_MEMORY);
+    assert_int_equal(run(harness, 2, keep_values(2)), ERR_OK);
+    for (member_id id = 1; id <= 3; id++) assert_int_equal(action_of(harness, id), MEMORY_APPLY);
+    requests_end(harness);
+}
+
+static void test_other_processes_never_stop_a_member(void **state)
 {
     (void)state;
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){LARGE});
@@ -264,6 +347,11 @@ static void test_other_processes_cost_only_history(void **state)
     hosts[1].measurement.available_bytes = 1;
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_true(store_compacted_revision(store_of(harness, 1)) > 0);
+    assert_int_equal(put(harness, 1, 1, VALUE_BYTES), ERR_NO_MEMORY);
+    assert_int_equal(put(harness, 1, 0, VALUE_BYTES), ERR_OK);
+
+    hosts[1].measurement.available_bytes = SMALL / 2;
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(put(harness, 1, 1, VALUE_BYTES), ERR_OK);
     requests_end(harness);
 }
@@ -284,6 +372,35 @@ static void test_a_snapshot_retains_memory(void **state)
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(harness->members[3].revision, harness->members[1].revision);
     assert_in_range(percent_used(harness, 3), 50, 72);
+    requests_end(harness);
+}
+
+static void test_a_slow_snapshot_is_aborted(void **state)
+{
+    (void)state;
+    struct harness_options options = {.count = 3, .snapshot_log_bytes_min = SMALL / 2};
+    struct harness *harness = start(options, (uint64_t[]){SMALL, SMALL, SMALL});
+    const struct harness_member *slow = &harness->members[3];
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+
+    /* Its disk hangs. It catches up all the same, and the snapshot is due again. */
+    assert_int_equal(harness_snapshot_begin(harness, 3), ERR_OK);
+    for (unsigned i = 0; i < 60; i++) assert_int_equal(put(harness, 1, i % 50, VALUE_BYTES), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_WAIT);
+    harness_run(harness, 3 * HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(slow->revision, harness->members[1].revision);
+    assert_false(slow->making.active);
+    assert_true(slow->due);
+
+    /* The next attempt gets more time. */
+    assert_int_equal(harness_snapshot_begin(harness, 3), ERR_OK);
+    for (unsigned i = 0; i < 60; i++) assert_int_equal(put(harness, 1, i % 50, VALUE_BYTES), ERR_OK);
+    harness_run(harness, 3 * HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(action_of(harness, 3), MEMORY_WAIT);
+    while (!harness_snapshot_step(harness, 3)) continue;
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(slow->revision, harness->members[1].revision);
     requests_end(harness);
 }
 
@@ -315,8 +432,12 @@ int main(void)
         cmocka_unit_test(test_a_member_that_the_quorum_needs),
         cmocka_unit_test(test_a_small_leader_hands_over),
         cmocka_unit_test(test_resident_memory_counts),
-        cmocka_unit_test(test_other_processes_cost_only_history),
+        cmocka_unit_test(test_freed_memory_is_reused),
+        cmocka_unit_test(test_futile_releases_become_rare),
+        cmocka_unit_test(test_kept_values_are_reserved),
+        cmocka_unit_test(test_other_processes_never_stop_a_member),
         cmocka_unit_test(test_a_snapshot_retains_memory),
+        cmocka_unit_test(test_a_slow_snapshot_is_aborted),
         cmocka_unit_test(test_a_stalled_view_expires),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -475,7 +475,7 @@ static enum error hanging_free_space(struct disk *disk, const char *path, uint64
 {
     (void)disk;
     CHECK(!pthread_equal(pthread_self(), test.core));
-    *out = strlen(path);
+    *out = (strlen(path) << 20) + 4096; /* the queue rounds this down to whole MiB */
     if (strcmp(path, ".") != 0) return ERR_OK;
     sem_post(&space_requested);
     while (sem_wait(&space_gate) != 0) {}
@@ -497,8 +497,8 @@ static void an_idle_writer_measures_free_space_without_blocking_callers(void **s
     } /* the second measurement hangs, and the first result remains available */
     struct disk_space space = os_disk_queue_space(test.queue);
     assert_true(space.is_known && !space.is_shared);
-    assert_int_equal(space.log_free_bytes, 1);
-    assert_int_equal(space.snapshot_free_bytes, 5);
+    assert_int_equal(space.log_free_bytes, 1 << 20);
+    assert_int_equal(space.snapshot_free_bytes, 5 << 20);
     for (int i = 0; i < 100; i++) sem_post(&space_gate);
     finish();
 }

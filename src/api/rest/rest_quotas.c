@@ -75,7 +75,9 @@ enum api_wait api_quota_change(struct api_call *call, const struct http1_request
 
     struct prefix_quota quota = {buffer_bytes(&call->key), {(uint64_t)keys, (uint64_t)bytes}};
     if (!prefix_quota_is_valid(&quota)) {
-        buffer_append_format(&why, "the prefix must have 1 to %u bytes, and * may only be its last component: %s",
+        buffer_append_format(&why,
+                             "the prefix must have 1 to %u bytes, and * is allowed only as its last component, with a "
+                             "slash after it: %s",
                              PREFIX_QUOTA_PATTERN_BYTES_MAX, "/registry/*/");
     } else if (request->method == HTTP1_PUT && !prefix_quota_has_limit(&quota)) {
         buffer_append_string(&why, "a quota needs a limit: specify keys, bytes or both");

@@ -86,8 +86,8 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
 {
     return (struct os_tls_settings){
         .certificate_file = given->certificate,
-        /* One file may hold both the certificate and the key. */ .key_file =
-            given->key != NULL ? given->key : given->certificate,
+        /* One file may hold both the certificate and the key. */
+        .key_file = given->key != NULL ? given->key : given->certificate,
         .ca_file = given->ca_file,
         .skips_verification = given->skips_verification,
         .protocols = protocol,
@@ -113,6 +113,8 @@ bool remote_resolve(const struct remote_options *options, struct session_options
         strcmp(options->write_out, "simple") != 0) {
         return cli_error("--write-out: unknown format \"%s\"; use json or simple", options->write_out);
     }
+    if (options->tls.key != NULL && options->tls.certificate == NULL)
+        return cli_error("--key is the private key of a TLS client certificate, and needs --cert");
     *out = (struct session_options){
         .uses_tls = remote_is_secured(options),
         .tls = tls_settings(&options->tls, "h2"),

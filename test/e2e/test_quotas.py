@@ -51,6 +51,7 @@ class QuotaTest(test_cli.CommandLine, archiver.TestCase):
     def test_wrong_requests(self):
         self.begin(1)
         self.run_failing(2, "--bytes, --keys or both", "quota", "set", "a/")
+        self.run_failing(2, "needs --cert", "quota", "set", "a/", "--bytes=1GiB", "--key=5")  # a typo for --keys
         self.run_failing(3, "no quota has exactly this prefix", "quota", "remove", "a/")
         for query in ("prefix=a", "keys=1", "prefix=a*&keys=1", "prefix=a&keys=0", f"prefix={'a' * 257}&keys=1", f"prefix=a&bytes={2**53 + 1}"):
             self.assert_json_error(self.nodes.nodes[0].request("PUT", f"/v1/quotas?{query}"), 400)

@@ -440,6 +440,7 @@ class KeysTest(CommandLine):
         e2e.wait_until(lambda: node.metrics().get(puts, 0) > 100, "the load has begun")
         node.stop()
         node.start()
+        e2e.wait_until_writable(node)
         # Whether requests break is a matter of timing: a stopping node may respond to all that are in flight.
         e2e.wait_until(lambda: node.metrics().get(puts, 0) > 100, "the load has reconnected")
         self.assertEqual(self.end(load), 1)  # the exit code of an interrupted run

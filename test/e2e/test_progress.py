@@ -15,9 +15,8 @@ class ProgressTest(archiver.TestCase):
         self.node = self.cluster(1).start().nodes[0]
         e2e.wait_until_writable(self.node)
         self.endpoints = f"--endpoints={self.node.endpoint()}"
-        value = encoded("v" * 4000)
         for batch in range(60):
-            puts = [{"request_put": {"key": encoded(f"app/{batch}/{i}"), "value": value}} for i in range(100)]
+            puts = [{"request_put": {"key": encoded(f"app/{batch}/{i}"), "value": encoded(e2e.incompressible(4000))}} for i in range(100)]
             self.revision = call(self.node, "kv/txn", {"success": puts})["header"]["revision"]
         self.file = self.directory() / "saved.snap"
 

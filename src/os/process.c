@@ -42,7 +42,7 @@
 
 struct supervisor_command {
     int signal_number;        /* the signal to forward to the child; 0 if this message sets the deadlines instead */
-    time_ns stop_at, kill_at; /* CLOCK_MONOTONIC; initially TIME_NS_NEVER */
+    time_ns stop_at, kill_at; /* CLOCK_MONOTONIC */
 };
 
 /* SIGCHLD only covers direct children, so the supervisor polls for other descendants at this interval. */
@@ -294,13 +294,11 @@ static _Noreturn void exec_child(char *const *arguments, char **environment, pid
 /* Runs `arguments` with `environment` under supervision. Call it after fork, with all signals blocked. Exits with the
    child's exit code, or 128 plus the number of the signal that killed it. `command_fd` is the read end of a
    non-blocking pipe. If exec fails, errno is written to `failure`; otherwise `failure` is closed. */
-static _Noreturn void supervisor_run(char *const *arguments, char **environment, int command_fd, int failure)
+static _Noreturn void supervisor_run(char *const *arguments, char **environment, time_ns stop_at, time_ns kill_at,
+                                     int command_fd, int failure)
 {
-    struct supervisor supervisor = {.self = getpid(),
-                                    .exit_code = -1,
-                                    .command_fd = command_fd,
-                                    .stop_at = TIME_NS_NEVER,
-                                    .kill_at = TIME_NS_NEVER};
+    struct supervisor supervisor = {
+        .self = getpid(), .exit_code = -1, .command_fd = command_fd, .stop_at = stop_at, .kill_at = kill_at};
     sigemptyset(&supervisor.sent);
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     signal(SIGCHLD, interrupt_ppoll); /* install a handler, so that SIGCHLD interrupts ppoll */
@@ -360,7 +358,8 @@ static char **environment_with(char *const *variables)
 }
 
 /* Returns 0, or the errno of the failed pipe, fork or exec. */
-static int spawn_supervisor(struct os_process *process, char *const *arguments, char **environment)
+static int spawn_supervisor(struct os_process *process, char *const *arguments, char **environment, time_ns stop_at,
+                            time_ns kill_at)
 {
     int failure[2], command_fd[2], reason = 0;
     if (pipe2(failure, O_CLOEXEC) != 0) return errno;
@@ -376,7 +375,7 @@ static int spawn_supervisor(struct os_process *process, char *const *arguments, 
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     process->supervisor = fork();
-    if (process->supervisor == 0) supervisor_run(arguments, environment, command_fd[0], failure[1]);
+    if (process->supervisor == 0) supervisor_run(arguments, environment, stop_at, kill_at, command_fd[0], failure[1]);
     if (process->supervisor < 0) reason = errno;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     process->command_fd = command_fd[1];
@@ -402,8 +401,8 @@ static void on_sigchld(uv_signal_t *children, int signal_number)
     process->ended(process->user, WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status));
 }
 
-enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables,
-                            os_process_exited *ended, void *user, struct os_process **out)
+enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables, time_ns stop_at,
+                            time_ns kill_at, os_process_exited *ended, void *user, struct os_process **out)
 {
     struct os_process *process = mem_alloc_zero(sizeof *process);
     process->loop = loop;
@@ -414,7 +413,7 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     /* Watch for SIGCHLD before the fork, so that no exit is missed. */
     CHECK(uv_signal_start(&process->children, on_sigchld, SIGCHLD) == 0);
     char **environment = environment_with(variables);
-    int reason = spawn_supervisor(process, arguments, environment);
+    int reason = spawn_supervisor(process, arguments, environment, stop_at, kill_at);
     mem_free(environment);
     if (reason == 0) {
         *out = process;

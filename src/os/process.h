@@ -16,18 +16,18 @@ typedef void os_process_exited(void *user, int exit_code);
 
 /*
  * Runs `arguments`, searching PATH, with this process's environment plus `variables` ("NAME=VALUE"). Both lists are
- * NULL-terminated. Errors: ERR_NO_FILE if the executable doesn't exist, ERR_NO_PERMISSION if it can't be executed,
- * otherwise ERR_IO.
+ * NULL-terminated. `stop_at` and `kill_at` are the initial deadlines (os_process_set_deadlines), or TIME_NS_NEVER.
+ * Errors: ERR_NO_FILE if the executable doesn't exist, ERR_NO_PERMISSION if it can't be executed, otherwise ERR_IO.
  */
-enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables,
-                            os_process_exited *ended, void *user, struct os_process **out);
+enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables, time_ns stop_at,
+                            time_ns kill_at, os_process_exited *ended, void *user, struct os_process **out);
 /* Signals the child and its descendants, unless a terminal has already sent this signal to the foreground process
    group. Does nothing once the child has exited. */
 void os_process_signal(struct os_process *process, int signal_number);
 /*
- * Sets when the child and its descendants get SIGTERM (`stop_at`) and SIGKILL (`kill_at`), in loop_now time. Both are
- * initially TIME_NS_NEVER. The deadlines apply until they are set again, even if the calling process dies or hangs.
- * After SIGTERM was sent, only an earlier `kill_at` has an effect.
+ * Sets when the child and its descendants get SIGTERM (`stop_at`) and SIGKILL (`kill_at`), in loop_now time. The
+ * deadlines apply until they are set again, even if the calling process dies or hangs. After SIGTERM was sent, only an
+ * earlier `kill_at` has an effect.
  */
 void os_process_set_deadlines(struct os_process *process, time_ns stop_at, time_ns kill_at);
 /* Call only after the exit callback has run. */

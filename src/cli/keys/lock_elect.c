@@ -287,8 +287,12 @@ static void holder_supervise_child(struct holder *run)
 static int holder_run(const struct campaign *campaign, char *const *variables)
 {
     struct holder run = {.campaign = campaign};
+    /* The child has its deadlines from the start, since this process might be paused before it can send any. */
+    const struct lease_keep_alive *keep_alive = campaign->keep_alive;
+    time_ns stop_at = keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
+    time_ns kill_at = keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
     if (campaign->run->child != NULL &&
-        !subprocess_start(&run.child, campaign->session, campaign->run->child, variables)) {
+        !subprocess_start(&run.child, campaign->session, campaign->run->child, variables, stop_at, kill_at)) {
         return CLI_FAILED;
     }
     holder_watch_key(&run);

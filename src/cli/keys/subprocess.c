@@ -10,11 +10,12 @@ static void subprocess_on_exit(void *user, int exit_code)
     session_wake(child->session);
 }
 
-bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables)
+bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables,
+                      time_ns stop_at, time_ns kill_at)
 {
     *child = (struct subprocess){.session = session};
-    enum error error =
-        os_process_start(session_loop(session), command, variables, subprocess_on_exit, child, &child->process);
+    enum error error = os_process_start(session_loop(session), command, variables, stop_at, kill_at, subprocess_on_exit,
+                                        child, &child->process);
     if (error == ERR_OK) return true;
     return cli_error("can't run %s: %s", command[0], error == ERR_NO_FILE ? "command not found" : error_text(error));
 }

@@ -16,9 +16,11 @@ struct subprocess {
     int exit_code;
 };
 
-/* Starts the child, with `variables` added to its environment. Both lists are NULL-terminated. On failure, prints the
-   error and returns false. After the child has exited, the caller frees `process` with os_process_free. */
-bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables);
+/* Starts the child, with `variables` added to its environment. Both lists are NULL-terminated. The deadlines are as
+   in os_process_start. On failure, prints the error and returns false. After the child has exited, the caller frees
+   `process` with os_process_free. */
+bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables,
+                      time_ns stop_at, time_ns kill_at);
 /* If the client session has caught a signal, such as SIGINT, forwards it to the child and clears it in the session. */
 void subprocess_forward_signal(struct subprocess *child);
 

@@ -69,7 +69,7 @@ static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *e
     }
     struct subprocess child;
     int exit_code = CLI_FAILED;
-    if (subprocess_start(&child, session, watch->command, variables)) {
+    if (subprocess_start(&child, session, watch->command, variables, TIME_NS_NEVER, TIME_NS_NEVER)) {
         while (!child.exited) {
             subprocess_forward_signal(&child);
             session_wait(session, TIME_NS_NEVER);

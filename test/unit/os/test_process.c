@@ -34,7 +34,7 @@ static enum error start(struct run *run, const char *script, char *const *variab
 {
     char *arguments[] = {"sh", "-c", (char *)script, NULL};
     run->exit_code = -1;
-    return os_process_start(run->loop, arguments, variables, ended, run, process);
+    return os_process_start(run->loop, arguments, variables, TIME_NS_NEVER, TIME_NS_NEVER, ended, run, process);
 }
 
 static int run_script(struct run *run, const char *script, int signal_number)
@@ -83,7 +83,9 @@ static void spawn_errors_are_explained(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         char *arguments[] = {cases[i].program, NULL}, *none[] = {NULL};
         struct os_process *process;
-        assert_int_equal(os_process_start(run.loop, arguments, none, ended, &run, &process), cases[i].error);
+        assert_int_equal(
+            os_process_start(run.loop, arguments, none, TIME_NS_NEVER, TIME_NS_NEVER, ended, &run, &process),
+            cases[i].error);
     }
     os_loop_free(run.loop);
 }
@@ -172,6 +174,27 @@ static void all_descendants_are_terminated(void **state)
     os_loop_free(run.loop);
 }
 
+static void initial_deadlines_need_no_later_call(void **state)
+{
+    (void)state;
+    char *arguments[] = {"sleep", "600", NULL}, *none[] = {NULL};
+    struct run run = {.loop = os_loop_new(NULL, NULL)};
+    static const struct {
+        time_ns stop_at, kill_at;
+        int exit_code;
+    } cases[] = {{0, TIME_NS_NEVER, 128 + SIGTERM}, {TIME_NS_NEVER, 0, 128 + SIGKILL}};
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct os_process *process;
+        enum error error =
+            os_process_start(run.loop, arguments, none, cases[i].stop_at, cases[i].kill_at, ended, &run, &process);
+        assert_int_equal(error, ERR_OK);
+        os_loop_run(run.loop);
+        assert_int_equal(run.exit_code, cases[i].exit_code);
+        os_process_free(process);
+    }
+    os_loop_free(run.loop);
+}
+
 static void all_descendants_die_with_the_parent(void **state)
 {
     (void)state;
@@ -229,6 +252,7 @@ int main(void)
         cmocka_unit_test(variables_override_our_environment),
         cmocka_unit_test(spawn_errors_are_explained),
         cmocka_unit_test(all_descendants_are_terminated),
+        cmocka_unit_test(initial_deadlines_need_no_later_call),
         cmocka_unit_test(all_descendants_die_with_the_parent),
         cmocka_unit_test(a_process_that_is_left_on_purpose_keeps_running),
     };

@@ -108,6 +108,7 @@ class AdmissionCase(e2e.TestCase):
 class AttackTest(AdmissionCase):
     def test_an_unauthenticated_peer_learns_only_a_public_key(self):
         secret = secrets.token_hex(32)
+        secret_key = peer.Key.of_secret(secret)  # too slow to derive within a handshake's deadline
         node, *_ = self.begin(secret)
         with self.attacker.dial(node) as link:
             link.send(link.authenticate(self.attacker.key))
@@ -121,7 +122,7 @@ class AttackTest(AdmissionCase):
 
         # The same code gets in with the secret, so the rejections in this file aren't due to a mistake in peer.py.
         with self.attacker.dial(node) as link:
-            link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
+            link.send(link.authenticate(self.attacker.key, secret_key))
             self.assertEqual(link.receive_until("hello"), ["authenticate", "hello"])
 
     def test_no_message_of_an_unauthenticated_peer_stops_a_node_that_starts(self):
@@ -175,7 +176,8 @@ class AttackTest(AdmissionCase):
         e2e.wait_until_writable(first)
 
     def test_an_address_admits_until_the_policy_changes(self):
-        first, _, absent = self.begin()
+        # The member with the highest ID is the one that the others dial without a long pause.
+        first, second, absent = sorted(self.begin(settings=PATIENT), key=ids_of)
         cluster_id, absent_id = ids_of(absent)
         listener = self.take_address(absent)
         with self.attacker.accept(listener) as link:
@@ -189,6 +191,7 @@ class AttackTest(AdmissionCase):
             enabling.join()
             self.assertEqual(link.received[-1][0], "reject")
 
+        self.wait_for_log(second, "policy=credentials")
         for _ in range(4):
             with self.attacker.accept(listener) as link:
                 link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
@@ -343,9 +346,10 @@ class AttackTest(AdmissionCase):
     def test_a_hostile_name_is_rejected_even_with_the_secret(self):
         secret = secrets.token_hex(32)
         node, *_ = nodes = self.begin(secret, settings={**FAST, "rpc-timeout": 10000})  # also the handshake's deadline
+        secret_key = peer.Key.of_secret(secret)
         for name in ("x;touch RAN", "x\x1b[8m", "", "-x", "x" * 256):
             with self.attacker.dial(node) as link:
-                link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
+                link.send(link.authenticate(self.attacker.key, secret_key))
                 link.receive_until("hello")
                 link.send(peer.hello(UNKNOWN_ID, name, 1))
                 self.assertEqual(link.receive_until(), ["authenticate", "hello"])
@@ -399,8 +403,9 @@ class PolicyTest(AdmissionCase):
         e2e.wait_until_writable(node)
 
     def is_admitted(self, node, secret):
+        secret_key = peer.Key.of_secret(secret)  # too slow to derive within a handshake's deadline
         with self.attacker.dial(node) as link:
-            link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
+            link.send(link.authenticate(self.attacker.key, secret_key))
             return "hello" in link.receive_until("hello")
 
     def test_a_join_request_without_credentials_is_rejected(self):

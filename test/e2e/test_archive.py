@@ -53,7 +53,7 @@ class ArchiveTest(archiver.TestCase):
         self.command("compact", put(self.node, "other"))
         writer.wait_until_safe()
         writer.wait_until(lambda: "The archive has all changes" in e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout, "the doctor knows")
-        self.assertGreater(writer.metric("size_bytes"), 1000)
+        writer.wait_until(lambda: writer.metric("size_bytes") > 1000, "the size is known")
         writer.stop()
 
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
@@ -273,7 +273,7 @@ class ArchiveTest(archiver.TestCase):
     def test_files_that_expire_during_a_check_are_not_reported_as_corrupt(self):
         self.start()
         for i in range(4):
-            put(self.node, f"slow to read {i}", "x" * 1000000)
+            put(self.node, f"slow to read {i}", e2e.incompressible(1000000))
         self.archiver().wait_for_base_backups(1).stop()
         old = self.files("changes")[-1]
 

@@ -116,6 +116,8 @@ class AsEtcd(e2e.TestCase):
             )
         for i in range(2):
             self.wait_until_ready(f"m{i}")
+        member_list = ("etcdctl", "member", "list", f"--endpoints={advertised[0]}", f"--cacert={certificates}/ca.crt")
+        e2e.wait_until(lambda: advertised[1] in e2e.coracle(*member_list).stdout, "m1 to have published its URL")
         for command in "endpoint health", "endpoint status", "endpoint hashkv", "defrag", "status":
             words = command.split() if command == "status" else ["etcdctl", *command.split(), "--cluster"]
             for endpoint in advertised[0], advertised[0].removeprefix("https://"):
@@ -324,8 +326,8 @@ class AsEtcd(e2e.TestCase):
 
         self.start("a", *flags(0))
         self.wait_until_ready("a")
-        value = base64.b64encode(b"x" * 500_000).decode()
         for _ in range(40):
+            value = base64.b64encode(e2e.incompressible(500_000).encode()).decode()
             self.post(clients[0], "/v3/kv/put", {"key": "YQ==", "value": value})
         added = self.post(clients[0], "/v3/cluster/member/add", {"peerURLs": [f"http://127.0.0.1:{peers[1]}"], "isLearner": True})
         members = f"--initial-cluster=a=http://127.0.0.1:{peers[0]},b=http://127.0.0.1:{peers[1]}"
@@ -339,8 +341,9 @@ class AsEtcd(e2e.TestCase):
         """With port 0, the node listens on a free port, and publishes that one."""
         urls = [f"--{flag}=http://127.0.0.1:0" for flag in ("listen-peer-urls", "initial-advertise-peer-urls")]
         self.start("a", *urls, "--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0")
-        self.wait_until_ready("a")
-        lines = [json.loads(line) for line in (self.work_dir / "a.log").read_text().splitlines()]
+        log = self.work_dir / "a.log"
+        e2e.wait_until(lambda: "serving client traffic" in log.read_text(), "a to name its address")
+        lines = [json.loads(line) for line in log.read_text().splitlines()]
         (address,) = [line["address"] for line in lines if line["msg"].startswith("serving client traffic")]
         (member,) = self.post(address.split(":")[1], "/v3/cluster/member/list", {})["members"]
         self.assertEqual(member["clientURLs"], [f"http://{address}"])
@@ -470,8 +473,12 @@ class AsEtcd(e2e.TestCase):
             self.start(f"m{i}", *listen, f"--data-dir=new-{i}")
         for i in range(3):
             self.wait_until_ready(f"m{i}")
-        leaders = {self.post(port, "/v3/maintenance/status", {})["leader"] for port in clients}
-        self.assertEqual(len(leaders), 1)
+
+        def have_one_leader():
+            leaders = {self.post(port, "/v3/maintenance/status", {}).get("leader") for port in clients}
+            return len(leaders) == 1 and None not in leaders
+
+        e2e.wait_until(have_one_leader, "all to name the same leader")
 
     def test_names_are_labels(self):
         """Many guides restore a backup without a name, and then start the node with its own one. Machines are renamed, too."""
@@ -575,10 +582,11 @@ class AsEtcd(e2e.TestCase):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             manager.bind(str(self.work_dir / "notify"))
             manager.settimeout(e2e.WAIT_S)
-            for i, state in enumerate((b"waiting for the other members", b"serving clients")):
+            # A node reports that it waits after five election timeouts without a leader. The second one must never get that far.
+            for i, (timeout_ms, state) in enumerate(((300, b"waiting for the other members"), (10000, b"serving clients"))):
                 url = f"http://127.0.0.1:{peers[i]}"
                 flags = [f"--listen-client-urls=http://127.0.0.1:{clients[i]}", f"--initial-cluster={members}", f"--listen-peer-urls={url}"]
-                flags += [f"--initial-advertise-peer-urls={url}", f"--data-dir=data-{i}", "--election-timeout=300", "--heartbeat-interval=50"]
+                flags += [f"--initial-advertise-peer-urls={url}", f"--data-dir=data-{i}", f"--election-timeout={timeout_ms}", "--heartbeat-interval=50"]
                 self.start(f"m{i}", *flags, environment={"NOTIFY_SOCKET": str(self.work_dir / "notify")})
                 self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=" + state)
 

@@ -5,6 +5,7 @@ import hmac
 import json
 import os
 import pty
+import re
 import select
 import shutil
 import signal
@@ -158,7 +159,7 @@ write      keys from "x" onward
                 self.assertIn("permission denied", done.stderr)
 
         # Permission to read all keys must not expose password hashes.
-        has_hashes = {name: b"$2" in path.read_bytes() or b"$y$" in path.read_bytes() for name, path in saved.items()}
+        has_hashes = {name: bool(re.search(rb"\$(2[a-z]?|y)\$", path.read_bytes())) for name, path in saved.items()}
         self.assertEqual(has_hashes, {"root": True, "backup": False, "etcd": False})
 
         self.environment = {"CORACLE_ENDPOINTS": self.environment["CORACLE_ENDPOINTS"]}
@@ -213,6 +214,8 @@ write      keys from "x" onward
         self.run_ok("cluster", "down", directory)
         # A node may be queried before it has applied the entry that enables authentication. It then still names the leader.
         self.assertRegex(self.run_ok("cluster", "up", "--detach", directory), r"^(one of the nodes|node-1) is the leader\n")
+        with e2e.Client("127.0.0.1", api) as client:
+            e2e.wait_until(lambda: client.get("message").status == 401, "the node has caught up")
         self.run_failing(1, "use --user", "cluster", "status", directory)
         self.run_as("root")
         # The password is hashed first, which takes long on a busy machine.

@@ -32,6 +32,7 @@ class BackupAlarmsTest(e2e.TestCase):
     def test_alarms_outlast_kills_snapshots_and_wiped_members(self):
         cluster = self.started(3)
         first, second, third = cluster.nodes
+        cluster.wait_until_equal()  # a member hashes what it has applied
         before = call(first, "maintenance/hashkv", {})
         self.assertTrue(report(first, SAFE, "s3://dead", age_s=600))
         self.assertTrue(report(second, UNRESTORABLE, "s3://taken", "it belongs to another cluster"))

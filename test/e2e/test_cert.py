@@ -284,11 +284,11 @@ class LocalClusterTest(Certificates):
         self.addCleanup(e2e.coracle, "cluster", "down", "--cluster-dir=local", cwd=self.work_dir)
         cluster("init", "--secure", "--cluster-size=1", *flags)
         output = cluster("up", "--detach", "--cluster-dir=local")
-        self.assertIn("ok", cluster("status", "--cluster-dir=local"))
 
         # The printed variables must be enough for a command.
         access = dict(line.split()[1].split("=", 1) for line in output.splitlines() if line.startswith("  export "))
         self.assertEqual(e2e.coracle("put", "a", "b", environment=access).stdout, "ok\n")
+        self.assertIn("ok", cluster("status", "--cluster-dir=local"))  # the write has waited for the node to catch up
         self.assertIn("leader    node-1", e2e.coracle("status", environment=access).stdout)
 
         # The name in a certificate is the user's name. Such a user needs no password.
@@ -307,9 +307,8 @@ class LocalClusterTest(Certificates):
         def handshake(name):
             context = ssl.create_default_context(cafile=certs / "ca.crt")
             context.load_cert_chain(certs / f"{name}.crt", certs / f"{name}.key")
-            with socket.create_connection(("127.0.0.1", peer)) as plain:
+            with socket.create_connection(("127.0.0.1", peer), e2e.WAIT_S) as plain:
                 with context.wrap_socket(plain, server_hostname="localhost") as connection:
-                    connection.settimeout(0.5)
                     return connection.recv(1)
 
         log = self.work_dir / "local/node-1/server.log"

@@ -238,11 +238,15 @@ class KeysTest(CommandLine):
     def test_status_shows_versions(self):
         self.begin(3)
         version = self.run_ok("version").split()[1]
-        heading, *rows = self.run_ok("status").split("\n\n")[1].splitlines()
-        self.assertEqual([row[heading.index("VERSION") :].split()[0] for row in rows], [version] * 3)
+
+        def versions():
+            """A member that doesn't respond within a second has none."""
+            heading, *rows = self.run_ok("status").split("\n\n")[1].splitlines()
+            return sorted(row[heading.index("VERSION") :].split()[0] for row in rows)
+
+        e2e.wait_until(lambda: versions() == [version] * 3, "all versions")
         self.nodes.followers()[0].kill()
-        rows = self.run_ok("status").split("\n\n")[1].splitlines()[1:]
-        self.assertEqual(sorted(row[heading.index("VERSION") :].split()[0] for row in rows), ["-", version, version])
+        e2e.wait_until(lambda: versions() == ["-", version, version], "the versions of the running members")
         self.assertEqual(json.loads(self.run_ok("status", "--json"))["version"], version)
 
     def test_transactions(self):
@@ -309,7 +313,7 @@ class KeysTest(CommandLine):
             e2e.wait_until(all_are_known, "the leader responds in time")
 
     def test_leadership_transfer(self):
-        self.begin(3)
+        self.begin(3, **{"election-timeout": 10000})  # also the deadline of a transfer
         for _ in range(3):
             transferee = self.nodes.followers()[0]
             self.assertEqual(self.run_ok("move-leader", transferee.name), f"{transferee.name} is the leader\n")
@@ -319,7 +323,7 @@ class KeysTest(CommandLine):
         self.run_failing(3, "the members are node-1, node-2, node-3", "move-leader", "node-4")
         follower = self.nodes.followers()[0]
         self.environment = {"CORACLE_ENDPOINTS": follower.endpoint()}
-        self.run_failing(4, "only the leader", "move-leader", follower.name, "--timeout=500")
+        self.run_failing(4, "only the leader", "move-leader", follower.name, "--timeout=2000")
 
     def test_decimal_lease_ids_from_json_are_accepted(self):
         self.begin(1)
@@ -534,7 +538,7 @@ class EtcdctlTest(CommandLine):
         destination = self.cluster(1).start()
         destination.wait_until_writable()
         self.ctl("put", "from/a", "1")
-        with self.nodes.leader().client() as client:  # more than fits into a request
+        with self.nodes.wait_for_leader().client() as client:  # more than fits into a request
             for number in range(120):
                 self.assertEqual(client.put(f"from/large/{number}", "x" * 20000).status, 200)
         command = [self.tool, "make-mirror", "--prefix=from/", "--dest-prefix=to/", destination.nodes[0].endpoint()]
@@ -591,7 +595,15 @@ class CoordinationTest(CommandLine):
         below = self.launch("lock", "l/below")
         e2e.wait_until(below.output, "it holds the lock")
         self.run_ok("lock", "l", "--wait=10", "true")
-        self.run_failing(1, "another client holds it", "lock", "l/below", "--wait=1", "true")
+
+        def contends():
+            """The second may pass before the lease is granted, and the lock isn't requested then."""
+            done = e2e.coracle("lock", "l/below", "--wait=1", "true", environment=self.environment)
+            return "can't grant a lease" not in done.stderr and done
+
+        rejected = e2e.wait_until(contends, "the lock is requested")
+        self.assertEqual(rejected.returncode, 1, rejected)
+        self.assertIn("another client holds it", rejected.stderr)
         self.assertEqual(self.end(below), 0)
 
         # A signal terminates the command and releases the lock. The next waiter must get it at once.
@@ -606,7 +618,7 @@ class CoordinationTest(CommandLine):
     def hold(self):
         """Runs a command under a lock, which starts a child. Returns the lock holder, and the PIDs of the child and the command."""
         script = "sleep 600 & echo $! $$; wait"
-        holder = self.launch("lock", "l", "--ttl=3", "--timeout=1000", "--", "sh", "-c", script)
+        holder = self.launch("lock", "l", "--ttl=3", "--", "sh", "-c", script)
         return holder, [int(word) for word in e2e.wait_until(holder.output, "it holds the lock").split()]
 
     def have_exited(self, programs):

@@ -5,6 +5,7 @@ CORACLE_LOSSYFS   the program (build/chaos/test/chaos/lossyfs); see lossyfs.c fo
                   commands
 """
 
+import errno
 import json
 import os
 import pathlib
@@ -49,8 +50,9 @@ def remove_stale_mounts(prefix):
             continue
         try:
             os.stat(place)
-        except OSError:
-            subprocess.run(["umount", "-l", place], check=False, capture_output=True)
+        except OSError as error:
+            if error.errno == errno.ENOTCONN:  # another test's disk returns EIO during a power loss
+                subprocess.run(["umount", "-l", place], check=False, capture_output=True)
 
 
 class Disk:

@@ -3,6 +3,7 @@
 CORACLE_TEST_QUICK=1 makes it even shorter. For long runs, use ./dev chaos --minutes N.
 """
 
+import collections
 import json
 import os
 import shutil
@@ -15,7 +16,7 @@ import lossy
 e2e = lossy.e2e
 RUN = e2e.REPOSITORY / "test/chaos/run.py"
 REASON = lossy.why_not() or (None if e2e.namespaces_work() else "no network namespaces here")
-SECONDS = 15 if e2e.QUICK else 110
+RUNS_MAX = 5
 
 
 def chaos(*arguments, environment=None):
@@ -36,32 +37,35 @@ def report(*arguments, **named):
 
 @unittest.skipIf(REASON, REASON)
 class RunTest(unittest.TestCase):
+    def run_until_exercised(self, arguments, goals):
+        """Every run must be clean. Its faults are random, so a short run may lack one. Then further runs follow, until the counts
+        of their reports add up to `goals`."""
+        totals = collections.Counter()
+        for _ in range(RUNS_MAX):
+            code, found = report(*arguments)
+            self.assertEqual((code, found["result"]), (0, "clean"), found)
+            totals.update({"operations": found["operations"], **found["faults"], **found["disks"], **found["logs"]})
+            if all(totals[name] >= goal for name, goal in goals.items()):
+                return
+        self.fail(f"{RUNS_MAX} runs didn't reach {goals}: {totals}")
+
     def test_everything_at_once(self):
-        code, found = report("--minutes", SECONDS / 60)
-        self.assertEqual(code, 0, found)
-        self.assertEqual(found["result"], "clean")
-        self.assertGreater(found["operations"], 20 * found["rounds"], found)
-        self.assertGreater(found["faults"]["kills"], found["rounds"] // 2, found)
-        if found["rounds"] >= 8:  # a slow machine may not reach more
-            self.assertGreater(found["disks"]["drops"], 0, found)
-            self.assertGreater(found["disks"]["dropped_sectors"], 0, found)
-            self.assertGreater(found["logs"]["snapshots created"], 0, found)
+        rounds = 8 if e2e.QUICK else 64
+        goals = {"operations": 20 * rounds + 1, "kills": rounds // 2 + 1, "drops": 1, "dropped_sectors": 1, "snapshots created": 1}
+        self.run_until_exercised(["--rounds", rounds], goals)
 
     def test_two_data_members_and_a_witness(self):
-        code, found = report("--witness", "--rounds", 4 if e2e.QUICK else 64)
-        self.assertEqual(code, 0, found)
-        self.assertGreater(found["faults"]["wiped while another was down"], 0, found)
-        self.assertGreater(found["logs"]["witness led"], 0, found)
+        self.run_until_exercised(["--witness", "--rounds", 4 if e2e.QUICK else 64], {"wiped while another was down": 1, "witness led": 1})
 
     def test_a_server_that_does_not_sync_is_caught(self):
         """With the same faults, a server that syncs must pass."""
-        arguments = ("--seed", 1, "--rounds", 8, "--faults", "kill,loss")
-        code, found = report(*arguments)
+        arguments = ("--seed", 1, "--faults", "kill,loss")
+        code, found = report(*arguments, "--rounds", 8)
         self.assertEqual(code, 0, found)
-        code, found = report(*arguments, "--mutant", "LOG_WITHOUT_SYNC", environment={"CORACLE_TEST_WAIT_S": "30"})
+        # The first checkpoint nearly always fails, which ends the run. But timing decides what a power loss hits.
+        code, found = report(*arguments, "--rounds", 24, "--mutant", "LOG_WITHOUT_SYNC", environment={"CORACLE_TEST_WAIT_S": "30"})
         # Either acknowledged writes are lost, or all members detect that some may be lost, and then they must not serve.
         self.assertIn((code, found["result"]), ((3, "correctness"), (4, "liveness")), found)
-        self.assertLessEqual(found["failure"]["round"], 8)
         self.assertIn("--seed 1", found["failure"]["command"])
         where = found["failure"]["where"]
         self.addCleanup(shutil.rmtree, where)

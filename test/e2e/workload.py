@@ -88,7 +88,8 @@ class Worker(threading.Thread):
         kind = self.rng.choices((PUT, GET, DELETE), (45, 40, 15))[0]
         value = None
         if kind == PUT:
-            value = f"{self.number}.{next(self.writes)}." + "x" * self.rng.choice(self.value_bytes)
+            size = self.rng.choice(self.value_bytes)
+            value = f"{self.number}.{next(self.writes)}." + ("x" * size if self.rng.random() < 0.5 else e2e.incompressible(size))
         index = self.rng.randrange(len(self.nodes))
         self.attempt(index, kind, key, value)
 

@@ -14,7 +14,7 @@
 #define CURSOR_KEYS_PER_RECORD 8u
 /* The cost of lazily deleting a leaf, in key visits (base/work.h). */
 #define LEAF_DELETION_VISITS 8u
-/* A new value is compressed against at most this many different bases, before it becomes a base itself. */
+/* A new value is compressed against the bases of at most this many similar records, and one successor. */
 #define BASES_TRIED_MAX 2u
 
 /* ---- records ---- */
@@ -40,17 +40,24 @@ struct value_base *store_candidate_base(struct bytes key, const struct store_rec
 static struct value_base *choose_base(struct bytes key, struct bytes value, const struct store_record *const *similar,
                                       size_t similar_count, struct buffer *block)
 {
+    struct value_base *previous = store_candidate_base(key, similar[0]);
+    struct value_base *successor = previous != NULL ? previous->successor : NULL;
+    if (successor != NULL && value_compress(value, successor, block)) return successor;
+
     const struct value_base *tried[BASES_TRIED_MAX];
     size_t tried_count = 0;
     for (size_t i = 0; i < similar_count && tried_count < BASES_TRIED_MAX; i++) {
         struct value_base *base = store_candidate_base(key, similar[i]);
-        bool is_new = base != NULL;
+        bool is_new = base != NULL && base != successor;
         for (size_t j = 0; j < tried_count; j++) is_new = is_new && tried[j] != base;
         if (!is_new) continue;
         if (value_compress(value, base, block)) return base;
         tried[tried_count++] = base;
     }
-    return value_base_new(value);
+
+    struct value_base *base = value_base_new(value);
+    if (previous != NULL) value_base_set_successor(previous, base);
+    return base;
 }
 
 static uint64_t base_memory_bytes(const struct value_base *base)

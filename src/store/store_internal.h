@@ -48,8 +48,9 @@ struct store_record *store_adopt_record(struct store *store, struct store_record
    the version that it deleted. */
 struct value_base *store_candidate_base(struct bytes key, const struct store_record *record);
 
-/* Allocates an unlinked record, and adopts it. If the value is compressed, it uses the base of the first of the
-   `similar` records that fits. Those are borrowed, and each may be NULL. */
+/* Allocates an unlinked record, and adopts it. If the value is compressed, the candidates are the bases of the
+   `similar` records, in this order, and before them the successor of the first one. The records are borrowed, and each
+   may be NULL. There must be at least one, unless the value is empty. */
 struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
                                       const struct store_record_numbers *numbers,
                                       const struct store_record *const *similar, size_t similar_count);

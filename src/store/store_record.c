@@ -220,6 +220,6 @@ void store_record_unref(struct store_record *record)
     if (record->refs > 0) return;
 
     struct value_base *base = store_record_base(record);
-    if (base != NULL && --base->refs == 0) mem_free(base);
+    if (base != NULL) value_base_unref(base);
     mem_free(record);
 }

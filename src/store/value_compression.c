@@ -5,10 +5,13 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* A block is kept if it is at most 1/N of the value. With a base, the limit is strict, because a base that fits only
-   roughly would be inherited by all later versions and neighbors, instead of being replaced by a better one. */
-#define GAIN_MIN_WITH_BASE 6u
+/* A block is kept if it is at most 1/N of the value. A base that fits only roughly would be inherited by all later
+   versions and neighbors, instead of being replaced by a better one. So the limit is stricter with a base, and
+   stricter still once that base has enough users to have paid for itself. */
 #define GAIN_MIN_WITHOUT_BASE 2u
+#define GAIN_MIN_WITH_BASE 5u
+#define GAIN_MIN_WITH_AMORTIZED_BASE 10u
+#define AMORTIZED_BASE_USERS 24u
 /* A base may be at most this many times as large as a value that uses it. This bounds the memory that a value retains
    once the base's other users are gone. */
 #define BASE_TO_VALUE_RATIO_MAX 2u
@@ -22,9 +25,31 @@ struct value_base *value_base_new(struct bytes value)
     return base;
 }
 
+void value_base_unref(struct value_base *base)
+{
+    if (--base->refs > 0) return;
+    if (base->successor != NULL) base->successor->predecessor = NULL;
+    if (base->predecessor != NULL) base->predecessor->successor = NULL;
+    mem_free(base);
+}
+
+void value_base_set_successor(struct value_base *base, struct value_base *successor)
+{
+    CHECK(successor->predecessor == NULL);
+    if (base->successor != NULL) base->successor->predecessor = NULL;
+    base->successor = successor;
+    successor->predecessor = base;
+}
+
 bool value_may_compress(struct bytes value)
 {
     return value.size >= VALUE_COMPRESSED_MIN && value.size <= VALUE_COMPRESSED_MAX && !bytes_look_random(value);
+}
+
+static size_t gain_min(const struct value_base *base)
+{
+    if (base == NULL) return GAIN_MIN_WITHOUT_BASE;
+    return base->stored_count < AMORTIZED_BASE_USERS ? GAIN_MIN_WITH_BASE : GAIN_MIN_WITH_AMORTIZED_BASE;
 }
 
 bool value_compress(struct bytes value, const struct value_base *base, struct buffer *block)
@@ -33,7 +58,7 @@ bool value_compress(struct bytes value, const struct value_base *base, struct bu
     if (base != NULL && base->size > BASE_TO_VALUE_RATIO_MAX * value.size) return false;
     if (bytes_equal(value, value_base_bytes(base))) return true;
 
-    size_t size_max = value.size / (base != NULL ? GAIN_MIN_WITH_BASE : GAIN_MIN_WITHOUT_BASE);
+    size_t size_max = value.size / gain_min(base);
     buffer_reserve(block, size_max);
     LZ4_stream_t stream;
     LZ4_initStream(&stream, sizeof stream);

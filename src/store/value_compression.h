@@ -33,10 +33,12 @@
 #define VALUE_BASE_BYTES_MAX 65535u
 #define VALUE_COMPRESSED_MAX (4u * 1024 * 1024)
 
-/* Only the core thread may use the counts. */
+/* Only the core thread may use the counts and links. */
 struct value_base {
     uint64_t refs;         /* records that use the base, in the store or outside of it */
     uint64_t stored_count; /* those of them that are in the store, which counts the base's memory while there is one */
+    struct value_base *successor;   /* see value_base_set_successor; or NULL. Not a reference. */
+    struct value_base *predecessor; /* the base whose successor this is, or NULL */
     uint32_t size;
     uint8_t data[];
 };
@@ -49,6 +51,14 @@ static inline struct bytes value_base_bytes(const struct value_base *base)
 /* Returns a base with a copy of `value` and no references. Pass it to store_record_alloc_compressed, which takes the
    first one. */
 struct value_base *value_base_new(struct bytes value);
+
+/* Drops a reference, and frees the base with the last one. */
+void value_base_unref(struct value_base *base);
+
+/* Records that a key has moved from `base` to the new base `successor`. Keys that share a base tend to change in the
+   same way, like the pods of a deployment when they start. So the successor is the best candidate for their next
+   versions. The link replaces an earlier one, and is cleared when either base is freed. */
+void value_base_set_successor(struct value_base *base, struct value_base *successor);
 
 /* A view of a compressed value. */
 struct compressed_value {

@@ -125,6 +125,51 @@ static void similar_values_are_kept_once(void **state)
     store_free(plain);
 }
 
+static void put_pod(struct store *store, unsigned pod, struct bytes value)
+{
+    char key[32];
+    snprintf(key, sizeof key, "/pods/%04u", pod);
+    put(store, key, value);
+}
+
+static void keys_that_change_alike_share_their_next_base(void **state)
+{
+    (void)state;
+    struct store *store = store_new();
+    for (unsigned pod = 0; pod < 20; pod++) put_pod(store, pod, object(1, pod, OBJECT_BYTES));
+
+    /* These keys are too far apart to find each other as neighbors. */
+    for (unsigned pod = 0; pod < 20; pod += 5) put_pod(store, pod, object(2, pod, OBJECT_BYTES));
+    assert_ptr_not_equal(store_record_base(get(store, "/pods/0000")), store_record_base(get(store, "/pods/0001")));
+    assert_ptr_equal(store_record_base(get(store, "/pods/0000")), store_record_base(get(store, "/pods/0015")));
+
+    /* A successor may be freed first, be replaced, and outlive its predecessor. */
+    for (unsigned pod = 0; pod < 20; pod += 5) put_pod(store, pod, TEXT("small"));
+    compact_all(store);
+    assert_null(store_record_base(get(store, "/pods/0001"))->successor);
+    for (unsigned pod = 1; pod < 20; pod++) put_pod(store, pod, object(3 + pod, pod, OBJECT_BYTES));
+    compact_all(store);
+    assert_null(store_record_base(get(store, "/pods/0019"))->predecessor);
+    store_verify(store);
+    store_free(store);
+}
+
+static void a_base_that_fits_roughly_is_replaced_once_it_is_amortized(void **state)
+{
+    (void)state;
+    static uint8_t value[OBJECT_BYTES];
+    struct store *store = store_new();
+    put_pod(store, 0, object(1, 0, OBJECT_BYTES));
+    const size_t changed_bytes = OBJECT_BYTES / 7;
+    memcpy(value, object(1, 0, OBJECT_BYTES).data, OBJECT_BYTES);
+    memcpy(value, object(2, 0, changed_bytes).data, changed_bytes);
+    for (unsigned pod = 1; pod < 200; pod++) put_pod(store, pod, bytes_of(value, sizeof value));
+
+    assert_ptr_equal(store_record_base(get(store, "/pods/0000")), store_record_base(get(store, "/pods/0010")));
+    assert_in_range(store_memory_bytes(store), 2 * OBJECT_BYTES, 200 * changed_bytes / 2);
+    store_free(store);
+}
+
 static void small_random_and_huge_values_stay_as_they_are(void **state)
 {
     (void)state;
@@ -381,6 +426,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(similar_values_are_kept_once),
+        cmocka_unit_test(keys_that_change_alike_share_their_next_base),
+        cmocka_unit_test(a_base_that_fits_roughly_is_replaced_once_it_is_amortized),
         cmocka_unit_test(small_random_and_huge_values_stay_as_they_are),
         cmocka_unit_test(a_base_is_not_shared_across_parent_prefixes),
         cmocka_unit_test(a_base_lives_as_long_as_a_record_uses_it),

@@ -1,5 +1,6 @@
 #include "session/rejection.h"
 
+#include "base/types.h"
 #include "store/store_request.h"
 
 static void print_quoted(const char *before, struct bytes key, struct buffer *out)
@@ -103,17 +104,32 @@ static bool append_operation(enum client_method method, const ProtobufCMessage *
     }
 }
 
-static void append_denial(const struct client_credentials *who, enum client_method method,
-                          const ProtobufCMessage *request, struct buffer *out)
+/* Returns what a GET of this path reads, or NULL if permissions for keys don't decide about it. */
+static const char *rest_read_operation(const char *path)
+{
+    static const struct {
+        const char *path, *operation;
+    } reads[] = {
+        {"/v1/quotas", "read all keys, which listing the quotas requires"},
+        {"/v1/usage", "read all keys with this prefix"},
+        {"/v1/history", "read the requested keys"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(reads); i++) {
+        if (strncmp(path, reads[i].path, strlen(reads[i].path)) == 0) return reads[i].operation;
+    }
+    return NULL;
+}
+
+/* `operation` is NULL if only the root role permits the request. */
+static void append_denial(const struct client_credentials *who, const char *operation, struct buffer *out)
 {
     if (who->user != NULL) {
         buffer_append_format(out, "user \"%s\" may not ", who->user);
     } else {
         buffer_append_string(out, who->token != NULL ? "the user of this token may not " : "this client may not ");
     }
-    if (!append_operation(method, request, out)) {
-        buffer_append_string(out, "do this; it requires the root role");
-    } else if (who->user != NULL) {
+    buffer_append_string(out, operation != NULL ? operation : "do this; it requires the root role");
+    if (operation != NULL && who->user != NULL) {
         buffer_append_format(out, "; `coracle user get %s --detail` shows the user's permissions", who->user);
     }
 }
@@ -136,9 +152,12 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
     const char *user = request_string_field(request, "user", "name"),
                *role = request_string_field(request, "role", "name");
     switch (error) {
-    case ERR_DENIED:
-        append_denial(who, method, request, out);
+    case ERR_DENIED: {
+        struct buffer operation = {0};
+        append_denial(who, append_operation(method, request, &operation) ? buffer_string(&operation) : NULL, out);
+        buffer_free(&operation);
         return true;
+    }
     case ERR_ANONYMOUS:
         buffer_append_string(out, "authentication is on, and no user was given; add --user=NAME, or set CORACLE_USER");
         return true;
@@ -189,4 +208,12 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
     default:
         return false;
     }
+}
+
+bool rejection_explain_rest(enum error error, const struct client_credentials *who, const char *method,
+                            const char *path, struct buffer *out)
+{
+    if (error != ERR_DENIED) return rejection_explain(error, who, ETCD_METHOD_COUNT, NULL, out);
+    append_denial(who, strcmp(method, "GET") == 0 ? rest_read_operation(path) : NULL, out);
+    return true;
 }

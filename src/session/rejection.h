@@ -15,6 +15,9 @@
  */
 bool rejection_explain(enum error error, const struct client_credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out);
+/* Like rejection_explain, for a REST request. `path` includes the query. */
+bool rejection_explain_rest(enum error error, const struct client_credentials *who, const char *method,
+                            const char *path, struct buffer *out);
 
 /* Appends a key range in words, such as `keys with prefix "config/"`. `end` is a range_end as in requests. Control
    characters are escaped, as in \x0a. */

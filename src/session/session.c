@@ -453,9 +453,13 @@ const char *session_call_rest(struct session *session, const char *method, const
     if (wait_for_response(session, &request, bytes_of_string(body))) {
         return buffer_string(&session->response);
     }
-    /* Except after a timeout, report the node's own message instead of the generic error_text(). */
+    struct buffer sentence = {0};
+    if (rejection_explain_rest(session->error, &session->options.credentials, method, path, &sentence)) {
+        record_error_text(session, buffer_bytes(&sentence));
+    }
+    buffer_free(&sentence);
+    /* Except after a timeout, report this message or the node's own instead of the generic error_text(). */
     session->explained = session->error != ERR_TIMEOUT;
-    explain_session_rejection(session, ETCD_METHOD_COUNT, NULL);
     return NULL;
 }
 

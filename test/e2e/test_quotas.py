@@ -103,7 +103,15 @@ class QuotaTest(test_cli.CommandLine, archiver.TestCase):
         self.run_failing(1, '"app/a/" is limited to 2 keys; ', "put", "app/a/3", "x", "--user=alice:x")
         self.run_failing(1, FULL, "put", "app/a/3", "x", "--user=root:x")
         self.assertIn("A prefix has used 100 % of its quota of keys", self.diagnostics("--user=alice:x"))
-        self.run_failing(1, "permission", "quota", "remove", "app/*/", "--user=alice:x")
+        self.run_failing(1, "it requires the root role", "quota", "remove", "app/*/", "--user=alice:x")
+
+        reads = {"quota list": "all keys, which listing the quotas requires", "usage app/": "all keys with this prefix",
+                 "history app/a/1": "the requested keys"}
+        for command, keys in reads.items():
+            self.run_failing(1, f'user "alice" may not read {keys}; `coracle user get alice', *command.split(), "--user=alice:x")
+        self.assertEqual(e2e.coracle("role", "grant-permission", "app", "read", "", "--prefix", "--user=root:x", environment=self.environment).returncode, 0)
+        for command in reads:
+            self.assertEqual(e2e.coracle(*command.split(), "--user=alice:x", environment=self.environment).returncode, 0)
 
     def test_restarts_and_backups_keep_quotas(self):
         self.fill()

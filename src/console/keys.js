@@ -233,11 +233,20 @@ async function showKey(pane, folder, key, signal, refresh) {
   );
 }
 
+/** Formats a limit exactly, as `coracle quota list` does. */
+function limitText(size) {
+  const units = ["B", "KiB", "MiB", "GiB"];
+  const isDecimal = size % 1e6 === 0 && size % 2 ** 20 !== 0;
+  let unit = 0;
+  for (; !isDecimal && size % 1024 === 0 && unit < units.length - 1; unit++) size /= 1024;
+  return `${number(size)} ${units[unit]}`;
+}
+
 /** Shows how much of its quota a folder has used, if it has one. */
 function quotaView({ quota, keys, bytes: size }) {
   if (!quota) return null;
   const percent = Math.floor(Math.max(quota.keys ? (100 * keys) / quota.keys : 0, quota.bytes ? (100 * size) / quota.bytes : 0));
-  const limits = [quota.keys && plural(quota.keys, "key"), quota.bytes && bytes(quota.bytes)].filter(Boolean).join(", ");
+  const limits = [quota.keys && plural(quota.keys, "key"), quota.bytes && limitText(quota.bytes)].filter(Boolean).join(", ");
   return h("div", { class: percent >= 80 ? "small del" : "small" }, `${percent} % of its quota: ${limits}`);
 }
 

@@ -336,10 +336,10 @@ class History(Console):
 
     def test_a_large_folder_is_left_to_the_command(self):
         self.put_many(10_001)
-        self.node.request("PUT", "/v1/quotas?prefix=*/&keys=20000")
+        self.node.request("PUT", "/v1/quotas?prefix=*/&keys=20000&bytes=1073741824")
         self.open(self.node, "keys")
         self.browser.wait_for("Total", ".usage")
-        self.assertIn("app/ 50 % of its quota: 20,000 keys 10,001 120 KB 120 KB 10,001", " ".join(self.browser.text(".usage").split()))
+        self.assertIn("app/ 50 % of its quota: 20,000 keys, 1 GiB 10,001 120 KB 120 KB 10,001", " ".join(self.browser.text(".usage").split()))
         self.node.request("DELETE", "/v1/data?prefix=app/")
         self.browser.click("app/")
         self.browser.click("Undo…")

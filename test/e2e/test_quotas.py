@@ -56,13 +56,21 @@ class QuotaTest(test_cli.CommandLine, archiver.TestCase):
         for query in ("prefix=a", "keys=1", "prefix=a*&keys=1", "prefix=a&keys=0", f"prefix={'a' * 257}&keys=1", f"prefix=a&bytes={2**53 + 1}"):
             self.assert_json_error(self.nodes.nodes[0].request("PUT", f"/v1/quotas?{query}"), 400)
 
+    def test_a_limit_is_listed_as_it_was_set(self):
+        self.begin(1)
+        self.run_ok("put", "a/1", "x" * 1533)
+        for typed, listed in {"1GiB": "1 GiB", "1500MiB": "1500 MiB", "4096GiB": "4096 GiB", "300KiB": "300 KiB",
+                              "2000000000": "2000000000 B", "1048577": "1048577 B"}.items():
+            self.run_ok("quota", "set", "a/", f"--bytes={typed}")
+            self.assertEqual(self.rows("quota", "list"), [f"0 % 1 - 1.5 KiB {listed} a/"])
+
     def test_reports(self):
         self.fill()
         self.run_ok("quota", "set", "app/", "--bytes=100")
-        listed = ["30 % 3 - 30 B 100 B app/", "2 1.0 MB app/*/", "100 % 2 2 20 B 1.0 MB app/a/", "50 % 1 2 10 B 1.0 MB app/b/"]
+        listed = ["30 % 3 - 30 B 100 B app/", "2 1 MiB app/*/", "100 % 2 2 20 B 1 MiB app/a/", "50 % 1 2 10 B 1 MiB app/b/"]
         self.assertEqual(self.rows("quota", "list"), listed)
         usage = self.rows("usage", "app/")
-        self.assertEqual(usage[0], "2 20 B 20 B 2 app/a/ (100 % of its quota: 2 keys, 1.0 MB)")
+        self.assertEqual(usage[0], "2 20 B 20 B 2 app/a/ (100 % of its quota: 2 keys, 1 MiB)")
         self.assertEqual(usage[2], "3 30 B 30 B 3 (total) (30 % of its quota: 100 B)")
 
         self.assert_full(self.node)

@@ -56,7 +56,29 @@ static double quota_percent(const json_t *used, const json_t *quota)
     return percent;
 }
 
-/* Appends, for example, "  (80 % of its quota: 10 keys, 2.0 kB)", if the item has a quota. */
+static const char *const binary_units[] = {"B", "KiB", "MiB", "GiB"};
+
+/* Formats a limit exactly, as it was probably typed: in the largest unit of --bytes that divides it. Returns `out`. */
+static const char *format_limit(int64_t bytes, char out[static CLI_SIZE_TEXT_BYTES])
+{
+    size_t unit = 0;
+    bool is_decimal = bytes % 1000000 == 0 && bytes % (1 << 20) != 0; /* 2000000000, rather than 1953125 KiB */
+    for (; !is_decimal && bytes % 1024 == 0 && unit + 1 < ARRAY_COUNT(binary_units); unit++) bytes /= 1024;
+    text_format(out, CLI_SIZE_TEXT_BYTES, "%" PRId64 " %s", bytes, binary_units[unit]);
+    return out;
+}
+
+/* Formats a size in binary units, so that it can be compared with the limit beside it. Returns `out`. */
+static const char *format_used(int64_t bytes, char out[static CLI_SIZE_TEXT_BYTES])
+{
+    double value = (double)bytes;
+    size_t unit = 0;
+    for (; value >= 1024 && unit + 1 < ARRAY_COUNT(binary_units); unit++) value /= 1024;
+    text_format(out, CLI_SIZE_TEXT_BYTES, "%.*f %s", unit > 0 ? 1 : 0, value, binary_units[unit]);
+    return out;
+}
+
+/* Appends, for example, "  (80 % of its quota: 10 keys, 2 KiB)", if the item has a quota. */
 static void append_usage_quota(const json_t *item, struct buffer *out)
 {
     const json_t *quota = json_object_get(item, "quota");
@@ -66,7 +88,7 @@ static void append_usage_quota(const json_t *item, struct buffer *out)
     buffer_append_format(out, "  (%.0f %% of its quota: ", quota_percent(item, quota));
     if (keys > 0)
         buffer_append_format(out, "%" PRId64 " key%s%s", keys, cli_plural((uint64_t)keys), bytes > 0 ? ", " : "");
-    buffer_append_format(out, "%s)", bytes > 0 ? cli_size(bytes, size) : "");
+    buffer_append_format(out, "%s)", bytes > 0 ? format_limit(bytes, size) : "");
 }
 
 static void print_usage_table(const json_t *response)
@@ -164,12 +186,12 @@ static void append_quota_row(const json_t *used, const json_t *quota, struct buf
     char keys[CLI_SIZE_TEXT_BYTES] = "-", bytes[CLI_SIZE_TEXT_BYTES] = "-", size[CLI_SIZE_TEXT_BYTES];
     int64_t keys_max = json_get_integer(quota, "keys"), bytes_max = json_get_integer(quota, "bytes");
     if (keys_max > 0) text_format(keys, sizeof keys, "%" PRId64, keys_max);
-    if (bytes_max > 0) cli_size(bytes_max, bytes);
+    if (bytes_max > 0) format_limit(bytes_max, bytes);
     if (used == NULL) {
-        buffer_append_format(out, "%6s  %10s  %10s  %8s  %8s  ", "", "", keys, "", bytes);
+        buffer_append_format(out, "%6s  %10s  %10s  %10s  %12s  ", "", "", keys, "", bytes);
     } else {
-        buffer_append_format(out, "%4.0f %%  %10" PRId64 "  %10s  %8s  %8s  ", quota_percent(used, quota),
-                             json_get_integer(used, "keys"), keys, cli_size(json_get_integer(used, "bytes"), size),
+        buffer_append_format(out, "%4.0f %%  %10" PRId64 "  %10s  %10s  %12s  ", quota_percent(used, quota),
+                             json_get_integer(used, "keys"), keys, format_used(json_get_integer(used, "bytes"), size),
                              bytes);
     }
 }
@@ -187,7 +209,7 @@ static bool quota_is_wildcard(const json_t *item)
 static void print_quota_table(const json_t *quotas)
 {
     struct buffer out = {0};
-    buffer_append_format(&out, "%6s  %10s  %10s  %8s  %8s  %s\n", "USED", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE",
+    buffer_append_format(&out, "%6s  %10s  %10s  %10s  %12s  %s\n", "USED", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE",
                          "PREFIX");
     size_t index, rank;
     const json_t *item, *used;

@@ -63,5 +63,7 @@ enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk,
 bool etcd_db_writer_done(const struct etcd_db_writer *writer);
 /* Returns the size of the database. It is known before the first page is produced. */
 uint64_t etcd_db_writer_file_bytes(const struct etcd_db_writer *writer);
+/* Returns the number of the snapshot's prefix quotas, which etcd's format can't hold. It is known like the size. */
+uint32_t etcd_db_writer_omitted_quota_count(const struct etcd_db_writer *writer);
 
 #endif

@@ -11,6 +11,7 @@
 #include "etcd_files/etcd_db.h"
 #include "kv/alarms.h"
 #include "kv/kv_snapshot.h"
+#include "kv/prefix_quota.h"
 #include "kv/users.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
@@ -49,6 +50,7 @@ struct etcd_db_writer {
     bool has_users;
     struct users *users;
     struct alarms alarms;
+    uint32_t omitted_quota_count;
 
     struct arena arena;
     /* The most recent version whose snapshot item included its key. A snapshot item with same_key set omits its key,
@@ -108,6 +110,11 @@ void etcd_db_writer_free(struct etcd_db_writer *writer)
 bool etcd_db_writer_done(const struct etcd_db_writer *writer)
 {
     return writer->phase == DONE;
+}
+
+uint32_t etcd_db_writer_omitted_quota_count(const struct etcd_db_writer *writer)
+{
+    return writer->omitted_quota_count;
 }
 
 uint64_t etcd_db_writer_file_bytes(const struct etcd_db_writer *writer)
@@ -191,6 +198,11 @@ static enum error export_read_chunk(struct etcd_db_writer *writer, const struct 
         if (writer->has_users) buffer_append(&writer->users_payload, chunk->payload.data, chunk->payload.size);
     } else if (chunk->type == KV_CHUNK_ALARMS) {
         good = alarms_decode(&writer->alarms, chunk->payload) == ERR_OK;
+    } else if (chunk->type == KV_CHUNK_PREFIX_QUOTAS) {
+        struct prefix_quotas quotas = {0};
+        good = prefix_quotas_decode(&quotas, chunk->payload) == ERR_OK;
+        writer->omitted_quota_count = quotas.count;
+        prefix_quotas_free(&quotas);
     } else if (chunk->type == KV_CHUNK_KEYS) {
         good = export_index_keys(writer, chunk);
     }

@@ -140,6 +140,13 @@ static void snapshot_downloads_read_done(struct disk_job *job)
                      download->outcome.text);
         snapshot_store_request_scrub(download->downloads->snapshots, download->pin.snapshot.epoch);
     }
+    bool is_first_piece = error == ERR_OK && download->offset == download->data.size;
+    if (is_first_piece && download->etcd_db != NULL && etcd_db_writer_omitted_quota_count(download->etcd_db) > 0) {
+        logger_warn(download->downloads->logger,
+                    "a client is saving a snapshot in etcd's format, which omits prefix quotas",
+                    "quotas=%" PRIu32 " remedy=\"%s\"", etcd_db_writer_omitted_quota_count(download->etcd_db),
+                    "`coracle backup` keeps them");
+    }
     download->read(download->user, error, error == ERR_OK ? buffer_bytes(&download->data) : bytes_of(NULL, 0),
                    download->size_bytes - download->offset);
 }

@@ -2,6 +2,7 @@
 """Tests quotas by prefix: the commands, both interfaces, the reports, and that restarts, backups and archives keep them."""
 
 import json
+import subprocess
 import tarfile
 
 import archiver
@@ -130,6 +131,26 @@ class QuotaTest(test_cli.CommandLine, archiver.TestCase):
         self.nodes.wait_until_writable()
         self.assert_full(self.node)
         self.assert_full(self.restored(backup))
+
+    def test_an_export_to_etcd_warns_that_it_omits_quotas(self):
+        self.fill()
+        file = self.directory() / "etcd.db"
+        etcdctl = file.with_name("etcdctl")
+        etcdctl.symlink_to(e2e.BINARY)
+
+        def assert_warns(*command):
+            done = subprocess.run(command, env=e2e.clean_environment(), capture_output=True, text=True, check=True)
+            self.assertIn("warning: etcd's format can't hold prefix quotas, so this file omits 1 quota;", done.stderr)
+
+        assert_warns(e2e.BINARY, "backup", file, "--format=etcd", f"--endpoints={self.node.endpoint()}")
+        assert_warns(e2e.BINARY, "backup", file, "--format=etcd", f"--data-dir={self.node.data_dir}")
+        assert_warns(etcdctl, "snapshot", "save", file, f"--endpoints={self.node.endpoint()}")
+
+        self.run_ok("quota", "remove", "app/*/")
+        self.run_ok("backup", file, "--format=etcd")
+        self.run_ok("backup", file, "--format=etcd", f"--data-dir={self.node.data_dir}")
+        self.node.stop()
+        self.assertEqual(self.node.log().count("which omits prefix quotas"), 2)
 
     def test_an_archive_keeps_a_quota_that_is_set_after_its_base_backup(self):
         self.fill()

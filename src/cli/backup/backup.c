@@ -55,6 +55,25 @@ static void report_backup(struct session *session)
     buffer_free(&fields);
 }
 
+static void warn_of_omitted_quotas(size_t count)
+{
+    if (count == 0) return;
+    fprintf(stderr,
+            "coracle: warning: etcd's format can't hold prefix quotas, so this file omits %zu quota%s; "
+            "`coracle backup` without --format=etcd keeps them\n",
+            count, cli_plural(count));
+}
+
+/* Returns 0 if the request fails, as it does if the server is etcd. */
+static size_t fetch_quota_count(struct session *session)
+{
+    struct arena arena = {0};
+    const json_t *response = session_call_json(session, "GET", "/v1/quotas", "", "quotas", &arena);
+    size_t count = json_array_size(json_object_get(response, "quotas"));
+    arena_free(&arena);
+    return count;
+}
+
 int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
                   char version[static SNAPSHOT_VERSION_BYTES])
 {
@@ -64,6 +83,7 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
     };
     int exit_code = new_file_create(path, json, download_into, &save);
     if (exit_code == CLI_OK) report_backup(session);
+    if (exit_code == CLI_OK && as_etcd) warn_of_omitted_quotas(fetch_quota_count(session));
     memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
     return exit_code;
 }
@@ -239,6 +259,7 @@ static int write_as_etcd(void *user, struct new_file *file)
     observer_progress_end(cli_observer());
     digest_get(sha, digest, sizeof digest);
     digest_free(sha);
+    if (error == ERR_OK && written) warn_of_omitted_quotas(etcd_db_writer_omitted_quota_count(writer));
     etcd_db_writer_free(writer);
     buffer_free(&out);
     if (error != ERR_OK) return cli_fail_with(file->json, error, "%s", text);
@@ -347,7 +368,8 @@ static const struct option_row backup_flags[] = {
                "Save what is still readable from corrupt files, and list what is missing. The node must be stopped. A "
                "node with healthy peers doesn't need this, since it repairs itself from them."),
     OPT_TEXT("format", &given.format, "coracle|etcd",
-             "The format of FILE. With etcd, FILE is an etcd snapshot, which `etcdutl snapshot restore` accepts."),
+             "The format of FILE. With etcd, FILE is an etcd snapshot, which `etcdutl snapshot restore` accepts. "
+             "It omits prefix quotas."),
     OPT_SWITCH("check", &given.only_check, "Only verify FILE, which may be an etcd snapshot, and print a summary."),
 };
 
@@ -356,8 +378,8 @@ const struct call backup_calls[] = {
      .summary = "save a backup of a cluster or of a node's files, or check a backup",
      .description =
          "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
-         "versions, leases, users and roles. `coracle restore` creates new nodes from FILE. If FILE is -, the\n"
-         "backup goes to stdout, and is complete only if the exit code is 0.\n",
+         "versions, leases, quotas, users and roles. `coracle restore` creates new nodes from FILE. If FILE is -,\n"
+         "the backup goes to stdout, and is complete only if the exit code is 0.\n",
      .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
                  "  coracle backup - | gzip > monday.snap.gz\n"
                  "  coracle backup monday.snap --check\n"

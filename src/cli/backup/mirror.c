@@ -90,7 +90,7 @@ const struct call mirror_calls[] = {
      .description =
          "Copies all keys and values from the cluster at --endpoints (the source) to the cluster at ENDPOINTS,\n"
          "and then each change. The source may be etcd, and is only read. The destination must be a new\n"
-         "cluster, or a mirror of this source. Revisions, leases and users aren't copied.\n"
+         "cluster, or a mirror of this source. Revisions, leases, users and quotas aren't copied.\n"
          "\n"
          "Runs until it is stopped, and resumes after a crash: the destination stores the position\n"
          "in the key " MIRROR_KEY ". If the source has compacted past it, all keys are read again.\n"

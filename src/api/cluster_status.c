@@ -1,4 +1,5 @@
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "api/cluster_status.h"
 
@@ -41,16 +42,16 @@ static uint64_t saturating_excess(uint64_t value, uint64_t over)
 }
 
 /* Returns the size of the data that this member's snapshots must hold. A witness has no data of its own, but stores the
-   snapshots of data members. So for a witness, returns the uncompressed size of their data. */
+   snapshots of data members. So for a witness, returns the largest size that they report. */
 static uint64_t state_bytes_of(const struct api *api)
 {
     const struct api_host *host = api->host;
     if (!host->is_witness) return api->kv != NULL ? kv_snapshot_estimate_bytes(api->kv) : 0;
-    uint64_t largest = host->member.snapshot_bytes;
+    uint64_t largest = roundup(host->member.snapshot_bytes, KV_COMPRESSED_UNIT_BYTES);
     for (uint32_t i = 0; i < host->member.peer_count; i++) {
         struct member_report report;
-        if (member_report_decode(host->member.peers[i].report, &report) && report.data_bytes > largest)
-            largest = report.data_bytes;
+        if (member_report_decode(host->member.peers[i].report, &report))
+            largest = MAX(largest, report.snapshot_estimate_bytes);
     }
     return largest;
 }
@@ -118,6 +119,7 @@ static struct member_report build_own_report(const struct api *api)
         .machine = host->machine,
         .log_sync_us = (uint64_t)host->member.log_sync_recent_mean / 1000,
         .data_bytes = host->is_witness ? 0 : store_logical_bytes(store),
+        .snapshot_estimate_bytes = host->is_witness ? 0 : kv_snapshot_estimate_bytes(api->kv),
         .quota_bytes = host->quota_bytes,
         .quota_used_bytes = store_logical_bytes(store) - store_history_bytes(store),
         .disk_free_bytes = headroom.free_bytes,

@@ -10,6 +10,7 @@
     FIELD(machine)                                                                                                     \
     FIELD(log_sync_us)                                                                                                 \
     FIELD(data_bytes)                                                                                                  \
+    FIELD(snapshot_estimate_bytes)                                                                                     \
     FIELD(quota_bytes)                                                                                                 \
     FIELD(quota_used_bytes)                                                                                            \
     FIELD(memory_limit_bytes)                                                                                          \

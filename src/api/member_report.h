@@ -28,7 +28,7 @@ struct member_report {
     uint64_t clock_ms;          /* the member's Unix time */
     uint64_t machine;           /* identifies the computer that the member runs on; 0 if unknown */
     uint64_t log_sync_us;       /* the mean time to write and sync the WAL in the last minutes; 0 without any writes */
-    uint64_t data_bytes;        /* the memory used by keys, values and history */
+    uint64_t data_bytes;        /* the uncompressed size of keys, values and history */
     uint64_t quota_bytes;       /* 0 means no limit */
     uint64_t quota_used_bytes;  /* how much of quota_bytes is used */
     uint64_t disk_free_bytes;   /* see struct disk_headroom */
@@ -48,6 +48,7 @@ struct member_report {
     uint64_t is_recovering; /* the member may have lost data, and doesn't count toward a quorum */
     uint64_t is_disk_full;
     uint64_t memory_limit_bytes, memory_used_bytes, is_memory_full; /* see struct kv_status */
+    uint64_t snapshot_estimate_bytes; /* see kv_snapshot_estimate_bytes; 0 for a witness */
     uint64_t has_other_secret; /* the member's configured cluster secret differs from the one in the replicated state */
     uint64_t priority;
     uint64_t serves_as_learner;

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <jansson.h>
 
+#include "api/cluster_status.h"
 #include "api/member_report.h"
 #include "codec/json.h"
 #include "fixture.h"
@@ -240,6 +241,28 @@ static void test_compression_brings_snapshots_forward_and_needs_less_disk(void *
     assert_int_equal(kv_snapshot_estimate_bytes(fixture.api.kv), 17 * mib);
 }
 
+static void test_a_witness_needs_disk_for_compressed_snapshots(void **state)
+{
+    (void)state;
+    const uint64_t mib = 1 << 20;
+    struct member_config config = {0};
+    fixture.host.member_config = &config;
+    fixture.host.disk_space = (struct disk_space){.is_known = true, .is_shared = true};
+    store_set_compression(fixture_store(&fixture), true);
+    put_large_values(true);
+    struct buffer report = {0};
+    api_report_member(&fixture.api, &report);
+
+    /* The data member's 16 MiB take less than 1 MiB. The witness keeps two snapshots, and a log as large as one. */
+    fixture.host.is_witness = true;
+    fixture.host.member.peers[0].report = buffer_bytes(&report);
+    assert_int_equal(api_disk_headroom(&fixture.api).needed_bytes, 3 * mib);
+    /* Its own snapshot may be larger. It counts in whole MiB, so that its exact size stays secret. */
+    fixture.host.member.snapshot_bytes = 2 * mib + 1;
+    assert_int_equal(api_disk_headroom(&fixture.api).needed_bytes, 3 * 3 * mib - 2 * mib);
+    buffer_free(&report);
+}
+
 static void test_names_are_escaped(void **state)
 {
     (void)state;
@@ -264,6 +287,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_follower_shows_the_view_of_the_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_headroom, setup, teardown),
         cmocka_unit_test_setup_teardown(test_compression_brings_snapshots_forward_and_needs_less_disk, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_witness_needs_disk_for_compressed_snapshots, setup, teardown),
         cmocka_unit_test_setup_teardown(test_names_are_escaped, setup, teardown),
     };
     return cmocka_run_group_tests_name("cluster", tests, NULL, NULL);

@@ -1037,7 +1037,7 @@ components:
                   properties:
                     target: {type: string}
                     state: {type: string, enum: [safe, behind, unrestorable, verifying, no_archiver]}
-                    size_bytes: {type: integer}
+                    size_bytes: {type: integer, description: Rounded up to whole MiB}
                     problem: {type: string, description: What an archiver has reported}
                     safe_age_seconds: {type: [integer, 'null'], description: Of the newest point in time that can be restored}
                     drill:

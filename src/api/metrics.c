@@ -4,6 +4,7 @@
  * has alerts for both.
  */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "api/audit/audit.h"
 #include "api/cluster_status.h"
@@ -32,10 +33,9 @@ static void metric_gauge(struct buffer *out, const char *name, const char *help,
 }
 
 /* For a size that depends on how well values compress: rounds it up, so that it says little about them (SECURITY.md). */
-static void metric_coarse_gauge(struct buffer *out, const char *name, const char *help, uint64_t bytes)
+static uint64_t coarse_bytes(uint64_t bytes)
 {
-    metric_gauge(out, name, help,
-                 (bytes + KV_COMPRESSED_UNIT_BYTES - 1) / KV_COMPRESSED_UNIT_BYTES * KV_COMPRESSED_UNIT_BYTES);
+    return roundup(bytes, KV_COMPRESSED_UNIT_BYTES);
 }
 
 /* `label` is "" or `Name="value",`, and is written before the `le` label. */
@@ -221,8 +221,8 @@ static void write_disk(struct buffer *out, const struct api *api)
     metric_histogram(out, "coracle_state_sync_duration_seconds", "Time to persist the term and vote.",
                      &host->member.state_sync);
     metric_gauge(out, "coracle_log_bytes", "Size of the WAL files in bytes.", host->member.log_bytes);
-    metric_coarse_gauge(out, "coracle_snapshot_bytes", "Size of the last snapshot in bytes, rounded up to whole MiB.",
-                        host->member.snapshot_bytes);
+    metric_gauge(out, "coracle_snapshot_bytes", "Size of the last snapshot in bytes, rounded up to whole MiB.",
+                 coarse_bytes(host->member.snapshot_bytes));
     struct disk_headroom headroom = api_disk_headroom(api);
     if (headroom.needed_bytes > 0) {
         metric_gauge(out, "coracle_disk_free_bytes",
@@ -255,7 +255,7 @@ static void write_corruption(struct buffer *out, const struct api_host *host)
                    host->member.scrub_passes);
     metric_counter(out, "coracle_scrub_bytes_total",
                    "Bytes read by the scrub, which verifies this member's files in the background.",
-                   host->member.scrub_bytes);
+                   coarse_bytes(host->member.scrub_bytes));
     metric_header(out, "coracle_scrub_last_pass_timestamp_seconds", "gauge",
                   "Unix time in seconds when the last scrub pass finished. 0 if none has finished since startup.");
     buffer_append_format(out, "coracle_scrub_last_pass_timestamp_seconds %.3f\n",
@@ -311,9 +311,10 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     metric_header(out, reachable, "gauge", "1 while there is a connection to the peer.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, reachable, "To", peers[i].id, peers[i].reachable);
     metric_header(out, sent, "counter", "The total number of bytes sent to peers.");
-    for (uint32_t i = 0; i < count; i++) peer_row(out, sent, "To", peers[i].id, peers[i].bytes_sent);
+    for (uint32_t i = 0; i < count; i++) peer_row(out, sent, "To", peers[i].id, coarse_bytes(peers[i].bytes_sent));
     metric_header(out, received, "counter", "The total number of bytes received from peers.");
-    for (uint32_t i = 0; i < count; i++) peer_row(out, received, "From", peers[i].id, peers[i].bytes_received);
+    for (uint32_t i = 0; i < count; i++)
+        peer_row(out, received, "From", peers[i].id, coarse_bytes(peers[i].bytes_received));
     metric_header(out, failures, "counter",
                   "Seconds in which nothing could be sent to the peer, as there was no connection.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, failures, "To", peers[i].id, peers[i].disconnected_s);
@@ -398,8 +399,9 @@ static void write_clients(struct buffer *out, const struct api_host *host)
                    started_count(host, "/etcdserverpb.KV/Range"));
     metric_counter(out, "etcd_mvcc_txn_total", "Total number of transaction requests received by this member.",
                    started_count(host, "/etcdserverpb.KV/Txn"));
+    /* This includes backups, which are compressed. */
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to clients.",
-                   host->client_bytes_sent);
+                   coarse_bytes(host->client_bytes_sent));
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
                    "The total number of bytes received from clients.", host->client_bytes_received);
     metric_gauge(out, "coracle_client_connections", "Open client connections.", host->open_connections);
@@ -430,10 +432,12 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 
 static void write_process(struct buffer *out, const struct api_host *host)
 {
-    metric_coarse_gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.", host->resident_bytes);
+    metric_gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.",
+                 coarse_bytes(host->resident_bytes));
     metric_header(out, "process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.");
     buffer_append_format(out, "%s %.9g\n", "process_cpu_seconds_total", host->cpu_seconds);
-    metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size in bytes.", host->virtual_bytes);
+    metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size in bytes.",
+                 coarse_bytes(host->virtual_bytes));
     metric_gauge(out, "process_open_fds", "Number of open file descriptors.", host->open_files);
     metric_gauge(out, "process_max_fds", "Maximum number of open file descriptors.", host->open_files_max);
     metric_gauge(out, "os_fd_used", "The number of used file descriptors.", host->open_files);

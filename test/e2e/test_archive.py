@@ -54,6 +54,7 @@ class ArchiveTest(archiver.TestCase):
         writer.wait_until_safe()
         writer.wait_until(lambda: "The archive has all changes" in e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout, "the doctor knows")
         writer.wait_until(lambda: writer.metric("size_bytes") > 1000, "the size is known")
+        self.assertEqual(writer.metric("size_bytes"), 1 << 20)  # rounded up, because the files are compressed
         writer.stop()
 
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
@@ -15,6 +16,7 @@
 #include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
+#include "kv/kv.h"
 #include "kv/lessor.h"
 #include "os/thread.h"
 #include "session/session.h"
@@ -737,6 +739,12 @@ static uint64_t safe_age_ms(const struct archiver_service *service, const struct
     return (int64_t)monotonic_ms > since_ms ? (uint64_t)((int64_t)monotonic_ms - since_ms) : 0;
 }
 
+/* Every user can see this size. It is rounded up, because it depends on how well the values compress (SECURITY.md). */
+static uint64_t coarse_archive_bytes(const struct archiver_status *status)
+{
+    return roundup(status->size_bytes, KV_COMPRESSED_UNIT_BYTES);
+}
+
 static struct backup_report build_backup_report(const struct archiver_service *service,
                                                 const struct archiver_status *status)
 {
@@ -747,7 +755,7 @@ static struct backup_report build_backup_report(const struct archiver_service *s
         .safe_revision = status->safe_revision,
         .interval_ms =
             service->options->archiver.interval_ms * (status->is_writer ? 1 : 2 * ARCHIVER_STANDBY_INTERVALS),
-        .size_bytes = status->size_bytes,
+        .size_bytes = coarse_archive_bytes(status),
         .error_count = status->error_count,
     };
     memcpy(report.target, service->target_name, sizeof report.target);
@@ -770,7 +778,8 @@ static void write_archive_metrics(struct archiver_service *service, const struct
          (double)status->safe_revision},
         {"copy_timestamp_seconds", "Unix time of the base backup for the newest restorable revision.",
          (double)status->backup_ms / 1000},
-        {"size_bytes", "Total size of the archive's files.", (double)status->size_bytes},
+        {"size_bytes", "Total size of the archive's files, rounded up to whole MiB.",
+         (double)coarse_archive_bytes(status)},
         {"writing", "1 if this archiver is the writer, 0 if it is a standby.", status->is_writer},
         {"errors_total", "Failed requests to the cluster and to the archive's storage.", (double)status->error_count},
     };

@@ -200,13 +200,14 @@ static void test_values(void **state)
     fixture.host.open_files = 20;
     fixture.host.open_files_max = 21;
     fixture.host.wall_clock_start = 1700000000123000000;
-    fixture.host.member.peers[0] =
-        (struct peer_stats){.id = 0xdef, .bytes_sent = 22, .bytes_received = 23, .disconnected_s = 33};
+    fixture.host.member.peers[0] = (struct peer_stats){
+        .id = 0xdef, .bytes_sent = (22 << 20) - 1, .bytes_received = (23 << 20) - 1, .disconnected_s = 33};
     fixture.host.member.peer_count = 1;
     fixture.host.member.slow_applies = 34;
     fixture.host.member.late_heartbeats = 35;
-    fixture.host.virtual_bytes = 36;
-    fixture.host.client_bytes_sent = 24;
+    fixture.host.virtual_bytes = (36 << 20) - 1;
+    fixture.host.member.scrub_bytes = (37 << 20) - 1;
+    fixture.host.client_bytes_sent = (24 << 20) - 1;
     fixture.host.client_bytes_received = 25;
     fixture.host.open_connections = 26;
     fixture.host.member.log_bytes = 27;
@@ -236,13 +237,14 @@ static void test_values(void **state)
         "process_start_time_seconds 1700000000.123",
         "etcd_network_known_peers{Local=\"abc\",Remote=\"def\"} 1",
         "etcd_network_active_peers{Local=\"abc\",Remote=\"def\"} 0",
-        "etcd_network_peer_sent_bytes_total{To=\"def\"} 22",
-        "etcd_network_peer_received_bytes_total{From=\"def\"} 23",
+        "etcd_network_peer_sent_bytes_total{To=\"def\"} 23068672",
+        "etcd_network_peer_received_bytes_total{From=\"def\"} 24117248",
         "etcd_network_peer_sent_failures_total{To=\"def\"} 33",
         "etcd_server_slow_apply_total 34",
         "etcd_server_heartbeat_send_failures_total 35",
-        "process_virtual_memory_bytes 36",
-        "etcd_network_client_grpc_sent_bytes_total 24",
+        "process_virtual_memory_bytes 37748736",
+        "coracle_scrub_bytes_total 38797312",
+        "etcd_network_client_grpc_sent_bytes_total 25165824",
         "etcd_network_client_grpc_received_bytes_total 25",
         "coracle_client_connections 26",
         "coracle_log_bytes 27",

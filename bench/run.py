@@ -4,7 +4,8 @@
     bench/run.py [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all of these run. The sections kubernetes, kubernetes-30g and kubernetes-join need Go, and run only if they are named.
+Without names, all of these run. The sections quotas, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
+The last three need Go.
 Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
 Coracle, and kubernetes builds the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed at the
 end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.
@@ -42,6 +43,7 @@ SECTIONS = {
     "tls": Bench.tls,
 }
 NAMED_ONLY = {
+    "quotas": Bench.quotas,
     "kubernetes": kubernetes.mix,
     "kubernetes-30g": kubernetes.large,
     "kubernetes-join": kubernetes.join,

@@ -366,6 +366,57 @@ class Bench:
         return {"seconds": time.monotonic() - began, "cpu_seconds": thread_nanoseconds(pid)["coracle"] / 1e9,
                 "read_mb": bytes_read(pid) / 1e6, "resident_mb": resident_bytes(pid) / 1e6}
 
+    def quotas(self):
+        """Measures how long the requests of other clients take while quotas are set on ten million keys."""
+        prefixes, keys_each = 100 if self.options.quick else 2000, 5000
+        cluster = self.cluster(Coracle, 1, "quotas")
+        cluster.flags = [f"--max-txn-ops={keys_each}"]
+        cluster.start_all()
+
+        def call(expected, method, path, body=None):
+            status, response = cluster.request(0, method, path, body, 60)
+            if status != expected:
+                raise SystemExit(f"bench/run.py: {method} {path}: {status} {response!r}")
+
+        transaction = json.dumps({"then": [{"op": "put", "k": f"/x/PREFIX/{i:04}", "v": "x"} for i in range(keys_each)]})
+        for prefix in range(prefixes):
+            call(200, "POST", "/v1/txn", transaction.replace("PREFIX", f"{prefix:04}"))
+        wait_until_idle(cluster.pids())
+
+        self.say(f"\n| 30 times, on {prefixes * keys_each:,} keys | the server's CPU for each, ms | gets beside it: median, longest, ms | puts |")
+        self.say("| --- | --- | --- | --- |")
+        rows = self.results["quotas"] = {}
+
+        def measure(what, action):
+            clients = [subprocess.Popen([self.binary, "bench", f"--op={op}", "--connections=1", "--rate=50", "--keys=10", "--duration=5", "--fill",
+                                         "--keep", "--quiet", "--json", f"--endpoints=127.0.0.1:{cluster.api[0]}"], stdout=subprocess.PIPE)
+                       for op in ("get", "put")]
+            time.sleep(0.5)
+            cpu_ns = []
+            for i in range(30):
+                used = cpu_nanoseconds(cluster.pids()[0])
+                action(i)
+                cpu_ns.append(cpu_nanoseconds(cluster.pids()[0]) - used)
+                time.sleep(0.1)
+            gets, puts = (json.loads(client.communicate()[0].splitlines()[-1])["latency_us"] for client in clients)
+            rows[what] = {"cpu_ns": cpu_ns, "get_us": gets, "put_us": puts}
+            waits = " | ".join(f"{latency['p50'] / 1000:.1f}, {latency['max'] / 1000:.1f}" for latency in (gets, puts))
+            self.say(f"| {what} | {statistics.median(cpu_ns) / 1e6:.1f} | {waits} |")
+
+        def set_quota(pattern, keys, i):
+            """Sets a new quota, and checks that it has counted all keys."""
+            if i > 0:
+                call(200, "DELETE", f"/v1/quotas?prefix={pattern}")
+            call(200, "PUT", f"/v1/quotas?prefix={pattern}&keys={keys}")
+            call(507, "POST", *cluster.put_request("/x/0000/new", "x"))
+
+        measure("nothing", lambda _: None)
+        measure("set /x/", lambda i: set_quota("/x/", prefixes * keys_each, i))
+        call(200, "DELETE", "/v1/quotas?prefix=/x/")
+        measure("set /x/*/", lambda i: set_quota("/x/*/", keys_each, i))
+        measure("list", lambda _: call(200, "GET", "/v1/quotas"))
+        cluster.stop()
+
     def ranges(self):
         """Measures ranges over all keys (the best of several), and how long a put waits meanwhile."""
         cluster = self.cluster(Coracle, 1, "ranges")

@@ -10,7 +10,6 @@ import sys
 import aetcd
 
 TTL = int(os.environ.get("TTL", "10"))  # the lease TTL in seconds: how long others wait for a process that has died
-UNAVAILABLE = (aetcd.ConnectionFailedError, aetcd.ConnectionTimeoutError)
 
 # aetcd takes one host and one port, and passes them to gRPC, which takes a list of IP addresses. Names are looked up once.
 _nodes = (node.removeprefix("http://").rpartition(":") for node in os.environ.get("CORACLE_ENDPOINTS", "127.0.0.1:7777").split(","))
@@ -39,8 +38,17 @@ async def work(what):
 async def retry(call, *arguments, **named):
     """Repeats a request until it gets a response. A request without a response may have been applied, so it must be idempotent."""
     while True:
-        with contextlib.suppress(*UNAVAILABLE):
+        try:
             return await call(*arguments, **named)
+        except (aetcd.ConnectionFailedError, aetcd.ConnectionTimeoutError):
+            pass
+        # Lease renewals use a stream. If its connection breaks during a write, gRPC raises one of these two (grpc issue 36066).
+        except aetcd.InternalError as error:
+            if "Internal error from Core" not in str(error):
+                raise
+        except asyncio.CancelledError:
+            if asyncio.current_task().cancelling():
+                raise
         await asyncio.sleep(0.1)
 
 
@@ -56,7 +64,7 @@ async def follow(prefix):
         found = await retry(db.get_prefix, prefix)
         yield sorted(found, key=lambda kv: kv.create_revision)
         # However the watch ends, the keys are read again. The timeout covers a node that is partitioned from the others.
-        with contextlib.suppress(aetcd.WatchTimeoutError, aetcd.RevisionCompactedError, *UNAVAILABLE):
+        with contextlib.suppress(aetcd.ClientError):
             await db.watch_prefix_once(prefix, start_revision=found.header.revision + 1, timeout=30)
 
 
@@ -91,8 +99,9 @@ async def kept_lease():
         yield lease.id
     finally:
         renewing.cancel()
-        with contextlib.suppress(aetcd.ClientError):  # then the lease expires
-            await db.revoke_lease(lease.id)
+        with contextlib.suppress(aetcd.ClientError, TimeoutError):  # then the lease is gone, or it expires
+            async with asyncio.timeout(TTL):
+                await retry(db.revoke_lease, lease.id)
 
 
 async def line_up(name, lease, value=b""):

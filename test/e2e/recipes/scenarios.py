@@ -239,7 +239,7 @@ class Scenarios(tour.TestCase):
     def kill_leader(self):
         leader = self.nodes.wait_for_leader()
         leader.kill()
-        self.nodes.wait_for_leader()
+        self.nodes.wait_for_leader(among=self.nodes.running())
         leader.start()
 
     @contextlib.contextmanager
@@ -314,9 +314,9 @@ class Together(Scenarios):
 
     def test_semaphore(self):
         killed, second = self.join("restarts/", "semaphore"), self.join("restarts/", "semaphore")
-        third, fourth = (self.join("restarts/", "semaphore") for _ in range(2))
-        for holder in killed, second:
+        for holder in killed, second:  # until then, a lost response may cost them their positions
             holder.says("restarting")
+        third, fourth = (self.join("restarts/", "semaphore") for _ in range(2))
         self.kill_leader()
         self.wait_for_watches(2)
         self.assertEqual(third.lines() + fourth.lines(), [])
@@ -420,7 +420,9 @@ class All(Together):
     def test_shards(self):
         killed = self.start("shards")
         killed.says("shards: 0 1 2 3 4 5")
-        second, third = (self.join("workers/", "shards") for _ in range(2))
+        second = self.start("shards")
+        second.says("shards: 1 3 5")  # until then, a lost response may cost it its position
+        third = self.start("shards")
         for worker, shards in (killed, "0 3"), (second, "1 4"), (third, "2 5"):
             worker.says(f"shards: {shards}")
         self.kill_leader()

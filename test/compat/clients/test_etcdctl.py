@@ -10,6 +10,8 @@ import tour
 
 
 class Etcdctl(tour.TestCase):
+    settings = tour.coracle.STEADY_SETTINGS
+
     def test_debian(self):
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": "/usr/bin/etcdctl"})
 

@@ -10,6 +10,8 @@ import tour
 
 
 class Go(tour.TestCase):
+    settings = tour.coracle.STEADY_SETTINGS
+
     def test_tour(self):
         self.go_test("tour", "TestTour", run="^TestTour$")
 

@@ -9,6 +9,8 @@ import tour
 
 
 class Node(tour.TestCase):
+    settings = tour.coracle.STEADY_SETTINGS
+
     def test_tour(self):
         self.node()
 

@@ -18,6 +18,7 @@ import sys
 import tempfile
 import threading
 import unittest
+import unittest.mock
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(REPOSITORY / "test/e2e"))
@@ -31,6 +32,7 @@ PROMTOOL = shutil.which("promtool") or str(REPOSITORY / "build/promtool/usr/bin/
 DASHBOARD = (REPOSITORY / "deploy/grafana/coracle.json").read_text()
 METRICS = set(re.findall(r"\b(?:etcd|grpc_server|coracle|process)_\w+", ALERTS + DASHBOARD))
 JOB = "coracle-etcd"
+STEADY = {"election-timeout": 5000}  # a stall of a busy machine causes no election, which could fail a request
 
 # Replaces functions of the C library, to make syncs slow.
 # Disables io_uring, as in many containers, because the kernel's own writes can't be slowed down here.
@@ -150,8 +152,9 @@ class AlertsTest(e2e.TestCase):
         self.assertEqual(fired, set(re.findall(r"- alert: (\w+)", ALERTS)))
 
     def test_ordinary_load(self):
-        """Includes a restart."""
-        cluster = self.started(3)
+        """Includes a restart. The data is in memory, because other tests can make the disk so slow that an alert is right to fire."""
+        with unittest.mock.patch("tempfile.tempdir", "/dev/shm"):
+            cluster = self.started(3, STEADY)
         recording = Recording(cluster.nodes)
         stopped = cluster.followers()[0]
         for minute in range(40):
@@ -190,7 +193,7 @@ class AlertsTest(e2e.TestCase):
         """Each query of the dashboard must return something, and may only use existing metrics."""
         queries = [target["expr"] for panel in json.loads(DASHBOARD)["panels"] for target in panel["targets"]]
         self.assertGreater(len(queries), 10)
-        cluster = self.started(3)
+        cluster = self.started(3, STEADY)
         recording = Recording(cluster.nodes)
         away = cluster.followers()[0]
         self.back_up(away)
@@ -231,7 +234,7 @@ class AlertsTest(e2e.TestCase):
         self.assert_fire(recording, "CoracleBackupOverdue", "CoracleRestoreDrillOverdue")
 
     def test_leaders_that_change(self):
-        cluster = self.started(3)
+        cluster = self.started(3, STEADY)
         recording = Recording(cluster.nodes)
         recording.minute()
         for _ in range(5):
@@ -283,7 +286,7 @@ class AlertsTest(e2e.TestCase):
         self.assert_fire(recording, "CoracleMemoryLow", "CoracleMemoryFull")
 
     def test_slow_disks(self):
-        cluster = self.cluster(3)
+        cluster = self.cluster(3, STEADY)
         library, mark = cluster.directory / "slow_sync.so", cluster.directory / "slow"
         source = cluster.directory / "slow_sync.c"
         source.write_text(SLOW_SYNC)
@@ -302,7 +305,7 @@ class AlertsTest(e2e.TestCase):
         self.assert_fire(recording, "CoracleDiskSlow", "CoracleRequestsSlow")
 
     def test_members_that_respond_slowly(self):
-        cluster = self.started(3, {"election-timeout": 5000})
+        cluster = self.started(3, STEADY)
         recording = Recording(cluster.nodes)
         recording.minute()
         leader, followers = cluster.wait_for_leader(), cluster.followers()
@@ -335,7 +338,7 @@ class AlertsTest(e2e.TestCase):
         """The member needs its peers to report what it lost, but one of them is down."""
         cluster = self.started(3)
         for number in range(30):
-            self.assertEqual(cluster.nodes[0].request("PUT", f"/v1/data/{number}", b"x" * 1000).status, 200)
+            self.assertEqual(cluster.nodes[0].request("PUT", f"/v1/data/{number}", e2e.incompressible(1000).encode()).status, 200)
         cluster.wait_until_equal()
         corrupt, away = cluster.followers()
         away.kill()

@@ -10,6 +10,8 @@ import tour
 
 
 class Python(tour.TestCase):
+    settings = tour.coracle.STEADY_SETTINGS
+
     def test_tour(self):
         self.python()
 

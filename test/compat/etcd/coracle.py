@@ -18,6 +18,9 @@ import cluster as e2e  # noqa: E402
 
 # The same as etcd's, so that the shortest lease is equally long.
 SETTINGS = {"election-timeout": 1000, "heartbeat": 100}
+# For clients that don't repeat requests: a stall of a few seconds causes no election. A killed leader is still replaced at once.
+# The shortest lease has a TTL of 8 s.
+STEADY_SETTINGS = {**SETTINGS, "election-timeout": 5000}
 
 # The most characters of a program's output that a failed assertion shows.
 COMPLAINTS_MAX = 8000
@@ -78,6 +81,8 @@ def complaints(output):
 
 
 class TestCase(e2e.TestCase):
+    settings = SETTINGS
+
     @contextlib.contextmanager
     def served(self, flags=(), root=None, tls=None):
         """Starts a new cluster of three nodes. Yields the environment variables that describe it to a program. At the end,
@@ -85,7 +90,7 @@ class TestCase(e2e.TestCase):
 
         `root` is "root:PASSWORD" if the program creates users. Then other clients no longer get the cluster's status.
         `tls` is an ssl.SSLContext if the flags make the clients' port use TLS."""
-        cluster = self.cluster(3, {**SETTINGS, **dict(flags)})
+        cluster = self.cluster(3, {**self.settings, **dict(flags)})
         for node in cluster.nodes:
             node.tls = tls
         cluster.start()

@@ -278,7 +278,7 @@ class Beside(e2e.TestCase):
         for destination, source, reason in (
             ("10.0.0.1:2379", "127.0.0.1:7777", "nothing was written"),
             ("10.0.0.1:2379", "10.0.0.1:2379", "the same cluster id"),
-            ("127.0.0.1:7777", "127.0.0.1:1 --timeout=500", "the source: no node could be reached"),
+            ("127.0.0.1:7777", "127.0.0.1:1 --timeout=5000", "the source: no node could be reached"),
         ):
             rejected = self.shell(f"coracle mirror {destination} --endpoints={source} --user=root:secret")
             self.assertNotEqual(rejected.returncode, 0)

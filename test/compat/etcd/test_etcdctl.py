@@ -371,7 +371,7 @@ class Cluster:
     def stream(self, line, until, then=None, stdin=""):
         """Returns the output and the exit code of a command that doesn't exit by itself."""
         if "{lease}" in line:
-            self.learn(["lease", "grant"], self.run(["lease", "grant", "3"])[0].decode())
+            self.learn(["lease", "grant"], self.run(["lease", "grant", "8"])[0].decode())
         words, printed = self.filled(shlex.split(line)), b""
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         with subprocess.Popen([self.tool, *words], env=self.environment(words), **pipes) as process:
@@ -457,6 +457,8 @@ def dns_response(query, port):
 
 
 class Etcdctl(coracle.TestCase):
+    settings = coracle.STEADY_SETTINGS
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -509,7 +511,7 @@ class Etcdctl(coracle.TestCase):
     def test_discovery(self):
         """Finds nodes by a domain's records."""
         node = self.cluster(1)
-        node.start()
+        node.start().wait_until_writable()
         port = int(node.nodes[0].endpoint().split(":")[1])
         configuration = self.directory() / "resolv.conf"
         configuration.write_text("nameserver 127.0.0.77\n")

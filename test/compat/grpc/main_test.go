@@ -257,21 +257,48 @@ func TestLargeStreamAndSlowReader(t *testing.T) {
 	}
 }
 
+// expiring is a context whose deadline passes when the test closes the channel. A real one might pass before the call is sent.
+type expiring struct {
+	context.Context
+	passed chan struct{}
+}
+
+func (ctx expiring) Done() <-chan struct{} { return ctx.passed }
+
+func (ctx expiring) Err() error {
+	select {
+	case <-ctx.passed:
+		return context.DeadlineExceeded
+	default:
+		return nil
+	}
+}
+
 func TestCancelAndDeadline(t *testing.T) {
 	address := server(t)
 	connection := dial(t, address)
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	silent := func(ctx context.Context) grpc.ClientStream {
+		stream, err := connection.NewStream(ctx, bidi, "/t.T/Silent")
+		if err != nil {
+			t.Fatal(err)
+		}
+		// On the same connection, the beginning of the stream is sent before this response.
+		if _, err := unary(context.Background(), connection, "Unary", nil); err != nil {
+			t.Fatal(err)
+		}
+		return stream
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
-	_, err := unary(ctx, connection, "Silent", []byte("x"))
-	wantStatus(t, err, codes.DeadlineExceeded, "context deadline exceeded")
-	ctx, cancel = context.WithCancel(context.Background())
-	if _, err := connection.NewStream(ctx, bidi, "/t.T/Silent"); err != nil {
+	deadline := expiring{ctx, make(chan struct{})}
+	stream, message := silent(deadline), []byte("x")
+	if err := stream.SendMsg(&message); err != nil {
 		t.Fatal(err)
 	}
-	// On the same connection, the beginning of the stream is sent before this response.
-	if _, err := unary(context.Background(), connection, "Unary", nil); err != nil {
-		t.Fatal(err)
-	}
+	stream.CloseSend()
+	close(deadline.passed)
+	wantStatus(t, stream.RecvMsg(&message), codes.DeadlineExceeded, "context deadline exceeded")
+	silent(ctx)
 	cancel()
 	for get(t, address, "/closed") != "2" {
 		time.Sleep(time.Millisecond)
@@ -434,13 +461,32 @@ var passedOver = []string{
 	"6.3. PRIORITY: Sends a PRIORITY frame with 0x0 stream identifier",
 }
 
+func caseName(test *spec.TestCase) string {
+	return fmt.Sprintf("%s. %s: %s", test.Parent.Section, test.Parent.Name, test.Desc)
+}
+
+// shortenIgnored shortens the timeout of the cases in passedOver, which wait in vain. The others must outlast a stall.
+func shortenIgnored(group *spec.TestGroup) {
+	for _, test := range group.Tests {
+		if run := test.Run; slices.Contains(passedOver, caseName(test)) {
+			test.Run = func(settings *config.Config, connection *spec.Conn) error {
+				connection.Timeout = 500 * time.Millisecond
+				return run(settings, connection)
+			}
+		}
+	}
+	for _, inner := range group.Groups {
+		shortenIgnored(inner)
+	}
+}
+
 func failures(group *spec.TestGroup) (passed int, failed []string) {
 	for _, test := range group.Tests {
 		if test.Result == nil || test.Result.Skipped {
 			continue
 		}
 		if test.Result.Failed {
-			failed = append(failed, fmt.Sprintf("%s. %s: %s", group.Section, group.Name, test.Desc))
+			failed = append(failed, caseName(test))
 		} else {
 			passed++
 		}
@@ -457,11 +503,12 @@ func TestConformance(t *testing.T) {
 	host, port, _ := net.SplitHostPort(server(t))
 	number, _ := strconv.Atoi(port)
 	settings := &config.Config{
-		Host: host, Port: number, Path: "/", Timeout: time.Second, MaxHeaderLen: 4000, Strict: true,
+		Host: host, Port: number, Path: "/", Timeout: 20 * time.Second, MaxHeaderLen: 4000, Strict: true,
 	}
 	var passed int
 	var failed []string
 	for _, group := range []*spec.TestGroup{generic.Spec(), http2spec.Spec(), hpack.Spec()} {
+		shortenIgnored(group)
 		group.Test(settings)
 		more, names := failures(group)
 		passed += more

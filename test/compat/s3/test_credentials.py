@@ -237,7 +237,7 @@ class Credentials(e2e.TestCase):
     def test_credentials_are_renewed_before_they_expire(self):
         """The server's clock is behind, so it rejects nothing."""
         self.write(".aws/config", "[default]\n" + self.process)
-        self.aws.ahead_s, self.aws.lifetime_s = -200, 203
+        self.aws.ahead_s, self.aws.lifetime_s = -200, 208
         self.start()
         self.assertEqual(self.request(), "process-1")
         e2e.wait_until(lambda: self.request() == "process-2", "new credentials")

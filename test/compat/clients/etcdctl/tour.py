@@ -17,6 +17,7 @@ import time
 import urllib.request
 
 PATIENCE_S = 60  # only a hang takes this long
+SHORT_TTL = 8  # for leases that may expire; it outlasts a stall of a busy machine
 ENDPOINTS = os.environ["CORACLE_ETCD_ENDPOINTS"]
 ETCDCTL = os.environ["ETCDCTL"]
 USER, ROOT = os.environ.get("CORACLE_ETCD_USER"), os.environ.get("CORACLE_ETCD_ROOT")
@@ -28,7 +29,8 @@ def command(*arguments, endpoints=ENDPOINTS, user=None):
     # The flags come first, because arguments may follow a --.
     user = user or (ROOT if " ".join(map(str, arguments)).startswith(FOR_ROOT) else USER)
     login = [f"--user={user}"] if user else []
-    return [ETCDCTL, f"--endpoints={endpoints}", f"--command-timeout={PATIENCE_S}s", *login, *map(str, arguments)]
+    timeouts = [f"--{kind}-timeout={PATIENCE_S}s" for kind in ("command", "dial")]
+    return [ETCDCTL, f"--endpoints={endpoints}", *timeouts, *login, *map(str, arguments)]
 
 
 def ask(*arguments, typed="", **named):
@@ -50,6 +52,12 @@ def response(*arguments):
 
 def revision():
     return response("get", "x")["header"]["revision"]
+
+
+def catch_up():
+    """Waits until each member has applied all changes. Watches and serializable reads don't wait for that."""
+    for endpoint in ENDPOINTS.split(","):
+        ctl("get", "x", endpoints=endpoint)
 
 
 def equal(what, got, want):
@@ -92,6 +100,7 @@ def keys():
     equal("from a key on", ctl("get", "--from-key", "keys/c", "--keys-only").split(), ["keys/c"])
     equal("by revision", ctl("get", "--prefix", "keys/", "--sort-by=MODIFY", "--print-value-only"), "2\n3\none")
     equal("an old revision", ctl("get", "keys/a", f"--rev={first}", "--print-value-only"), "1")
+    catch_up()
     equal("read at one member", ctl("get", "keys/a", "--consistency=s", "--print-value-only"), "one")
     equal("deleted", ctl("del", "keys/b", "--prev-kv"), "1\nkeys/b\n2")
     equal("deleted with the prefix", ctl("del", "--prefix", "keys/"), "2")
@@ -125,18 +134,18 @@ def leases():
     def grant(ttl):
         return re.fullmatch(rf"lease (\w+) granted with TTL\({ttl}s\)", ctl("lease", "grant", ttl))[1]
 
-    short, kept, long = grant(2), grant(3), grant(500)
-    start = revision()
+    start, long, kept = revision(), grant(500), grant(SHORT_TTL)
+    renewals = Running("lease", "keep-alive", kept)
+    short = grant(SHORT_TTL)  # without renewals, `kept` would expire first
     for name, lease in (("short", short), ("kept", kept), ("long", long)):
         ctl("put", f"lease/{name}", "", f"--lease={lease}")
-    renewals = Running("lease", "keep-alive", kept)
     equal("renewed once", ctl("lease", "keep-alive", "--once", long), f"lease {long} keepalived with TTL(500)")
     left = ctl("lease", "timetolive", long, "--keys")
     assert re.fullmatch(rf"lease {long} granted with TTL\(500s\), remaining\((500|4\d\d)s\), attached keys\(\[lease/long\]\)", left), left
     equal("listed", {short, kept, long} - set(ctl("lease", "list").split()) <= {short}, True)
     watch = Running("watch", "--prefix", "lease/", f"--rev={start + 4}")
     equal("expired", watch.take(3), ["DELETE", "lease/short", ""])
-    equal("renewed", renewals.take(4), [f"lease {kept} keepalived with TTL(3)"] * 4)
+    equal("renewed", renewals.take(4), [f"lease {kept} keepalived with TTL({SHORT_TTL})"] * 4)
     equal("the one that was renewed", ctl("get", "--prefix", "lease/", "--keys-only").split(), ["lease/kept", "lease/long"])
     equal("gone", ctl("lease", "timetolive", short), f"lease {short} already expired")
     equal("revoked", ctl("lease", "revoke", long), f"lease {long} revoked")
@@ -183,6 +192,7 @@ def errors():
     expect_error("a lease that isn't there", "requested lease not found", "put", "errors", "", "--lease=4711")
     expect_error("a key twice", "duplicate key given in txn request", "txn", typed='version("errors") > "0"\n\nput errors 1\nput errors 2\n\n\n')
     expect_error("a TTL too large", "too large lease TTL", "lease", "grant", "9000000001")
+    catch_up()
     expect_error("a watch of what was compacted", "required revision has been compacted", "watch", "errors", f"--rev={old}")
 
     # Commands of administrators.
@@ -203,7 +213,7 @@ def leader_dies():
     """Creates keys, one after the other. The leader dies halfway. A watcher must still see each key once, in order, and a lock
     must stay held."""
     count = 30
-    held = Running("lock", "dies/lock")
+    held = Running("lock", f"--ttl={PATIENCE_S}", "dies/lock")
     held.take(1)
     watch = Running("watch", "--prefix", "dies/key", f"--rev={revision()}")
     for i in range(count):

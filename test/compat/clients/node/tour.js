@@ -8,6 +8,7 @@ const { isDeepStrictEqual } = require('node:util');
 const { Etcd3, EtcdLeaseInvalidError, EtcdLockFailedError, isRecoverableError } = require('etcd3');
 
 const PATIENCE_S = 60; // only a hang takes this long
+const SHORT_TTL = 8; // for leases that may expire; it outlasts a stall of a busy machine
 const hosts = process.env.CORACLE_ETCD_ENDPOINTS.split(',');
 const [USER, ROOT] = [process.env.CORACLE_ETCD_USER, process.env.CORACLE_ETCD_ROOT];
 const [rootCertificate, certChain, privateKey] = ['CACERT', 'CERT', 'KEY'].map((name) => {
@@ -108,16 +109,17 @@ async function watches() {
 }
 
 async function leases() {
-  const [short, kept] = [etcd.lease(2, { autoKeepAlive: false }), etcd.lease(3)];
-  await short.put('lease/short').value('');
-  await kept.put('lease/kept').value('');
   const deletes = await etcd.watch().prefix('lease/').only('delete').create();
   const take = listen(deletes);
+  const kept = etcd.lease(SHORT_TTL);
+  await kept.put('lease/kept').value('');
+  const short = etcd.lease(SHORT_TTL, { autoKeepAlive: false }); // without renewals, `kept` would expire first
+  await short.put('lease/short').value('');
   const renewed = once(kept, 'keepaliveSucceeded');
   equal('expired', await take(1), ['delete lease/short=']);
-  equal('renewed', (await renewed)[0].TTL, '3');
+  equal('renewed', (await renewed)[0].TTL, String(SHORT_TTL));
   equal('the one that was renewed', await etcd.getAll().prefix('lease/').keys(), ['lease/kept']);
-  equal('renewed on request', (await kept.keepaliveOnce()).TTL, '3');
+  equal('renewed on request', (await kept.keepaliveOnce()).TTL, String(SHORT_TTL));
   await kept.revoke();
   equal('revoked', await take(1), ['delete lease/kept=']);
   await expect_error('renewing one that is gone', () => short.keepaliveOnce(), EtcdLeaseInvalidError, '');

@@ -11,6 +11,7 @@ import grpc
 
 ENDPOINTS = os.environ["CORACLE_ETCD_ENDPOINTS"]
 PATIENCE_S = 60  # only a hang takes this long
+SHORT_TTL = 8  # for leases that may expire; it outlasts a stall of a busy machine
 USER, ROOT = os.environ.get("CORACLE_ETCD_USER"), os.environ.get("CORACLE_ETCD_ROOT")
 
 if "ETCDCTL_CERT" in os.environ:
@@ -109,7 +110,8 @@ async def watches(etcd):
 
 
 async def leases(etcd):
-    short, kept, long = await etcd.lease(2), await etcd.lease(3), await etcd.lease(500)
+    # Without renewals, `kept` would expire first.
+    kept, short, long = await etcd.lease(SHORT_TTL), await etcd.lease(SHORT_TTL), await etcd.lease(500)
     start = (await etcd.put(b"lease/short", b"", lease=short)).header.revision
     await etcd.put(b"lease/kept", b"", lease=kept)
     await etcd.put(b"lease/long", b"", lease=long)
@@ -117,7 +119,7 @@ async def leases(etcd):
     deletes = await etcd.watch_prefix(b"lease/", start_revision=start, kind=aetcd.EventKind.DELETE)
     expired = asyncio.create_task(take(deletes, 1))
     while not expired.done():
-        equal("renewed", (await kept.refresh()).TTL, 3)
+        equal("renewed", (await kept.refresh()).TTL, SHORT_TTL)
         await asyncio.sleep(0.5)
     equal("expired", await expired, ["DELETE lease/short="])
     equal("what it has left", await short.remaining_ttl(), -1)

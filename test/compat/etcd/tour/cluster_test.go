@@ -21,6 +21,9 @@ import (
 // patience is the timeout for every wait. Only a hang takes this long.
 const patience = time.Minute
 
+// shortTTL is for leases that may expire. It outlasts a stall of a busy machine.
+const shortTTL = 8
+
 // cluster has three members, and a way to kill the leader.
 type cluster struct {
 	endpoints  []string
@@ -88,10 +91,18 @@ func (cluster *cluster) administrator(t *testing.T) *clientv3.Client {
 	return connect(t, cluster.root, cluster.endpoints...)
 }
 
+// catchUp waits until each member has applied all changes. Watches and serializable reads don't wait for that.
+func (cluster *cluster) catchUp(t *testing.T) {
+	t.Helper()
+	for _, endpoint := range cluster.endpoints {
+		must(connect(t, cluster.root, endpoint).Get(limited(t), "any"))(t)
+	}
+}
+
 func connect(t *testing.T, as credentials, endpoints ...string) *clientv3.Client {
 	t.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: security(t), DialTimeout: patience, Logger: zap.NewNop(),
-		Username: as.name, Password: as.password, DialKeepAliveTime: 2 * time.Second, DialKeepAliveTimeout: 2 * time.Second})
+		Username: as.name, Password: as.password, DialKeepAliveTime: 2 * time.Second, DialKeepAliveTimeout: patience})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 
 func session(t *testing.T, client *clientv3.Client) *concurrency.Session {
 	t.Helper()
-	session := must(concurrency.NewSession(client, concurrency.WithTTL(10)))(t)
+	session := must(concurrency.NewSession(client, concurrency.WithTTL(int(patience.Seconds()))))(t)
 	t.Cleanup(func() { session.Close() })
 	return session
 }

@@ -76,11 +76,14 @@ func TestKubernetes(t *testing.T) {
 	each(objects, func(server *apiServer, i int) { server.change(ctx, podKey(i), &acknowledged, &indeterminate) })
 	var recording sync.WaitGroup
 	recording.Go(func() { happenings.recordEvents(ctx, objects/10) })
+	killed := make(chan struct{})
 	each(objects, func(server *apiServer, i int) {
 		switch i {
 		case objects / 3:
+			defer close(killed)
 			cluster.killLeader(t)
 		case objects * 2 / 3:
+			<-killed // another worker may still be at it
 			cluster.restart(t)
 		}
 		server.change(ctx, podKey(rand.IntN(objects)), &acknowledged, &indeterminate)
@@ -147,7 +150,7 @@ type apiServer struct {
 
 func newAPIServer(t *testing.T, cluster *cluster, prefix string) *apiServer {
 	client := must(kubernetes.New(clientv3.Config{Endpoints: cluster.endpoints, Logger: zap.NewNop(),
-		DialKeepAliveTime: 2 * time.Second, DialKeepAliveTimeout: 2 * time.Second}))(t)
+		DialKeepAliveTime: 2 * time.Second, DialKeepAliveTimeout: patience}))(t)
 	t.Cleanup(func() { client.Close() })
 	return &apiServer{t: t, client: client, prefix: prefix}
 }
@@ -304,7 +307,7 @@ func (server *apiServer) recordEvents(ctx context.Context, count int) {
 	lease := clientv3.LeaseID(0)
 	for i := 0; i < count && ctx.Err() == nil; {
 		if lease == 0 {
-			if granted, err := server.client.Grant(ctx, 3); err == nil {
+			if granted, err := server.client.Grant(ctx, shortTTL); err == nil {
 				lease = granted.ID
 			} else {
 				time.Sleep(backoff)

@@ -203,8 +203,8 @@ func watches(t *testing.T, cluster *cluster) {
 
 func leases(t *testing.T, cluster *cluster) {
 	ctx, client := limited(t), cluster.client(t)
-	short := must(client.Grant(ctx, 2))(t)
-	kept := must(client.Grant(ctx, 3))(t)
+	kept := must(client.Grant(ctx, shortTTL))(t) // without renewals, it would expire first
+	short := must(client.Grant(ctx, shortTTL))(t)
 	long := must(client.Grant(ctx, 500))(t)
 	alive := must(client.KeepAlive(ctx, kept.ID))(t)
 	revision := must(client.Put(ctx, "lease/short", "", clientv3.WithLease(short.ID)))(t).Header.Revision
@@ -250,6 +250,7 @@ func compaction(t *testing.T, cluster *cluster) {
 	equal(t, "below it", err, error(rpctypes.ErrCompacted))
 	_, err = administrator.Compact(ctx, revisions[2])
 	equal(t, "compacted again", err, error(rpctypes.ErrCompacted))
+	cluster.catchUp(t)
 	response := receive(t, "the end of a watch", client.Watch(ctx, "compaction", clientv3.WithRev(revisions[1])))
 	equal(t, "a watch from below", fmt.Sprint(response.Err(), response.CompactRevision),
 		fmt.Sprint(rpctypes.ErrCompacted, revisions[3]))

@@ -37,6 +37,7 @@ func (cluster *cluster) addUsers(t *testing.T) {
 	must(client.Put(ctx, "HIDDEN", "1"))(t)
 	must(client.AuthEnable(ctx))(t)
 	cluster.user, cluster.root = user, root
+	cluster.catchUp(t)
 }
 
 func permissions(t *testing.T, cluster *cluster) {

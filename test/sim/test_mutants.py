@@ -10,13 +10,14 @@ import simulator
 
 FRESH = 0 if simulator.QUICK else 5
 SEEDS = 1000
+FIRST = ["--first=1000000"] if simulator.QUICK else []  # a quick run always has the same outcome
 
 
 class Mutants(unittest.TestCase):
     def test_every_mutant_is_caught(self):
         process = subprocess.run(
             [sys.executable, "-B", "tools/mutants.py", "--simulator", simulator.SIMULATOR]
-            + [f"--bounded={FRESH}", f"--seeds={SEEDS}"],
+            + [f"--bounded={FRESH}", f"--seeds={SEEDS}", *FIRST],
             cwd=simulator.ROOT,
             stdin=subprocess.DEVNULL,
             capture_output=True,

@@ -121,7 +121,9 @@ class ExitCodes(unittest.TestCase):
         process = subprocess.Popen(
             [simulator.SIMULATOR, "--seeds=100000"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
-        time.sleep(1)
+        workers = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
+        while not workers.read_text() and process.poll() is None:  # the signal handler is installed before the workers start
+            time.sleep(0.005)
         process.send_signal(signal.SIGINT)
         out, _ = process.communicate()
         self.assertEqual(process.returncode, MISSED)

@@ -39,12 +39,20 @@ def make_root(test_class, suite, packages, variant="apt"):
     return root
 
 
+def copy_root(system, root):
+    """Copies a root directory. Most of it is /usr, whose files are replaced but never modified, so hard links are enough there."""
+    root.mkdir()
+    shutil.copystat(system, root)
+    e2e.run("cp", "--archive", "--link", system / "usr", root)
+    e2e.run("cp", "--archive", *(path for path in system.iterdir() if path.name != "usr"), root)
+
+
 class Booted:
     """Runs a copy of `system`, with `packages` in /root. Its only network is its own loopback."""
 
     def __init__(self, test, system, packages):
         self.root = test.directory() / "root"
-        e2e.run("cp", "--archive", "--reflink=auto", system, self.root)
+        copy_root(system, self.root)
         for package in packages:
             shutil.copy(package, self.root / "root")
         # The console belongs to the host, and Debian's timers would change files.

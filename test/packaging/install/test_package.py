@@ -38,7 +38,7 @@ class Machine:
     def __init__(self, test, system, name=None, prefix=()):
         self.test, self.name = test, name
         self.root = test.directory() / "root"
-        e2e.run("cp", "--archive", "--reflink=auto", system, self.root)
+        booted.copy_root(system, self.root)
         self.prefix = [*prefix, "unshare", "--uts", "sh", "-c", f'hostname {name}; exec "$@"', "sh"] if name else []
         self.others = {}
         (self.root / "usr/bin/systemctl").unlink()

@@ -8,6 +8,7 @@
   builds BUILD_DIR NAME...    prints what these tests depend on according to Meson: lines with a build and its targets, where
                               `checked` is BUILD_DIR itself; test/meson.build explains the others
   slowest LOG...              prints the ten slowest tests in logs of `meson test`
+  failures LOG...             prints a digest of the failed tests in logs of `meson test`, in about 50 lines
   count LOG...                sums up logs of `meson test`: prints which programs skipped tests, and as the last line `N passed, M
                               failed`
 """
@@ -19,6 +20,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 NOT_IN_CI = ("compat/clients-built/", "compat/kubernetes/", "compat/s3-servers/", "packaging/fresh/", "packaging/release/")
+DIGEST_LINES, DIGEST_COLUMNS = 50, 240
 
 
 def introspect(build_dir, what):
@@ -95,6 +97,47 @@ def slowest(*logs):
         print(f"{seconds:6.0f} s  {name}")
 
 
+def failed_cases(test):
+    """Returns the title and the lines of each failed case of unittest. For other tests, returns the end of the output."""
+    stdout, stderr = test.get("stdout", ""), test.get("stderr", "")
+    pattern = r"^={70}\n((?:FAIL|ERROR): .*?)\n-{70}\n(.*?)(?=^={70}$|^-{70}\nRan \d+ test|\Z)"
+    cases = [(title.splitlines()[0], text) for title, text in re.findall(pattern, f"{stdout}\n{stderr}", re.M | re.S)]
+    if not cases:
+        # cmocka prints a failed assertion among the cases that passed, which are left out here.
+        output = re.sub(r"^\[( RUN      |       OK )\] .*\n(?=\[( RUN      |       OK |=+)\])", "", f"{stdout}\n{stderr}", flags=re.M)
+        cases = [(f"{test['result']}, exit code {test['returncode']}", output)]
+    return [(title, [line for line in text.splitlines() if line.strip(" ^~")]) for title, text in cases]
+
+
+def excerpt(lines, count):
+    """Returns at most `count` lines. An exception's message can be long, so its beginning and the calls before it come first."""
+    calls = [i for i, line in enumerate(lines) if line.startswith('  File "')]
+    reports = [i for i, line in enumerate(lines) if re.search(r"ERROR: \w+Sanitizer|runtime error:", line)]
+    if reports and not calls:  # a sanitizer's report begins with what matters
+        return lines[reports[0] :][:count]
+    if not calls or len(lines) <= count:
+        return lines[max(0, len(lines) - count) :]
+    # The message may quote another traceback, so the first exception counts, and the line of the test that led to it.
+    raised = next((i for i in range(calls[0], len(lines)) if not lines[i].startswith(" ")), len(lines) - 1)
+    in_test = [i for i in calls if i < raised and ", in test_" in lines[i]][-1:]
+    wanted = [raised, *in_test, len(lines) - 1]
+    for distance in range(1, count):
+        wanted += [raised - distance, raised + distance, len(lines) - 1 - distance]
+    return [lines[i] for i in sorted(list(dict.fromkeys(i for i in wanted if 0 <= i < len(lines)))[:count])]
+
+
+def failures(*logs):
+    # The first case of each test comes first, in case there are too many.
+    failed = [(name, failed_cases(test)) for name, test in results(logs) if test["result"] not in ("OK", "SKIP", "EXPECTEDFAIL")]
+    cases = sorted((i, name, *case) for name, own in failed for i, case in enumerate(own))
+    shown = sorted(cases[: DIGEST_LINES // 4], key=lambda case: case[1])
+    for _, name, title, lines in shown:
+        for line in (f"--- {name}: {title}", *excerpt(lines, DIGEST_LINES // len(shown) - 1)):
+            print(line.replace(f"{ROOT}/", "")[:DIGEST_COLUMNS])
+    if len(cases) > len(shown):
+        print(f"--- and {len(cases) - len(shown)} more failed cases")
+
+
 def count(*logs):
     passed = failed = 0
     for name, test in results(logs):
@@ -108,4 +151,5 @@ def count(*logs):
 
 
 if __name__ == "__main__":
-    sys.exit({"select": select, "needs": needs, "builds": builds, "slowest": slowest, "count": count}[sys.argv[1]](*sys.argv[2:]))
+    commands = {"select": select, "needs": needs, "builds": builds, "slowest": slowest, "failures": failures, "count": count}
+    sys.exit(commands[sys.argv[1]](*sys.argv[2:]))

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests ./dev on other systems: one without apt, and one whose compiler emits more warnings."""
 
+import json
 import os
 import pathlib
 import re
@@ -25,6 +26,17 @@ test('e2e/small', find_program('true'), env: {'CORACLE_TEST_DEPENDS': 'binary:co
 NEWER_COMPILER = """#!/bin/sh
 echo "$*" >>"$0.log"
 case "$*" in *-flto*) exec cc -Wunused-macros "$@" ;; *) exec cc "$@" ;; esac
+"""
+
+FAILING_TESTS = r"""
+import unittest
+
+class Tests(unittest.TestCase):
+    def test_long(self):
+        self.fail("the " + "reason\n" + ("x" * 500 + "\n") * 100 + "the " + "end")
+
+    def test_error(self):
+        {}["absent"]
 """
 
 
@@ -101,6 +113,25 @@ class PackageNamesTest(unittest.TestCase):
         packages = bare.packages_of_all_commands()
         self.assertLessEqual({"libclang-rt-dev", "wrk", "chromium"}, set(packages))
         self.assertEqual([name for name in packages if re.search(r"-\d+(-dev|-jdk.*)?$|\d\.\d|t64$", name)], [])
+
+
+class DigestTest(Checkout):
+    def test_each_failure_is_explained_in_few_lines(self):
+        (self.root / "test_it.py").write_text(FAILING_TESTS)
+        cases = self.run_command(sys.executable, "-B", "-m", "unittest", "-v", "test_it").stdout
+        passed = "[ RUN      ] good\n[       OK ] good\n" * 100
+        cmocka = f"{passed}[ RUN      ] bad\n[  ERROR   ] --- 0 != 0x1\n[  FAILED  ] bad\n{passed}[==========] 201 test(s) run.\n"
+        crash = "==1==ERROR: AddressSanitizer: heap-use-after-free\n" + "shadow bytes\n" * 100
+        tests = ("e2e/it", "FAIL", cases), ("unit/it", "FAIL", cmocka), ("unit/crash", "FAIL", crash), ("unit/fine", "OK", passed)
+        records = ({"name": f"coracle / {name}", "result": result, "returncode": 1, "stdout": output} for name, result, output in tests)
+        (self.root / "log.json").write_text("\n".join(map(json.dumps, records)))
+
+        digest = self.succeed(sys.executable, "-B", "tools/tests.py", "failures", "log.json")
+        for text in ("e2e/it: FAIL: test_long", "AssertionError: the reason", "the end", "KeyError: 'absent'", "0 != 0x1", "use-after-free"):
+            self.assertIn(text, digest)
+        self.assertNotIn("unit/fine", digest)
+        self.assertLessEqual(len(digest.splitlines()), 50)
+        self.assertLessEqual(max(map(len, digest.splitlines())), 240)
 
 
 class WarningsTest(Checkout):

@@ -580,7 +580,8 @@ class CorruptionTest(e2e.TestCase):
 class WrongPeersTest(e2e.TestCase):
     """Peers that are faulty or misconfigured, with and without the cluster secret. test_admission.py has the attacks."""
 
-    SETTINGS = {"election-timeout": 1000, "heartbeat": 100, "rpc-timeout": 700}
+    # The term must not change, even if the host stalls. The first election doesn't wait for the timeout.
+    SETTINGS = {"election-timeout": 5000, "heartbeat": 100, "rpc-timeout": 2000}
     FRAME_BYTES_MAX = 16 * 1024 * 1024
     RAFT_FRAME = 2
 
@@ -602,7 +603,7 @@ class WrongPeersTest(e2e.TestCase):
         self.members.assert_alive()
         status = self.target.cluster()
         self.assertEqual((status["role"], status["term"]), ("leader", self.term))
-        self.assertEqual({member["reachable"] for member in status["members"]}, {True})
+        e2e.wait_until(lambda: all(member["reachable"] for member in self.target.cluster()["members"]), "all are reachable")
         self.members.wait_until_writable()
         self.members.wait_until_equal()
 
@@ -632,6 +633,21 @@ class WrongPeersTest(e2e.TestCase):
         with self.attacker.dial(self.target) as link:
             link.send(link.authenticate(self.attacker.key, self.secret), *frames)
             return link.receive_until()
+
+    def dial_often(self, frames_of):
+        """Sends frames_of(link) on 20 connections. Returns the kinds of the frames that each receives until the node closes it. The node
+        keeps a rejected connection for rpc-timeout, so these waits overlap."""
+        with contextlib.ExitStack() as stack:
+            links = []
+            for _ in range(20):
+                link = stack.enter_context(self.attacker.dial(self.target))
+                link.send(*frames_of(link))
+                link.receive_until("reject")
+                links.append(link)
+            return [link.receive_until() for link in links]
+
+    def send_often_with_secret(self, frame):
+        return self.dial_often(lambda link: (link.authenticate(self.attacker.key, self.secret), frame))
 
     def rejections(self):
         return [line for line in self.target.log().splitlines() if "rejected a peer" in line]
@@ -679,36 +695,36 @@ class WrongPeersTest(e2e.TestCase):
         self.assertLessEqual(len(self.rejections()), 3, self.rejections())
 
     def test_another_clusters_member(self):
-        for _ in range(20):
-            self.assertNotIn("members", self.send_with_secret(self.hello(member=12345, cluster_id=self.cluster_id ^ 1)))
+        for kinds in self.send_often_with_secret(self.hello(member=12345, cluster_id=self.cluster_id ^ 1)):
+            self.assertNotIn("members", kinds)
         self.assert_logged_once("wrong_cluster")
 
     def test_a_wrong_name_or_id(self):
         own_id = int(self.target.cluster()["member_id"], 16)
-        for _ in range(20):
-            self.send_with_secret(self.hello(name="node-7"))
-            self.send_with_secret(self.hello(member=own_id, name=self.target.name))
+        self.send_often_with_secret(self.hello(name="node-7"))
+        self.send_often_with_secret(self.hello(member=own_id, name=self.target.name))
         self.assert_logged_once("unknown_member")
 
     def test_another_cluster_token(self):
         """The log contains the members, so a member's configuration doesn't matter. But a member without data needs the right cluster token."""
-        for _ in range(20):
-            self.send_with_secret(self.bootstrap_hello(cluster_token=7))
+        self.send_often_with_secret(self.bootstrap_hello(cluster_token=7))
         self.assert_logged_once("wrong_cluster")
 
     def test_other_versions(self):
-        for _ in range(20):
-            for oldest, newest in (99, 100), (1, 1):
-                with self.attacker.dial(self.target) as link:
-                    good = peer.fields(link.authenticate(self.attacker.key, self.secret)[16:])[1]
-                    link.send(peer.handshake("authenticate", good + peer.field(1, oldest) + peer.field(2, newest)))
-                    self.assertNotIn("hello", link.receive_until())
+        for oldest, newest in (99, 100), (1, 1):
+
+            def frames_of(link):
+                good = peer.fields(link.authenticate(self.attacker.key, self.secret)[16:])[1]
+                return [peer.handshake("authenticate", good + peer.field(1, oldest) + peer.field(2, newest))]
+
+            for kinds in self.dial_often(frames_of):
+                self.assertNotIn("hello", kinds)
         self.assert_logged_once("bad_protocol")
 
     def test_a_second_process_of_a_connected_member(self):
         """It has the secret, but not the member's key. So it doesn't replace the member's own connection."""
-        for _ in range(20):
-            self.assertEqual(self.send_with_secret(self.hello())[-1], "reject")
+        for kinds in self.send_often_with_secret(self.hello()):
+            self.assertEqual(kinds[-1], "reject")
         self.assertEqual(self.target.log().count("two processes claim to be the same member"), 1)
 
     def test_garbled_frames(self):
@@ -789,8 +805,7 @@ class WrongPeersTest(e2e.TestCase):
         for i in range(30):
             self.assertEqual(self.members.nodes[i % 3].request("POST", "/v1/data", {"k": "d", "v": str(i)}).status, 200)
             time.sleep(0.1)
-        logs = "".join(node.log() for node in self.members.nodes)
-        self.assertIn("two processes claim to be the same member", logs)
+        e2e.wait_until(lambda: any("two processes claim to be the same member" in node.log() for node in self.members.nodes), "a warning")
         for node, lines in zip(self.members.nodes, before):
             self.assertLess(node.log().count("\n") - lines, 20, node.tail())
         for double in doubles:

@@ -101,7 +101,16 @@ class Browser:
         return e2e.wait_until(lambda: self.run(script, name), f"a button {name!r}")[ELEMENT]
 
     def click(self, name):
-        self._call("POST", f"/element/{self._find(name)}/click", {})
+        def clicked():
+            try:
+                self._call("POST", f"/element/{self._find(name)}/click", {})
+            except AssertionError as error:
+                if "stale element reference" not in str(error):
+                    raise
+                return False  # the page has replaced the element since it was found, so nothing was clicked
+            return True
+
+        e2e.wait_until(clicked, f"a click on {name!r}")
 
     def type(self, selector, text):
         """Replaces the content of the last field that matches, key by key."""

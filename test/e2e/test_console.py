@@ -27,9 +27,14 @@ def encode(data):
 
 
 class Console(e2e.TestCase):
+    browser = None  # shared, because it takes seconds to start; each test has its own ports, and so its own origin
+
     def setUp(self):
-        self.browser = Browser()
-        self.addCleanup(self.browser.close)
+        if Console.browser is None:
+            Console.browser = Browser()
+            unittest.addModuleCleanup(Console.browser.close)
+        self.browser.errors()  # discards what the previous test's page logged while it was closed
+        self.addCleanup(self.browser.open, "about:blank")
 
     def begin(self, size=3, **settings):
         cluster = e2e.Cluster(size, settings)
@@ -122,12 +127,12 @@ class Cluster(Console):
                 browser.wait_for("0 so far")
 
     def test_the_leader_dies(self):
-        cluster = self.begin()
+        cluster = self.begin(**{"election-timeout": 5000})  # the leader must stay while the page loads
         leader = cluster.wait_for_leader()
         self.open(cluster.followers()[0])
         self.browser.wait_for(f"{leader.name} leads")
         leader.kill()
-        next_leader = cluster.wait_for_leader()
+        next_leader = cluster.wait_for_leader(among=cluster.running())
         self.browser.wait_for(f"{next_leader.name} leads")
 
 

@@ -209,9 +209,9 @@ class ComparisonTest(DrillCase):
 
 class SafetyTest(DrillCase):
     def archive_large_data(self):
-        value = encoded("secret" * 2000)
         for batch in range(20):
-            puts = [{"request_put": {"key": encoded(f"{batch}/{i}"), "value": value}} for i in range(50)]
+            values = (encoded("secret" + e2e.incompressible(12_000)) for _ in range(50))
+            puts = [{"request_put": {"key": encoded(f"{batch}/{i}"), "value": value}} for i, value in enumerate(values)]
             call(self.node, "kv/txn", {"success": puts})
         self.archive()
 

@@ -52,7 +52,7 @@ class CoordinationTest(e2e.TestCase):
 
     def test_a_lease_with_very_many_keys(self):
         """Revoking the lease deletes the keys in batches. The request must return after the last batch, and all members must reach the same state."""
-        for lease, node in enumerate((self.members.followers()[0], self.members.leader()), start=1):
+        for lease, node in enumerate((self.members.followers()[0], self.members.wait_for_leader()), start=1):
             self.assertEqual(node.request("POST", "/v3/lease/grant", {"ID": lease, "TTL": 1000}).status, 200)
             for batch in range(134):
                 puts = [

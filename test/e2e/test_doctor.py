@@ -8,20 +8,33 @@ import unittest
 import cluster as e2e
 import test_cli
 
+# A stall of the host causes no election. If the leader is killed, the others notice it at once.
+STEADY = {"election-timeout": 5000}
+
 
 class DoctorTest(test_cli.CommandLine):
+    def wait_for_level(self, level, node, *flags):
+        """Waits until the worst diagnostic has this level, and returns the response. Writes through `node` meanwhile: a single slow fsync
+        would otherwise dominate the mean of a new cluster, and cause a warning."""
+
+        def has_level():
+            e2e.accepts_write(node)
+            response = json.loads(e2e.coracle("doctor", "--json", *flags, environment=self.environment).stdout)
+            return response if response.get("level") == level else None
+
+        return e2e.wait_until(has_level, f"the level {level}")
+
     def test_diagnostics(self):
-        self.begin(3)
+        self.begin(3, **STEADY)
+        self.wait_for_level("note", self.nodes.nodes[0])
         healthy = self.run_ok("doctor")
         self.assertEqual(healthy.splitlines()[0], "All 3 members serve.")
         self.assertIn("$ coracle backup", healthy)
         leader = self.nodes.wait_for_leader()
         leader.kill()
-        self.nodes.wait_for_leader()
-        e2e.wait_until(lambda: e2e.coracle("doctor", environment=self.environment).returncode == 1, "a diagnostic")
+        response = self.wait_for_level("warning", self.nodes.wait_for_leader(among=self.nodes.running()))
+        self.assertEqual(response["findings"][0]["level"], "warning")
         self.run_failing(1, f"warning  {leader.name} is unreachable", "doctor")
-        response = json.loads(e2e.coracle("doctor", "--json", environment=self.environment).stdout)
-        self.assertEqual((response["level"], response["findings"][0]["level"]), ("warning", "warning"))
 
         alone = self.nodes.running()[0]
         for node in self.nodes.running()[1:]:
@@ -31,6 +44,7 @@ class DoctorTest(test_cli.CommandLine):
         self.assertIn("check them too", e2e.coracle("doctor", environment=self.environment).stdout)
         other = self.cluster(1).start()
         other.wait_until_writable()
+        self.wait_for_level("note", other.nodes[0], f"--endpoints={other.endpoints()}")
         self.assertIn("The only member serves.", self.run_ok("doctor", f"--endpoints={alone.endpoint()},{other.endpoints()}"))
         alone.kill()
         self.run_failing(4, "Start a node, or try others with --endpoints.", "doctor")
@@ -63,7 +77,7 @@ class DoctorTest(test_cli.CommandLine):
         self.assertNotIn(f"secret configured on {first.name}", doctor())
 
     def test_a_follower_has_the_view_of_the_leader(self):
-        self.begin(3)
+        self.begin(3, **STEADY)
         leader = self.nodes.wait_for_leader()
         follower, away = self.nodes.followers()
 
@@ -100,7 +114,7 @@ class DoctorTest(test_cli.CommandLine):
         e2e.wait_until(lambda: not warns(), "no warning")
 
     def test_a_bug_report_has_no_secrets(self):
-        self.begin(2, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
+        self.begin(2, **STEADY, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
         node = self.nodes.nodes[0]
         secrets = {name: f"{name}-{'x' * 20}" for name in ("key", "value", "denied", "root", "alice", "token")}
         passwords = {name: self.directory() / name for name in ("root", "alice")}

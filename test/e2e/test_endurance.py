@@ -181,11 +181,11 @@ class EnduranceTest(CommandLine):
         self.copy.user = ROOT_USER
         self.addCleanup(self.copy.end)
 
-    def retry(self, *command, done=None):
+    def retry(self, *command, done=None, stdin=None):
         """Retries a command until a node responds in time. If an attempt timed out but took effect, the next one fails with the text `done`."""
 
         def responded():
-            result = e2e.coracle(*command)
+            result = e2e.coracle(*command, stdin=stdin)
             assert result.returncode in (0, 4) or (done is not None and done in result.stderr), result
             return result if result.returncode != 4 else None
 
@@ -225,9 +225,9 @@ class EnduranceTest(CommandLine):
         """From now on, every client must log in."""
         e2e.wait_until(lambda: e2e.coracle("upgrade", "finish", binary=e2e.BINARY_NEXT).returncode == 0, "the upgrade is finished")
         for node in self.replacer.there:
-            self.assertEqual(node.cluster()["cluster_release"], NEXT_RELEASE)
-        self.run_ok("user", "add", "root", "--new-user-password-file=-", stdin=PASSWORD)
-        self.run_ok("auth", "enable")
+            e2e.wait_until(lambda: (status := node.cluster()) and status["cluster_release"] == NEXT_RELEASE, f"{node.name} has the new release")
+        self.retry("user", "add", "root", "--new-user-password-file=-", stdin=PASSWORD, done="already exists")
+        self.retry("auth", "enable")
         self.finished = True
 
     def cycle(self, number):

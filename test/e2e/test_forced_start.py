@@ -4,7 +4,7 @@ import secrets
 import shutil
 
 import cluster as e2e
-from test_members import FAST, Machines, wait_for_members
+from test_members import FAST, Machines, wait_for_members, wait_until_durable
 
 IGNORED = "ignoring a one-time setting"
 ALONE = "removed all other members"
@@ -30,6 +30,7 @@ class ForcedStartTest(e2e.TestCase):
         nodes = self.machines.bootstrap(3)
         self.put(nodes[0], "first")
         e2e.wait_until_equal(nodes)
+        wait_until_durable(nodes[0])
         return nodes
 
     def put(self, node, value):
@@ -84,6 +85,7 @@ class ForcedStartTest(e2e.TestCase):
     def test_a_second_loss_of_quorum_is_recoverable(self):
         survivor, *_ = nodes = self.recover_and_grow(self.lose_quorum())
         self.put(survivor, "second")
+        wait_until_durable(survivor)
         for node in nodes:
             node.kill()
         self.start_until(survivor, "start this one once without the setting")
@@ -148,6 +150,7 @@ class ForcedStartTest(e2e.TestCase):
         shutil.copytree(forced.data, copy)
         forced.flags.append("--force-start")
         forced.start()
+        behind.flags.append("--api-timeout=2000")  # how long a write waits for a leader: several election timeouts
 
         def roll_back():
             shutil.rmtree(forced.data)
@@ -183,8 +186,7 @@ class ForcedStartTest(e2e.TestCase):
         forced.stop()
 
         forced.flags.remove("--force-start")
-        forced.start()
-        e2e.wait_until(lambda: "waiting for the other initial members" in forced.log(), "it has started")
+        self.start_until(forced, "waiting for the other initial members")
         forced.stop()
         forced.flags.append("--force-start")
         forced.start()

@@ -46,10 +46,10 @@ class HistoryCase(e2e.TestCase):
     def contents(self, prefix):
         return {item["k"]: item["v"] for item in map(json.loads, self.out("get", prefix, "--prefix", "--json").splitlines())}
 
-    def fill(self, prefix, count):
+    def fill(self, prefix, count, keys_per_txn=20):
         with self.node.client() as client:
-            for first in range(0, count, 20):
-                puts = [{"op": "put", "k": f"{prefix}{i:06}", "v": str(i)} for i in range(first, min(first + 20, count))]
+            for first in range(0, count, keys_per_txn):
+                puts = [{"op": "put", "k": f"{prefix}{i:06}", "v": str(i)} for i in range(first, min(first + keys_per_txn, count))]
                 self.assertEqual(client.request("POST", "/v1/txn", {"then": puts}).status, 200)
 
 
@@ -312,7 +312,7 @@ class UndoTest(HistoryCase):
 
     def test_many_keys_come_back_under_load_while_the_leader_is_killed(self):
         self.begin(3)
-        self.fill("app/", 100_000)
+        self.fill("app/", 100_000, keys_per_txn=125)
         backup, copy = self.all.directory / "copy.snap", self.cluster(1).nodes[0]
         self.out("backup", backup)
         e2e.coracle("restore", backup, "--keep-revisions", *copy.command()[2:]).check_returncode()
@@ -327,9 +327,10 @@ class UndoTest(HistoryCase):
 
         def kill_leader(follower):
             e2e.wait_until(lambda: stop.is_set() or follower.request("GET", "/v1/data/app/000500").status == 200, "the undo has begun")
-            self.node.kill()
+            leader.kill()
 
-        follower = self.all.followers()[0]
+        leader = self.all.wait_for_leader()
+        follower = next(node for node in self.all.nodes if node is not leader)
         threads = [threading.Thread(target=target, args=[follower]) for target in (write, kill_leader)]
         try:
             threads[0].start()

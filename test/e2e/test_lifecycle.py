@@ -1,5 +1,6 @@
 """Tests a node's lifecycle: start, leadership transfer, shutdown, and restart with or without its data. Also tests the commands for these."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -214,8 +215,10 @@ class StoppingTest(e2e.TestCase):
 
 class LogTest(e2e.TestCase):
     def test_quiet_in_steady_state(self):
-        cluster = self.cluster(3, {"election-timeout": 1500, "heartbeat": 100}).start()
+        # With shorter timeouts, a stall of the host would cause an election or a reconnection, and these are logged.
+        cluster = self.cluster(3, {"election-timeout": 5000, "heartbeat": 100, "rpc-timeout": 5000}).start()
         cluster.wait_until_writable()
+        e2e.wait_until(lambda: all("serving client traffic" in node.log() for node in cluster.nodes), "all have logged their start")
         logs = [node.log() for node in cluster.nodes]
         with cluster.nodes[0].client() as client:
             for i in range(1000):
@@ -243,7 +246,7 @@ class LogTest(e2e.TestCase):
     def test_an_unreachable_peer_is_named(self):
         cluster = self.cluster(3, {"election-timeout": 500, "heartbeat": 100, "max-conn-retry-attempts": 2}).start()
         leader = cluster.wait_for_leader()
-        gone = cluster.followers()[0]
+        gone = next(node for node in cluster.nodes if node is not leader)
         gone.kill()
         others = [node for node in cluster.nodes if node is not gone]
         e2e.wait_until(lambda: any(f"lost the connection to a member node={gone.name}" in node.log() for node in others), "a line")
@@ -279,8 +282,8 @@ class RestartTest(e2e.TestCase):
         """A member may apply an entry that two others have persisted before it has persisted the entry itself."""
 
         def durable():
-            status = cluster.leader().cluster()
-            return all(member["match_index"] >= status["last_index"] for member in status["members"])
+            status = cluster.wait_for_leader().cluster()
+            return all(member.get("match_index", 0) >= status["last_index"] for member in status["members"])
 
         e2e.wait_until(durable, "all have everything on their disks")
 
@@ -380,9 +383,11 @@ class RestartTest(e2e.TestCase):
         for node in cluster.nodes[1:]:
             e2e.wait_until(lambda: "wiped" in node.log(), "it knows that it was wiped")
         time.sleep(3)  # several election timeouts
-        for node in cluster.nodes:
-            self.assert_json_error(node.request("GET", "/v1/data/key-1"), 503)
-            self.assert_json_error(node.request("POST", "/v1/data", {"k": "key-1", "v": "lost?"}), 503)
+        requests = (("GET", "/v1/data/key-1"), ("POST", "/v1/data", {"k": "key-1", "v": "lost?"}))
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:  # each request waits for a leader until it times out
+            responses = [pool.submit(node.request, *request) for node in cluster.nodes for request in requests]
+        for response in responses:
+            self.assert_json_error(response.result(), 503)
         # The operator forces one node to vote without its data. The remaining node then catches up from the new quorum.
         forced = cluster.nodes[1]
         forced.kill()
@@ -498,7 +503,8 @@ class MembershipTest(e2e.TestCase):
         cluster.config_file.write_text(json.dumps(members))
         cluster.start()
         cluster.wait_until_writable()
-        self.assertEqual([m["rpc_address"] for m in cluster.nodes[2].cluster()["members"]], [m["rpc_url"] for m in members])
+        addresses = [member["rpc_url"] for member in members]
+        e2e.wait_until(lambda: [m["rpc_address"] for m in cluster.nodes[2].cluster()["members"]] == addresses, "the new addresses are in the log")
         cluster.wait_until_equal()
 
 
@@ -514,7 +520,7 @@ class CommandsTest(e2e.TestCase):
         return result
 
     def test_put_get_del_status(self):
-        cluster = self.cluster(3, {"election-timeout": 1000, "heartbeat": 100}).start()
+        cluster = self.cluster(3, {"election-timeout": 5000, "heartbeat": 100}).start()  # the leader must stay the same
         cluster.wait_until_writable()
         environment = {"CORACLE_ENDPOINTS": cluster.endpoints()}
         run = lambda *arguments, **named: self.run_ok(*arguments, environment=environment, **named)
@@ -606,12 +612,16 @@ class CommandsTest(e2e.TestCase):
             address(hangs_up): "closed without a response",
             address(smtp): "another service",
         }
-        for endpoint, expected in cases.items():
-            for command in (("get", "k"), ("status",)):
-                with self.subTest(endpoint=endpoint, command=command):
-                    result = self.run_failing(4, *command, f"--endpoints={endpoint}", "--timeout=1000")
-                    self.assertIn(f"{endpoint}: ", result.stderr)
-                    self.assertIn(expected, result.stderr)
+        with concurrent.futures.ThreadPoolExecutor(2 * len(cases)) as pool:  # each command retries until it times out
+            runs = {
+                (endpoint, command): pool.submit(self.run_failing, 4, *command.split(), f"--endpoints={endpoint}", "--timeout=4000")
+                for endpoint in cases
+                for command in ("get k", "status")
+            }
+        for (endpoint, command), run in runs.items():
+            with self.subTest(endpoint=endpoint, command=command):
+                self.assertIn(f"{endpoint}: ", run.result().stderr)
+                self.assertIn(cases[endpoint], run.result().stderr)
         # With all of them together, the message must name each. One good endpoint must be enough.
         all_bad = ",".join(cases)
         result = self.run_failing(4, "get", "k", f"--endpoints={all_bad}", "--timeout=6000")

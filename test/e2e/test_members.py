@@ -121,6 +121,16 @@ def wait_for_members(nodes):
     e2e.wait_until(settled, f"{[node.name for node in nodes]} are the members")
 
 
+def wait_until_durable(node):
+    """Waits until the node has persisted all entries that it has applied. It applies an entry as soon as any quorum has persisted it."""
+
+    def durable():
+        status = node.cluster()
+        return status and any(row["node_id"] == node.name and row.get("match_index", 0) >= status["applied_index"] for row in status["members"])
+
+    e2e.wait_until(durable, f"{node.name} has persisted its log")
+
+
 def is_ready(node):
     try:
         return node.request("GET", "/readyz").status == 200
@@ -194,7 +204,8 @@ class Clients:
 
 class GrowTest(e2e.TestCase):
     def test_from_one_to_five_and_back(self):
-        machines = Machines(self, 5, STRESS_SETTINGS, secret=True)
+        # A removal must not time out if it meets an election.
+        machines = Machines(self, 5, {**STRESS_SETTINGS, "api-timeout": 7000, "api-fwd-timeout": 7000}, secret=True)
         one, *others = machines.nodes
         machines.start(one, "node-1")
         e2e.wait_until_writable(one)
@@ -446,6 +457,7 @@ class LostMajorityTest(e2e.TestCase):
         with Clients(machines, 1) as clients:
             clients.wait_for_more(300)
         e2e.wait_until_equal(initial_members)
+        wait_until_durable(survivor)
         for node in initial_members:
             node.kill()
 
@@ -609,6 +621,7 @@ class OperatorTest(e2e.TestCase):
             self.enable_authentication(rest[0])
             for node in machines.nodes:
                 node.user = "root:secret"
+            e2e.wait_until_equal(machines.nodes)  # a member that lags would still admit nodes by address
             wiped.kill()
             wiped.wipe()
             wiped.start()
@@ -659,7 +672,8 @@ class OperatorTest(e2e.TestCase):
     def test_auth_enable_warns_if_wiped_members_will_need_a_token(self):
         for program, secret in ((), False), (("etcdctl",), False), ((), True):
             one, _ = Machines(self, 2, secret=secret).bootstrap(2)
-            self.assertEqual(one.cluster()["admission"], {"policy": "credentials" if secret else "addresses", "secret": secret})
+            admission = {"policy": "credentials" if secret else "addresses", "secret": secret}
+            e2e.wait_until(lambda: one.cluster()["admission"] == admission, "the first leader sets the policy")
             self.assertEqual(one.request("POST", "/v3/auth/user/add", {"name": "root", "password": "secret"}).status, 200)
             done = e2e.coracle(*program, "auth", "enable", f"--endpoints={one.endpoint()}")
             self.assertEqual((done.returncode, "needs a join token" in done.stderr), (0, not secret), done)
@@ -776,7 +790,7 @@ class OperatorTest(e2e.TestCase):
         wait_for_members(rest)
 
     def test_a_lost_token(self):
-        machines = Machines(self, 4)
+        machines = Machines(self, 4, {**FAST, "strict-reconfig-check": "false"})
         nodes = machines.bootstrap(3)
         address = peer_address(machines.nodes[3])
         change_members("add", address, nodes=nodes)
@@ -804,7 +818,8 @@ class OperatorTest(e2e.TestCase):
         self.assertIn("--join-token=", member_command(*replace, "--detach", nodes=nodes).stdout)
 
     def test_invalid_requests(self):
-        machines = Machines(self, 4, secret=True)
+        # A member that stalls for one of these timeouts counts as down, and a new node with its name would replace it.
+        machines = Machines(self, 4, {"election-timeout": 5000, "rpc-timeout": 2000}, secret=True)
         nodes = machines.bootstrap(3)
         spare = machines.nodes[3]
         before = members(nodes[0])
@@ -838,13 +853,16 @@ class OperatorTest(e2e.TestCase):
         self.assertIn("the peer URL is in use by another member", dead.tail())
         # The new node may replace the dead one if an operator allows it. The same command again reports the progress.
         change_members("replace", "node-3", "--detach", nodes=rest)
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            following = pool.submit(member_command, "replace", "node-3", nodes=rest)
-            time.sleep(0.5)
-            machines.join(dead, "node-9", rest)
-            result = following.result()
-        self.assertEqual((result.returncode, result.stdout), (0, ""), result)
-        lines = result.stderr.splitlines()
+        output, errors = (self.directory() / name for name in ("output", "errors"))
+        command = [e2e.BINARY, "member", "replace", "node-3", "--endpoints=" + ",".join(node.endpoint() for node in rest)]
+        with output.open("wb") as stdout, errors.open("wb") as stderr:
+            following = subprocess.Popen(command, env=e2e.clean_environment(), stdout=stdout, stderr=stderr)
+        self.addCleanup(following.wait)
+        self.addCleanup(following.kill)
+        e2e.wait_until(lambda: "waiting for the new node" in errors.read_text(), "the command follows the progress")
+        machines.join(dead, "node-9", rest)
+        self.assertEqual((following.wait(e2e.WAIT_S), output.read_text()), (0, ""), errors.read_text())
+        lines = errors.read_text().splitlines()
         self.assertIn("hasn't started; if its join token is lost, run `coracle member remove", lines[0])
         self.assertEqual(lines[-1], "done: the old member has left")
         wait_for_members([*rest, dead])
@@ -909,7 +927,7 @@ class EtcdWorkflowTest(e2e.TestCase):
         """A wiped member must contact all other members before it votes, except those that have never started."""
         machines = Machines(self, 4)
         nodes = machines.bootstrap(3)
-        change_members("add", peer_address(machines.nodes[3]), nodes=nodes)
+        change_members("add", peer_address(machines.nodes[3]), "--force", nodes=nodes)
         wiped = nodes[1]
         wiped.kill()
         wiped.wipe()

@@ -25,7 +25,7 @@ class Consul(Replay):
         for i, node in enumerate(others):
             machines.join(node, f"node-{i + 2}", [one for one in machines.nodes if one is not node])
         for node in others:
-            wait_for_log(node, "a member is unreachable")
+            wait_for_log(node, "waiting to connect to a member of the cluster to join")
         first.resume()
         wait_for_members(machines.nodes)
         self.assertEqual(len({status(node)["cluster_id"] for node in machines.nodes}), 1)

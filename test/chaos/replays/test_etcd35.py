@@ -49,7 +49,7 @@ class Crashes(Replay):
         clients.check_history(nodes)
         self.assert_same_history(nodes)
         for node in nodes:
-            self.assertGreater(status(node)["snapshot_index"], 0)
+            e2e.wait_until(lambda: status(node)["snapshot_index"] > 0, f"{node.name} has a snapshot")
 
     def test_member_with_other_data(self):
         self.begin(3, PATIENT)

@@ -2,7 +2,7 @@
 
 import os
 
-from replay import Replay, drop_log, e2e, fill, find, flip, kill, lose_power, put, status, wait_until_certain
+from replay import HASTY, Replay, drop_log, e2e, fill, find, flip, kill, lose_power, put, status, wait_until_certain
 from test_members import Clients
 
 
@@ -21,7 +21,8 @@ class Nats(Replay):
     def corrupt_two_of_five(self, pattern, in_snapshot):
         """Three of five nodes have the latest writes. Two of the three are corrupt, and the third is down. So the four running
         nodes could outvote the only intact copy."""
-        good, flipped, shortened, *behind = nodes = self.begin(5)
+        # A snapshot that a node creates by itself would make the corrupt part of its log obsolete.
+        good, flipped, shortened, *behind = nodes = self.begin(5, {**HASTY, "snapshot-log-bytes": "64MiB"})
         written = fill(good, "early")
         kill(behind)
         written |= fill(good, "late")

@@ -16,6 +16,15 @@ from test_members import Clients, Machines, wait_for_members
 LARGE_VALUES = (0, 2000, 20000)  # so that snapshots come often
 
 
+def leader_and_term(nodes):
+    """Waits for a node that leads. Returns it, and the term in which it does."""
+
+    def leading():
+        return next(((node, view["term"]) for node in nodes if (view := status(node))["role"] == "leader"), None)
+
+    return e2e.wait_until(leading, "a leader")
+
+
 class Redis(Replay):
     def test_forwarded_write_happens_once(self):
         nodes = self.begin(3, PATIENT)
@@ -30,8 +39,7 @@ class Redis(Replay):
         nodes = self.begin(3)
         written = {}
         for number in range(3):
-            leader = self.members.wait_for_leader()
-            term = status(leader)["term"]
+            leader, term = leader_and_term(nodes)
             written |= fill(leader, f"leader {number}", 5)
             leader.kill()
             others = [node for node in nodes if node is not leader]
@@ -72,7 +80,7 @@ class Redis(Replay):
 
         def write(node):
             with node.client() as client:
-                return {client.put(f"{node.name}/{i % 5}", "x" * 10_000).status for i in range(60)}
+                return {client.put(f"{node.name}/{i % 5}", e2e.incompressible(10_000)).status for i in range(60)}
 
         with concurrent.futures.ThreadPoolExecutor() as pool:
             self.assertEqual(list(pool.map(write, nodes)), [{200}] * 5)
@@ -86,7 +94,8 @@ class Redis(Replay):
         index = status(leader)["last_index"]
         with leader.client() as client:
             self.assert_json_error(client.put("unknown", "x"), 504, "timeout")
-            self.assertGreater(status(leader)["last_index"], index)  # the write is in its log, and it will win the next election
+        # With the write in its log, it will win the next election.
+        e2e.wait_until(lambda: leader.metrics()["coracle_raft_durable_index"] > index, "the write is durable")
         leader.kill()
         for node in self.nodes:
             configure(node, HASTY)
@@ -184,9 +193,6 @@ class Redis(Replay):
             e2e.wait_until_writable(rng.choice(some))
             clients.wait_for_more()
 
-        def leading():
-            return next(((node, view["term"]) for node in nodes if (view := status(node))["role"] == "leader"), None)
-
         def remove(node, through):
             def removed():
                 return through.request("DELETE", f"/v1/cluster/members/{node.name}?force=true").status in (200, 404)
@@ -198,7 +204,7 @@ class Redis(Replay):
                 served(nodes)
                 drop_log(nodes, 1)  # a new member will need a snapshot
                 # The leader is partitioned together with a member that the others remove meanwhile.
-                leader, term = e2e.wait_until(leading, "a leader")
+                leader, term = leader_and_term(nodes)
                 leaving, *majority = rng.sample([node for node in nodes if node is not leader], 4)
                 self.cut_off([leader, leaving])
                 served(majority)

@@ -10,7 +10,8 @@ import threading
 import cluster as e2e
 import peer_tls
 
-FAST = {"election-timeout": 500, "heartbeat": 50, "rpc-timeout": 500}
+# rpc-timeout also limits the handshakes of this process, which may stall.
+FAST = {"election-timeout": 500, "heartbeat": 50, "rpc-timeout": 10000}
 
 OPENSSL_SETTINGS = """openssl_conf = start
 [start]

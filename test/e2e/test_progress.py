@@ -60,7 +60,7 @@ class ProgressTest(archiver.TestCase):
 
         def interrupted(*arguments):
             run = self.with_bar("", lambda: arguments, typed=b"\x03")
-            return run if run.exit_code != 0 else None
+            return run if run.exit_code != 0 and ": good" not in run.shown else None  # it may come between the result and the exit
 
         run = e2e.wait_until(lambda: interrupted("backup", self.file, "--check"), "Ctrl-C comes in time")
         self.assertEqual((run.exit_code, run.screen()), (-signal.SIGINT, ""))

@@ -58,8 +58,7 @@ class Ranges(e2e.TestCase):
         cluster = self.cluster(1, {"idle-timeout": 1000}).start()
         cluster.wait_until_writable()
         node = cluster.nodes[0]
-        with node.client() as writer:
-            put_all(writer, VALUE)
+        put_all(node, VALUE)  # a kept-alive connection could be idle for too long
         reader = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
         reader.request("POST", "/v3/kv/range", json.dumps({"key": encode("ranges/"), "range_end": encode("ranges0")}))
         response = reader.getresponse()

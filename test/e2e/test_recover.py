@@ -9,12 +9,14 @@ import shutil
 import socket
 import ssl
 import subprocess
+import sys
 
 import cluster as e2e
 from archiver import Archiver
 
-# A fake systemctl for the node on the shell's host. `start` returns once the node has sent READY=1.
-SYSTEMCTL = """#!/usr/bin/env python3
+# A fake systemctl for the node on the shell's host. `start` returns once the node has sent READY=1. It runs hundreds of times, so
+# -IS saves the time for loading site packages.
+SYSTEMCTL = f"#!{sys.executable} -IS" """
 import fcntl, os, pathlib, socket, subprocess, sys
 machine = pathlib.Path(os.environ["MACHINE"])
 variables, pid, action = machine / "variables", machine / "pid", sys.argv[1]
@@ -167,6 +169,13 @@ class Site:
     def wait_until_equal(self, *names):
         e2e.wait_until(lambda: len({self.view(name)["commit_index"] for name in names}) == 1, "all have everything")
 
+    def segment_with(self, value, name):
+        return next((path for path in (self.data(name) / "member/log").glob("*.seg") if value in path.read_bytes()), None)
+
+    def wait_until_written(self, value, *names):
+        """A slow node may otherwise write the next value into the same block, and one corruption would destroy both."""
+        e2e.wait_until(lambda: all(self.segment_with(value, name) for name in names), "the value is in the WAL")
+
     def wait_for_no_leader(self, *names):
         for name in names:
             e2e.wait_until(lambda: b"\netcd_server_has_leader 0" in self.request(name, "GET", "/metrics").body, "no leader")
@@ -299,7 +308,9 @@ class MachinesTest(e2e.TestCase):
 
     def test_the_survivor_is_corrupt(self):
         site = Site(self, 3)
+        site.wait_until_written(b"first", "node-1")
         site.put("hit", "by-a-bad-sector")
+        site.wait_until_written(b"by-a-bad-sector", "node-1")
         site.put("later", "2")
         site.wait_until_equal(*site.names)
         site.stop("node-1")
@@ -315,18 +326,13 @@ class MachinesTest(e2e.TestCase):
         """Each WAL is corrupt at a different entry. A running node reports only the entries before the corruption."""
         site = Site(self, 3)
         keys = {f"key-{number}": f"<value {number}>" for number in range(5)}
-
-        def segment_with(value, name):
-            return next((path for path in (site.data(name) / "member/log").glob("*.seg") if value in path.read_bytes()), None)
-
         for key, value in keys.items():
             site.put(key, value)
-            # Otherwise a slow node may write two values into one block, and the corruption would destroy both.
-            e2e.wait_until(lambda: all(segment_with(value.encode(), name) for name in site.names), "all have written it")
+            site.wait_until_written(value.encode(), *site.names)
         site.wait_until_equal(*site.names)
         site.stop(*site.names)
         for name, value in zip(site.names, (b"<value 3>", b"<value 2>", b"<value 1>")):
-            segment = segment_with(value, name)
+            segment = site.segment_with(value, name)
             segment.write_bytes(segment.read_bytes().replace(value, value.replace(b"v", b"w")))
         site.start(*site.names)
         self.assertEqual([site.view(name)["recovering"] for name in site.names], [True] * 3)

@@ -49,7 +49,7 @@ class ResourceLimitsTest(e2e.TestCase):
                 for i in range(2):
                     node.start()
                     e2e.wait_until_writable(node)
-                    self.assertEqual(node.request("PUT", f"/v1/data/{i}", b"x" * 1_000_000).status, 200)
+                    self.assertEqual(node.request("PUT", f"/v1/data/{i}", e2e.incompressible(1_000_000).encode()).status, 200)
                     node.kill()
                 node.start()
                 e2e.wait_until_writable(node)

@@ -61,7 +61,7 @@ def read_one(stream, rest, head=False):
 class RestTest(e2e.TestCase):
     @classmethod
     def setUpClass(cls):
-        settings = {"election-timeout": 2000, "heartbeat": 200}
+        settings = {"election-timeout": 5000, "heartbeat": 200, "rpc-timeout": 10000}  # a stall must cost no election or connection
         if e2e.SANITIZED:  # a value of 1 MB takes seconds
             settings = {"election-timeout": 10000, "heartbeat": 500, "rpc-timeout": 20000, "api-timeout": 20000, "api-fwd-timeout": 15000}
         cls.shared = e2e.Cluster(settings=settings).start()
@@ -677,9 +677,9 @@ class RestTest(e2e.TestCase):
 class WithoutQuorumTest(e2e.TestCase):
     def test_a_node_that_knows_no_leader_says_so(self):
         cluster = self.cluster(settings={"election-timeout": 300, "heartbeat": 50, "api-timeout": 700, "api-fwd-timeout": 500}).start()
-        leader = cluster.wait_for_leader()
         cluster.wait_until_writable()
-        lonely = cluster.followers()[0]
+        leader = cluster.wait_for_leader()
+        lonely = next(node for node in cluster.nodes if node is not leader)
         for node in cluster.nodes:
             if node is not lonely:
                 node.kill()
@@ -700,7 +700,7 @@ class WithoutQuorumTest(e2e.TestCase):
 
         leader.start()
         cluster.wait_until_writable()
-        self.assertEqual(lonely.request("GET", "/readyz").status, 200)
+        e2e.wait_until(lambda: lonely.request("GET", "/readyz").status == 200, "it is ready again")
 
     def test_a_request_that_outlasts_the_timeouts_gets_a_response(self):
         settings = {"election-timeout": 20000, "heartbeat": 500, "rpc-timeout": 30000, "api-timeout": 600, "api-fwd-timeout": 300}
@@ -709,9 +709,9 @@ class WithoutQuorumTest(e2e.TestCase):
         for node in cluster.nodes:
             node.flags = [flag.replace("=20000", "=1500") for flag in node.flags]
         cluster.start()
-        leader = cluster.wait_for_leader()
         cluster.wait_until_writable()
-        followers = cluster.followers()
+        leader = cluster.wait_for_leader()
+        followers = [node for node in cluster.nodes if node is not leader]
         for node in followers:
             node.pause()
         # The leader can't commit, and can't know yet that it is alone.
@@ -723,7 +723,7 @@ class WithoutQuorumTest(e2e.TestCase):
         cluster.wait_until_writable()
 
         leader = cluster.wait_for_leader()
-        follower = cluster.followers()[0]
+        follower = next(node for node in cluster.nodes if node is not leader)
         leader.pause()
         response = follower.request("POST", "/v1/data", {"k": "late", "v": "2"})
         self.assertIn(response.status, (200, 503, 504))

@@ -16,7 +16,7 @@ class RetentionTest(e2e.TestCase):
         revision = node.request("GET", "/v1/data?prefix=listed").json()["revision"]
         with node.client() as client:
             for _ in range(80):
-                self.assertEqual(client.request("PUT", "/v1/data/busy", b"x" * MIB).status, 200)
+                self.assertEqual(client.request("PUT", "/v1/data/busy", e2e.incompressible(MIB).encode()).status, 200)
         self.assertEqual(node.request("GET", f"/v1/data/listed?revision={revision}").body, b'{"k":"listed","v":"1"}\n')
         self.assertEqual(node.metrics()["coracle_history_early_compactions_total"], 0)
 
@@ -32,25 +32,25 @@ class RetentionTest(e2e.TestCase):
 
     def test_two_states_fit_into_memory(self):
         """The quota is full, mostly with history, when a follower comes back that needs a snapshot."""
-        quota = 128 * MIB
+        quota = 64 * MIB
         settings = {"quota-bytes": quota, "snapshot-log-bytes": "4MiB", "log-tail-bytes": "1MiB", "log-segment-bytes": "4MiB"}
+        settings |= {"api-timeout": 30000}  # a stall must not fail the load
         cluster = self.cluster(3, settings).start()
         cluster.wait_until_writable()
         leader = cluster.wait_for_leader()
-        follower = cluster.followers()[0]
+        follower = next(node for node in cluster.nodes if node is not leader)
 
         def write(count):
             load = [e2e.BINARY, "bench", "--quiet", f"--endpoints={leader.endpoint()}", "--connections=16", "--op=put", "--timeout=30000"]
-            load += ["--keys=2000", f"--count={count}", "--value-size=4000"]
+            load += ["--keys=1000", f"--count={count}", "--value-size=4000"]
             subprocess.run(load, check=True, env=e2e.clean_environment(), stdout=subprocess.DEVNULL)
 
-        write(40000)
+        write(20000)
         self.assertGreater(leader.metrics()["etcd_mvcc_db_total_size_in_use_in_bytes"], quota * 3 / 4)
         cluster.wait_until_equal()
         last_index = follower.cluster()["last_index"]
         follower.kill()
-        write(40000)
-        e2e.wait_until(lambda: leader.cluster()["first_index"] > last_index + 1, "the log is truncated", 20 * e2e.WAIT_S)
+        e2e.wait_until(lambda: write(20000) or leader.cluster()["first_index"] > last_index + 1, "the log is truncated", 20 * e2e.WAIT_S)
         follower.start()
         e2e.wait_until(lambda: follower.cluster() and follower.metrics()["coracle_snapshots_installed_total"] > 0, "it is installed", 20 * e2e.WAIT_S)
         cluster.wait_until_equal()

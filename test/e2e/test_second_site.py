@@ -78,12 +78,12 @@ class Watchers:
 
 
 class LearnerTest(e2e.TestCase):
-    def begin(self, *flags, settings=PATIENT):
+    def begin(self, *flags):
         """Returns a voter and a learner. Their round-trip time is 100 ms if this host supports link delays."""
         self.links = self.network(2) if e2e.link_delay_works() else None
         if self.links is not None:
             self.links.add_link_delay(1, ROUND_TRIP_S)
-        machines = Machines(self, 2, settings, self.links, secret=True)
+        machines = Machines(self, 2, PATIENT, self.links, secret=True)
         (voter,) = machines.bootstrap(1)
         learner = machines.join(machines.nodes[1], "far", [voter], "--learner", *flags)
         e2e.wait_until_writable(learner)
@@ -141,7 +141,7 @@ class LearnerTest(e2e.TestCase):
                 self.assertEqual(learner.request("GET", path).status, status, (path, learner.user))
 
     def test_reads_and_watches_continue_without_the_link(self):
-        voter, learner = self.begin("--serve-clients", settings={"api-timeout": 3000})
+        voter, learner = self.begin("--serve-clients", "--api-timeout=3000")
         keys = [f"w/{i:02}" for i in range(30)]
 
         def write(some):
@@ -189,11 +189,12 @@ class LearnerTest(e2e.TestCase):
 
 class PriorityTest(e2e.TestCase):
     def test_leadership_moves_under_load_and_no_write_is_rejected(self):
-        cluster = self.cluster(settings=PATIENT).start()
+        # After an election by accident, the next transfer by priority would take a minute.
+        cluster = self.cluster(settings=PATIENT | {"election-timeout": 5000}).start()
         cluster.wait_until_writable()
         self.assertNotIn("PRIORITY", command(cluster.nodes[0], "status").stdout)
         first = cluster.wait_for_leader()
-        preferred, other = cluster.followers()
+        preferred, other = (node for node in cluster.nodes if node is not first)
         preferred.stop()
         preferred.flags = [*preferred.flags, "--priority=80"]
         preferred.start()

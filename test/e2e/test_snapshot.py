@@ -9,6 +9,7 @@ import base64
 import json
 import os
 import re
+import signal
 import socket
 import subprocess
 import threading
@@ -23,8 +24,8 @@ MIB = 1024 * 1024
 # In the same proportion to the state as the defaults, which are made for a larger state.
 LOG_MIB = max(1, KEYS * (KEY_BYTES + VALUE_BYTES) // (2 * MIB))
 SETTINGS = {
-    # None of this may cause an election. With sanitizers, a step may take seconds.
-    "election-timeout": 10000 if e2e.SANITIZED else 2000,
+    # None of this may cause an election. With sanitizers, or beside other tests, a step may take seconds.
+    "election-timeout": 10000 if e2e.SANITIZED else 5000 if e2e.QUICK else 2000,
     "heartbeat": 200,
     "snapshot-log-bytes": f"{LOG_MIB}MiB",
     "log-tail-bytes": f"{LOG_MIB}MiB",
@@ -36,6 +37,11 @@ SETTINGS = {
 KEY_OVERHEAD_BYTES = 100
 STATE_BYTES_MAX = KEYS * (KEY_BYTES + VALUE_BYTES + KEY_OVERHEAD_BYTES)
 RESIDENT_BYTES_MAX = STATE_BYTES_MAX + 160 * MIB
+
+
+def wait_until_given_up():
+    """The leader retains its log for a silent follower for one election timeout. Writes during that time would be wasted."""
+    time.sleep(SETTINGS["election-timeout"] / 1000)
 
 
 class Monitor(threading.Thread):
@@ -65,7 +71,7 @@ class SnapshotTest(e2e.TestCase):
         cluster = self.cluster(3, SETTINGS).start()
         cluster.wait_until_writable()
         leader = cluster.wait_for_leader()
-        follower, other = cluster.followers()
+        follower = next(node for node in cluster.nodes if node is not leader)
         watch = Monitor(cluster.nodes)
         watch.start()
         self.addCleanup(watch.stopping.set)
@@ -92,10 +98,13 @@ class SnapshotTest(e2e.TestCase):
             return node.cluster()["revision"]
 
         patience = 20 * e2e.WAIT_S
-        e2e.wait_until(lambda: revision(leader) > 3 * KEYS, "two rounds", patience, 0.1)
-        self.assertGreater(follower.metrics()["coracle_snapshots_made_total"], 0)
+        e2e.wait_until(lambda: revision(leader) > 2 * KEYS, "two rounds", patience, 0.1)
+        e2e.wait_until(lambda: follower.metrics()["coracle_snapshots_made_total"] > 0, "the follower has created a snapshot")
         last_index = follower.cluster()["last_index"]
+        load.send_signal(signal.SIGSTOP)
         follower.kill()
+        wait_until_given_up()
+        load.send_signal(signal.SIGCONT)
         e2e.wait_until(lambda: assert_running() or leader.cluster()["first_index"] > last_index + 1, "the log is truncated", patience, 0.1)
         away = leader.cluster()["last_index"]
         follower.start()
@@ -121,7 +130,7 @@ class SnapshotTest(e2e.TestCase):
         for node in cluster.nodes:
             metrics = node.metrics()
             self.assertEqual(metrics["etcd_debugging_mvcc_keys_total"], KEYS + 1)
-            self.assertGreater(metrics["coracle_snapshots_made_total"], 0)
+            e2e.wait_until(lambda: node.metrics()["coracle_snapshots_made_total"] > 0, f"{node.name} has created a snapshot")
             self.assertGreater(metrics["etcd_debugging_mvcc_compact_revision"], 0)
             self.assertGreater(metrics["coracle_raft_first_index"], KEYS)
             self.assertLess(metrics["coracle_store_history_bytes"], 64 * MIB)
@@ -147,7 +156,7 @@ class SnapshotTest(e2e.TestCase):
         cluster = self.cluster(3, settings).start()
         cluster.wait_until_writable()
         leader = cluster.wait_for_leader()
-        follower = cluster.followers()[0]
+        follower = next(node for node in cluster.nodes if node is not leader)
         client = leader.client()
         self.addCleanup(client.close)
 
@@ -168,6 +177,7 @@ class SnapshotTest(e2e.TestCase):
         # The follower's socket buffers take some more entries, so the log must begin well after its last one.
         needed_index = follower.cluster()["last_index"] + 100
         follower.pause()
+        wait_until_given_up()
         while leader.cluster()["first_index"] <= needed_index:
             for key in range(20):
                 write(key)

@@ -48,6 +48,7 @@ class StaleDiskTest(e2e.TestCase):
                     stale.start()
                     cluster.wait_until_writable()
                 e2e.wait_until(lambda: all(m["reachable"] for m in third.cluster()["members"]), "all are connected")
+                e2e.wait_until(lambda: stale.request("GET", "/readyz").status == 200, "it votes")
                 third.kill()
                 self.write(up_to_date, prefix)
                 stale.kill()

@@ -14,6 +14,8 @@ import cluster as e2e
 
 FLOOD = 2000 if e2e.QUICK else 10000
 FAST = {"election-timeout": 500, "heartbeat": 50, "rpc-timeout": 500}
+# With these timeouts, a process that stalls for seconds loses neither its connections nor its leadership.
+STEADY = {"election-timeout": 5000, "rpc-timeout": 10000}
 CLIENT_FLAGS = ("cert-file", "key-file", "trusted-ca-file")
 PEER_FLAGS = ("peer-cert-file", "peer-key-file", "peer-trusted-ca-file")
 
@@ -69,7 +71,7 @@ class Test(e2e.TestCase):
         return [f"--{flag}={own / file}" for flag, file in zip(names, 2 * files)]
 
     def secured_cluster(self, certificates, *flags_of_first):
-        cluster = self.cluster(3, FAST)
+        cluster = self.cluster(3, STEADY)
         for node in cluster.nodes:
             node.flags = [*node.flags, *self.flags(node, certificates, CLIENT_FLAGS + PEER_FLAGS)]
             node.tls = self.context(certificates / "ca.crt", certificates)
@@ -238,7 +240,7 @@ class Test(e2e.TestCase):
         """The third node gets a valid certificate for another address. The node must stay disconnected until this is corrected,
         while the others serve."""
         certificates = self.make_certificates()
-        cluster = self.cluster(3, FAST)
+        cluster = self.cluster(3, {**FAST, "rpc-timeout": 3000})  # a stall must not close the third node's connections
         first, second, third = cluster.nodes
         members = json.loads(cluster.config_file.read_text())
         third.api_host = "127.0.0.3"

@@ -66,7 +66,13 @@ class UpgradeTest(e2e.TestCase):
             clients.wait_for_more(200)
             self.set_binary(nodes[0], new)
             e2e.wait_until_writable(nodes[0])
-            self.assertIn("old_members", self.finish(nodes).stderr)
+
+            def is_rejected():
+                done = self.finish(nodes)
+                self.assertNotEqual(done.returncode, 0)
+                return "old_members" in done.stderr  # or else the request has timed out
+
+            e2e.wait_until(is_rejected, "the upgrade is rejected")
             self.roll(nodes, new, clients)
             clients.wait_for_more(200)
         clients.check_history(nodes)

@@ -11,6 +11,8 @@ import cluster as e2e
 from test_members import FAST, Machines, is_ready, member_command, members, peer_address, wait_for_members
 
 SMALL = {"log-segment-bytes": 4 << 20, "snapshot-log-bytes": 8 << 20, "log-tail-bytes": 0}
+# With these timeouts, a process that stalls for seconds loses neither its connections nor its leadership.
+STEADY = {"election-timeout": 5000, "rpc-timeout": 10000}
 
 
 ROOT = "root:secret"
@@ -40,6 +42,7 @@ class TwoAndOne(e2e.TestCase):
         self.all.config_file.write_text(json.dumps(members))
         self.all.nodes[2].prefix = list(witness_prefix)
         self.all.start()
+        e2e.wait_until(lambda: all(map(is_ready, self.all.nodes)), "all have bootstrapped")
         self.witness = self.all.nodes[2]
         self.leader = self.all.wait_for_leader(self.all.nodes[:2])
         self.other = next(node for node in self.all.nodes[:2] if node is not self.leader)
@@ -63,15 +66,21 @@ class TwoAndOne(e2e.TestCase):
     def files(self, pattern):
         return list(self.witness.data.rglob(pattern))
 
+    def wait_until_all_have_the_log(self):
+        index = self.leader.metrics()["coracle_raft_last_index"]
+        e2e.wait_until(lambda: all(node.metrics()["coracle_raft_durable_index"] >= index for node in self.all.nodes), "all have the log")
+
     def wait_until_log_is_short(self, bytes_max):
         e2e.wait_until(lambda: self.witness.metrics()["coracle_log_bytes"] <= bytes_max, "the witness has dropped its log")
 
 
 class FailuresTest(TwoAndOne):
     def test_the_log_stays_short_without_a_snapshot_also_after_a_crash(self):
-        self.bootstrap()
+        self.bootstrap(**STEADY)
         for _ in range(2):
-            self.write(self.leader, 400)
+            for _ in range(10):  # the witness would get a snapshot if a member fell far behind
+                self.write(self.leader, 40)
+                self.wait_until_all_have_the_log()
             self.wait_until_log_is_short(2 * SMALL["log-segment-bytes"])
             self.witness.kill()
             self.witness.start()
@@ -106,11 +115,14 @@ class FailuresTest(TwoAndOne):
         self.lose_the_leaders_disk()
 
     def test_a_member_gets_what_it_missed_from_a_snapshot_that_the_witness_keeps(self):
+        """The witness receives and sends the snapshot without holding it in memory."""
         self.bootstrap(**{"snapshot-state-percent": 10})
         self.write_without_the_other_member(1000)
         e2e.wait_until(lambda: "snapshot saved" in self.witness.log(), "the witness has a snapshot")
         self.wait_until_log_is_short(36 << 20)
+        self.assert_memory(self.witness.peak_bytes(), 20e6)
         self.lose_the_leaders_disk()
+        self.assert_memory(self.witness.peak_bytes(), 20e6)
         self.assertIn("sending snapshot", self.witness.log())
         self.assertNotIn("creating snapshot", self.witness.log())
 
@@ -138,8 +150,9 @@ class FailuresTest(TwoAndOne):
         self.assert_complete(self.other)
 
     def test_an_orderly_stop_transfers_leadership_to_the_other_data_member(self):
-        self.bootstrap()
+        self.bootstrap(**STEADY)
         self.write(self.leader, 20)
+        self.wait_until_all_have_the_log()
         term = self.leader.cluster()["term"]
         self.assertEqual(self.leader.stop(), 0)
         self.assert_complete(self.other)
@@ -190,14 +203,6 @@ class FailuresTest(TwoAndOne):
             self.assertNotEqual(node.request("POST", "/v3/kv/range", local).status, 200)
             self.assertNotEqual(node.request("POST", "/v3/kv/txn", {"success": [{"request_range": local}]}).status, 200)
 
-    def test_it_stays_small(self):
-        self.bootstrap(**{"snapshot-state-percent": 10})
-        self.write_without_the_other_member(1000)
-        e2e.wait_until(lambda: "snapshot saved" in self.witness.log(), "the witness has a snapshot")
-        self.assert_memory(self.witness.peak_bytes(), 20e6)
-        self.lose_the_leaders_disk()
-        self.assert_memory(self.witness.peak_bytes(), 20e6)
-
 
 class ClientsTest(TwoAndOne):
     def test_an_unauthenticated_client_gets_nothing_from_it(self):
@@ -247,7 +252,7 @@ class ClientsTest(TwoAndOne):
         self.assertIsNone(uninvited.cluster())
 
     def test_commands_fail_over_to_another_member(self):
-        self.bootstrap()
+        self.bootstrap(**STEADY)
         nodes, directory = [self.witness, self.other, self.leader], self.directory()
         for user in ((), (f"--user={ROOT}",)):
             if user:
@@ -289,16 +294,22 @@ class ClientsTest(TwoAndOne):
     def test_operators_see_what_it_is(self):
         self.bootstrap(**FAST)
         nodes = [self.leader, self.other]
-        self.write(self.leader, 1)
-        output = wait_for_doctor(nodes, "Both data members serve, and the witness votes.\n")
-        self.assertNotRegex(output, "warning|bad")
-        self.assertRegex(member_command("list", nodes=nodes).stdout, "node-3 +witness +yes")
+
+        def is_healthy():
+            """One slow fsync causes a warning, until faster ones have lowered the mean."""
+            self.write(self.leader, 1)
+            return not re.search("warning|bad", wait_for_doctor(nodes, "Both data members serve, and the witness votes.\n"))
+
+        e2e.wait_until(is_healthy, "the doctor finds nothing wrong")
+        e2e.wait_until(lambda: re.search("node-3 +witness +yes", member_command("list", nodes=nodes).stdout), "the witness is listed")
         listed = archiver.call(self.leader, "cluster/member/list", {})["members"]
         self.assertEqual({row["name"]: "clientURLs" in row for row in listed}, {"node-1": True, "node-2": True, "node-3": False})
         done = e2e.coracle("etcdctl", f"--endpoints={self.leader.endpoint()}", "endpoint", "hashkv", "--cluster")
         self.assertEqual((done.returncode, len(done.stdout.splitlines())), (0, 2), done)
-        self.assertIn("can't transfer leadership to a witness or a learner", command(self.all.nodes, "move-leader", "node-3").stderr)
-        self.assertEqual(command(self.all.nodes[::-1], "move-leader", self.other.name).returncode, 0)
+        # With these short timeouts, there may be no leader to ask, and a transfer may be aborted.
+        rejection = "can't transfer leadership to a witness or a learner"
+        e2e.wait_until(lambda: rejection in command(self.all.nodes, "move-leader", "node-3").stderr, "the transfer is rejected")
+        e2e.wait_until(lambda: command(self.all.nodes[::-1], "move-leader", self.other.name).returncode == 0, "leadership moves")
 
         self.witness.kill()
         wait_for_doctor(nodes, "Both data members serve, but the witness doesn't vote. The cluster can't lose another member.")

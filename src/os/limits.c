@@ -361,6 +361,10 @@ uint64_t os_available_bytes(void)
 #define HUGE_PAGE_BYTES ((uintptr_t)2 * 1024 * 1024)
 #define PAUSE_NS 200000
 
+/* See proc_pid_stat(5). */
+#define STAT_LINE_BYTES 2048
+#define STAT_FIELD_START_BRK 47u
+
 /* By default, malloc raises its mmap and trim thresholds when it frees a large buffer. Calling mallopt turns that
    adjustment off, so heap_prefault_begin sets both thresholds to the values that malloc would have reached. */
 #define MMAP_THRESHOLD_BYTES (4 * 1024 * 1024)
@@ -392,8 +396,22 @@ void os_keep_heap_small(void)
     malloc_trim(0);
 }
 
+/* Returns the address at which the heap begins, or 0 if it is unknown. */
+static uintptr_t heap_start(void)
+{
+    char line[STAT_LINE_BYTES];
+    if (!read_first_line("/proc/self", "stat", line, sizeof line)) return 0;
+    const char *at = strrchr(line, ')'); /* the end of field 2, which may contain spaces */
+    for (unsigned field = 2; at != NULL && field < STAT_FIELD_START_BRK; field++) at = strchr(at + 1, ' ');
+    return at != NULL ? (uintptr_t)strtoull(at, NULL, 10) : 0;
+}
+
 void os_release_free_memory(void)
 {
+    /* Otherwise khugepaged takes the pages back: it turns each 2 MiB with a single used page into a huge page. Existing
+       huge pages stay, and the heap still grows by new ones. */
+    uintptr_t start = heap_start(), end = (uintptr_t)sbrk(0);
+    if (start != 0 && start < end) madvise((void *)start, end - start, MADV_NOHUGEPAGE);
     malloc_trim(0);
 }
 

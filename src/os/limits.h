@@ -85,7 +85,8 @@ void os_prefer_huge_pages(char **arguments);
 /* Minimizes the memory footprint: disables huge pages, and makes malloc return freed memory promptly. */
 void os_keep_heap_small(void);
 
-/* Returns the heap's free pages to the system. The time this takes grows with their number. */
+/* Returns the heap's free pages to the system. That takes 2 to 4 microseconds for each run of free pages, even if it
+   was returned before. Calling this on another thread doesn't help, because malloc is locked meanwhile. */
 void os_release_free_memory(void);
 
 struct heap_prefault;

@@ -139,7 +139,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "are uncompressed, but the state counts for at most three times its compressed size."},
     [SETTING_CACHE_BYTES] = {
         "log_cache_bytes", "log-cache-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 64 * GIB, NULL,
-        "How much of the log the leader caches in memory for lagging followers."},
+        "How much of the log the leader caches in memory for lagging followers. The default is "
+        "capped at a sixty-fourth of the process's memory limit."},
     [SETTING_LOG_TAIL_BYTES] = {
         "log_tail_bytes", "log-tail-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 0, 1024 * GIB, NULL,
         "How much of the log to retain after a snapshot, so that lagging followers can catch up without one."},

@@ -306,7 +306,9 @@ struct server_config;
  *      the store          three quarters, with its history (kv/memory_guard.h)
  *      clients            at most a sixteenth, unless configured; their watchers get the same again
  *      unapplied entries  at most a thirty-second
- *      the rest           the log cache, compacted versions that a snapshot retains, and allocator overhead
+ *      entries in flight  at most 1/128 for each follower
+ *      the log cache      at most a sixty-fourth, unless configured
+ *      the rest           compacted versions that a snapshot retains, and allocator overhead
  *
  * A witness has neither a store nor clients. It always gets small limits, regardless of the available memory.
  */

@@ -18,6 +18,8 @@
 /* An election timeout must span several heartbeat intervals. Otherwise every delayed heartbeat would start an
    election. */
 #define HEARTBEATS_PER_ELECTION_TIMEOUT 3u
+/* Below this limit, an empty node and one large request don't fit. Such a value usually lacks its unit. */
+#define MEMORY_LIMIT_BYTES_MIN (16u * 1024 * 1024)
 
 /* The maximum values of auto_compaction_retention. */
 #define RETENTION_MS_HIGH (UINT64_C(10) * 365 * 24 * 3600 * 1000)
@@ -337,6 +339,13 @@ static void validate_related_settings(const struct config *config, struct buffer
             snprintf(what, sizeof what, "is more than a third of election_timeout_in_millis, %" PRIu64, timeout);
             config_problem(config, problems, SETTING_HEARTBEAT, what,
                            "shorten it, or increase the election timeout; a tenth of the timeout is typical");
+        }
+    }
+    if (config->values[SETTING_MEMORY_LIMIT].valid) {
+        uint64_t limit_bytes = config_number(config, SETTING_MEMORY_LIMIT);
+        if (limit_bytes > 0 && limit_bytes < MEMORY_LIMIT_BYTES_MIN) {
+            config_problem(config, problems, SETTING_MEMORY_LIMIT, "is less than 16MiB",
+                           "give a size with a unit, such as 512MiB, or 0 for all of the memory");
         }
     }
     if (both_valid(config, SETTING_API_FWD_TIMEOUT, SETTING_API_TIMEOUT)) {

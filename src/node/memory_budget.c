@@ -13,6 +13,8 @@
 
 #define CLIENTS_SHARE 16u
 #define UNAPPLIED_SHARE 32u
+#define INFLIGHT_SHARE 128u
+#define CACHE_SHARE 64u
 
 static bool is_setting_given(const struct config *config, enum setting_id id)
 {
@@ -39,21 +41,29 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
         apply_witness_budgets(config, server);
         return;
     }
-    if (server->memory_limit_bytes > 0) limit_bytes = MIN(limit_bytes, server->memory_limit_bytes);
+    bool is_configured = server->memory_limit_bytes > 0 && server->memory_limit_bytes < limit_bytes;
+    if (is_configured) limit_bytes = server->memory_limit_bytes;
     if (limit_bytes == OS_NO_LIMIT) return;
     server->memory_limit_bytes = limit_bytes;
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
         logger_warn(logger, "the memory limit is low",
-                    "limit_bytes=%" PRIu64 " advised_bytes=%" PRIu64 " remedy=\"raise the "
-                    "container's limit; all keys and values are kept in memory\"",
-                    limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED);
+                    "limit_bytes=%" PRIu64 " advised_bytes=%" PRIu64
+                    " remedy=\"%s; all keys and values are kept in memory\"",
+                    limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED,
+                    is_configured ? "raise --memory-limit-bytes" : "give the machine or container more memory");
     }
 
-    /* Keep the budgets high enough for one request of the maximum size. That takes up to four times the size, since the
+    /* Keep the budget high enough for one request of the maximum size. That takes up to four times the size, since the
        value may arrive base64-encoded, in a buffer that grows by doubling. */
     uint64_t minimum = 4 * server->value_bytes_max;
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY))
         server->connection_memory_max = MAX(MIN(server->connection_memory_max, limit_bytes / CLIENTS_SHARE), minimum);
     struct member_config *member = &server->member;
-    member->unapplied_bytes_max = MIN(member->unapplied_bytes_max, MAX(limit_bytes / UNAPPLIED_SHARE, minimum));
+    /* A follower that waits for memory still receives this much, and the entries in flight. Both must fit into the 9 %
+       that it has left (kv/memory_guard.h). */
+    member->unapplied_bytes_max =
+        MIN(member->unapplied_bytes_max, MAX(limit_bytes / UNAPPLIED_SHARE, 2 * server->value_bytes_max));
+    member->inflight_bytes_max = MIN(member->inflight_bytes_max, MAX(limit_bytes / INFLIGHT_SHARE, MIB));
+    if (!is_setting_given(config, SETTING_CACHE_BYTES))
+        member->cache_bytes_max = MIN(member->cache_bytes_max, limit_bytes / CACHE_SHARE);
 }

@@ -280,6 +280,9 @@ static const struct bad_case bad_cases[] = {
     {"--id=a\n--heartbeat=500\n--election-timeout=1000", "", NULL,
      "heartbeat_interval_in_millis: is more than a third of election_timeout_in_millis, 1000 (500, from --heartbeat); "
      "shorten it, or increase the election timeout; a tenth of the timeout is typical\n"},
+    {"--id=a\n--memory-limit-bytes=64", "", NULL,
+     "memory_limit_bytes: is less than 16MiB (64, from --memory-limit-bytes); give a size with a unit, such as 512MiB, "
+     "or 0 for all of the memory\n"},
     {"--id=a\n--api-timeout=1000\n--api-fwd-timeout=1500", "", NULL,
      "api_fwd_timeout_in_millis: is more than api_timeout_in_millis, 1000 (1500, from --api-fwd-timeout); shorten it; "
      "the request would already have timed out\n"},

@@ -89,6 +89,16 @@ static void hardly_any_memory_is_worth_a_warning(void **state)
     (void)state;
     assert_int_equal(share(NULL, 64 * MIB).memory_limit_bytes, 64 * MIB);
     assert_int_equal(warnings, 1);
+    assert_int_equal(share(NULL, 64 * MIB).member.cache_bytes_max, MIB);
+}
+
+static void a_waiting_follower_has_space_for_its_entries(void **state)
+{
+    (void)state;
+    for (uint64_t limit_bytes = 64 * MIB; limit_bytes <= 4 * GIB; limit_bytes *= 2) {
+        struct member_config member = share(NULL, limit_bytes).member;
+        assert_true(member.unapplied_bytes_max + member.inflight_bytes_max <= limit_bytes / 16);
+    }
 }
 
 static void a_witness_needs_little_memory(void **state)
@@ -109,6 +119,7 @@ int main(void)
         cmocka_unit_test(the_lower_limit_applies),
         cmocka_unit_test(what_is_set_for_others_stays),
         cmocka_unit_test(hardly_any_memory_is_worth_a_warning),
+        cmocka_unit_test(a_waiting_follower_has_space_for_its_entries),
         cmocka_unit_test(a_witness_needs_little_memory),
     };
     return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);

@@ -11,6 +11,9 @@
    margin. */
 #define BYTES_READ_ABOVE (512u * 1024)
 
+/* A response that is built in one step may have 1/RESPONSE_SHARE of the memory limit, or two of the largest values. */
+#define RESPONSE_SHARE 32u
+
 bool api_has_store(const struct api *api)
 {
     return api->kv != NULL && !replog_current(api->replog)->released;
@@ -61,6 +64,25 @@ bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, 
     quiet_caller.quiet = true;
     const struct command command = {COMMAND_TXN, .txn = *txn};
     return users_check(kv_users(api->kv), store, &quiet_caller, &command) == ERR_OK && txn_exceeds_limits(store, txn);
+}
+
+static uint64_t response_bytes(const struct txn_response *response)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < response->record_count; i++) {
+        const struct store_record *record = response->records[i];
+        bytes += store_record_bytes(record) - (response->keys_only ? record->value_bytes : 0);
+    }
+    for (uint32_t i = 0; i < response->response_count; i++) bytes += response_bytes(&response->responses[i]);
+    return bytes;
+}
+
+bool api_response_fits(const struct api *api, const struct txn_response *response)
+{
+    uint64_t bytes = response_bytes(response);
+    if (bytes <= 2 * (api->host->value_bytes_max + STORE_KEY_BYTES_MAX + STORE_RECORD_COST_BYTES)) return true;
+    uint64_t limit_bytes = kv_status(api->kv).memory_limit_bytes;
+    return limit_bytes == 0 || bytes <= limit_bytes / RESPONSE_SHARE;
 }
 
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait)

@@ -234,6 +234,9 @@ enum api_wait api_propose(struct awaited_request *awaited_request, const struct 
    the caller lacks permission for the transaction, so that the result reveals nothing about data that the caller may
    not read. */
 bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
+/* Returns false if this member has too little memory to encode the response, which takes up to four times its size. */
+bool api_response_fits(const struct api *api, const struct txn_response *response);
+#define API_RESPONSE_UNFIT_TEXT "response is too large for this member's memory limit; read fewer keys in one request"
 /* Encodes the membership change as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. The errors
    that the proposal can fail with are in replog/cluster/membership_change.c. */
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change);

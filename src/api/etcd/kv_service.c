@@ -126,6 +126,10 @@ static void respond_with_outcome(struct etcd_call *call, enum txn_op_kind kind, 
         etcd_fail_with(call, GRPC_UNKNOWN, "coracle: the request was executed, but its response would exceed 16 MiB");
         return;
     }
+    if (result->outcome != NULL && !api_response_fits(call->api, &result->outcome->response)) {
+        etcd_fail_with(call, GRPC_UNKNOWN, "coracle: the request was executed, but its " API_RESPONSE_UNFIT_TEXT);
+        return;
+    }
     struct txn_response plain = {.kind = kind, .count = result->count};
     struct etcd_header header = etcd_header_at(call->api, result->revision);
     etcd_append_response(call->out, &header, result->outcome != NULL ? &result->outcome->response : &plain);
@@ -207,6 +211,8 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
     if (error == ERR_FUTURE_REVISION && !confirmed) return API_READ;
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
     if (response.too_large) return reject_over_limits(call);
+    if (!api_response_fits(api, &response))
+        return etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED, "coracle: the " API_RESPONSE_UNFIT_TEXT);
     audit_responded_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
     etcd_append_response(call->out, &header, &response);

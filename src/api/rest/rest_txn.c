@@ -171,6 +171,10 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
         buffer_append_string(&body, "the transaction was executed, but its response would exceed 16 MiB");
         return api_fail(call, ERR_INTERNAL, &body);
     }
+    if (!api_response_fits(call->api, response)) {
+        buffer_append_string(&body, "the transaction was executed, but its " API_RESPONSE_UNFIT_TEXT);
+        return api_fail(call, ERR_INTERNAL, &body);
+    }
     buffer_append_format(&body, "{\"succeeded\":%s,\"revision\":%" PRId64 ",\"results\":[",
                          response->succeeded ? "true" : "false", result->revision);
     for (uint32_t i = 0; i < response->response_count; i++) {

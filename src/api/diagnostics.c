@@ -188,8 +188,11 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
     if (report->is_memory_full != 0) {
         struct diagnostic *diagnostic =
             add_diagnostic(out, DIAGNOSTIC_BAD, "The memory of %s is full", member_label(state));
-        WHY(diagnostic, "If the cluster needs this member for a quorum, new keys are rejected. Otherwise the member "
-                        "stops once the data doesn't fit. Delete keys, or give the member more memory.");
+        WHY(diagnostic,
+            "It uses %" PRIu64 " of %" PRIu64
+            " MiB. If the cluster needs this member for a quorum, new keys are rejected. Otherwise the member "
+            "stops once the data doesn't fit. Delete keys, or give the member more memory.",
+            report->memory_used_bytes >> 20, report->memory_limit_bytes >> 20);
         COMMAND(diagnostic, "coracle usage");
     } else if (report->memory_limit_bytes > 0 && report->memory_used_bytes > report->memory_limit_bytes / 5 * 3) {
         struct diagnostic *diagnostic =

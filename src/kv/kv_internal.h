@@ -153,7 +153,9 @@ struct memory_guard {
 
     /* The store and the process, when the store was at its largest since the process became short of memory */
     uint64_t high_store_bytes, high_process_bytes;
-    uint64_t reusable_bytes; /* what the store has freed since then, and the process hasn't returned */
+    uint64_t reusable_bytes;    /* what the store has freed since then, and the process hasn't returned */
+    uint64_t reuse_pressure;    /* from this pressure of the process on, reusable_bytes count as used */
+    uint64_t reuse_store_bytes; /* the store's peak since reuse_pressure was set */
 
     /* Leader only. Together, these cover the unapplied puts: `older` up to older_index, and `newer` after it. */
     struct appended_puts older, newer;

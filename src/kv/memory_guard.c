@@ -5,6 +5,7 @@
 
 #include "base/probe.h"
 #include "kv/kv_internal.h"
+#include "store/txn_evaluation.h"
 
 #define MIB (1024ull * 1024)
 
@@ -13,13 +14,18 @@
 #define PRESSURE_TIGHT 700u
 #define PRESSURE_RESUME 720u
 #define PRESSURE_FULL 750u
-#define PRESSURE_REUSE_RESUME 770u
-#define PRESSURE_REUSE_MAX 780u
+#define PRESSURE_REUSE 780u
 #define PRESSURE_CRITICAL 790u
 #define PRESSURE_WAIT 800u
+#define PRESSURE_REUSE_MAX 810u
 #define PRESSURE_STOP 850u
 #define MARGIN_TOMBSTONES 100u
 #define MARGIN_PROCESS 110u
+#define MARGIN_REUSE 10u
+
+/* The process may grow by MARGIN_REUSE again each time the store has freed 1/REUSE_SHARE of the limit. That is more
+   than an early compaction frees, so that updates alone don't let it creep upward. */
+#define REUSE_SHARE 20u
 
 /* The process is measured at this interval, and whenever the store has changed by 1/MEASURE_SHARE of the limit. */
 #define MEASURE_INTERVAL (200 * TIME_NS_PER_MS)
@@ -34,9 +40,9 @@
 #define RELEASE_SHARE 8u
 #define RELEASE_BYTES_MIN (8 * MIB)
 #define RELEASE_BYTES_MAX (256 * MIB)
-/* While the process is short of memory, it is also returned at this interval. A call is slow on a large heap, so the
-   interval doubles whenever it returns next to nothing. */
-#define RELEASE_INTERVAL (10 * TIME_NS_PER_S)
+/* While the process is short of memory, it is also returned at an interval, because clients' buffers may have been
+   freed. A call is slow on a large heap, so the interval is one second for each RELEASE_BYTES_MAX of the process. It
+   doubles whenever a call returns next to nothing. */
 #define RELEASE_DOUBLINGS_MAX 6u
 
 /* ---- measuring ---- */
@@ -94,11 +100,25 @@ static void guard_measure(struct kv *kv, uint64_t store_bytes)
     guard->reusable_bytes = excess_over(guard->high_store_bytes - store_bytes, change_bytes);
 }
 
+/* After a delete, raises reuse_pressure above the size of the process. Otherwise a process that has reached it would
+   stay full, however many scattered values are deleted. */
+static void guard_update_reuse_pressure(struct kv *kv, uint64_t store_bytes)
+{
+    struct memory_guard *guard = &kv->memory_guard;
+    uint64_t pressure = process_pressure(guard, store_bytes, 0) + MARGIN_REUSE;
+    guard->reuse_store_bytes = MAX(guard->reuse_store_bytes, store_bytes);
+    bool has_freed =
+        !kv->compaction_pending && guard->reuse_store_bytes - store_bytes >= guard->measured.limit_bytes / REUSE_SHARE;
+    if (!has_freed && process_is_short(guard, store_bytes) && guard->reuse_pressure > 0) return;
+    guard->reuse_store_bytes = store_bytes;
+    guard->reuse_pressure = has_freed ? MIN(MAX(pressure, PRESSURE_REUSE), PRESSURE_REUSE_MAX) : PRESSURE_REUSE;
+}
+
 /* Chooses between a pressure with and without reusable_bytes. Large values may not fit into the freed memory. The
-   process then grows, and from PRESSURE_REUSE_MAX on, all of its memory counts. */
+   process then grows, and from reuse_pressure on, all of its memory counts. */
 static uint64_t pressure_after_reuse(const struct memory_guard *guard, uint64_t resident, uint64_t discounted)
 {
-    uint64_t threshold = guard->state.level >= MEMORY_FULL ? PRESSURE_REUSE_RESUME : PRESSURE_REUSE_MAX;
+    uint64_t threshold = guard->reuse_pressure - (guard->state.level >= MEMORY_FULL ? MARGIN_REUSE / 2 : 0);
     return resident >= threshold ? resident : discounted;
 }
 
@@ -137,7 +157,8 @@ static void guard_release(struct kv *kv, uint64_t store_bytes)
     guard_measure(kv, store_bytes);
     bool is_futile = excess_over(before_bytes, guard->measured.resident_bytes) <= before_bytes / MEASURE_SHARE;
     guard->futile_release_count = is_futile ? MIN(guard->futile_release_count + 1, RELEASE_DOUBLINGS_MAX) : 0;
-    guard->release_at = kv->time->now + (RELEASE_INTERVAL << guard->futile_release_count);
+    time_ns interval = (time_ns)(1 + before_bytes / RELEASE_BYTES_MAX) * TIME_NS_PER_S;
+    guard->release_at = kv->time->now + (interval << guard->futile_release_count);
 }
 
 static bool guard_release_is_due(const struct kv *kv, uint64_t store_bytes)
@@ -217,10 +238,11 @@ static void guard_set_pressure(struct kv *kv, uint64_t pressure, uint64_t machin
     }
 }
 
-static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_bytes)
+/* Decides what to do with an entry that will allocate `added_bytes`. */
+static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_bytes, uint64_t added_bytes)
 {
     const struct memory_guard *guard = &kv->memory_guard;
-    uint64_t pressure = process_pressure(guard, store_bytes, 0);
+    uint64_t pressure = process_pressure(guard, MAX(guard->measured.resident_bytes, store_bytes) + added_bytes, 0);
     if (pressure < PRESSURE_WAIT) return MEMORY_APPLY;
     /* Wait only for what completes without applying an entry. The replicated log aborts a snapshot that is too slow. */
     if ((kv->compaction_pending || kv->writes_snapshot) && kv->load_store == NULL && guard_unfreed_bytes(kv) > 0)
@@ -228,12 +250,13 @@ static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_byte
     if (pressure < PRESSURE_STOP) return MEMORY_APPLY;
 
     guard_release(kv, store_bytes);
-    if (process_pressure(guard, store_bytes, 0) < PRESSURE_STOP) return MEMORY_APPLY;
+    pressure = process_pressure(guard, MAX(guard->measured.resident_bytes, store_bytes) + added_bytes, 0);
+    if (pressure < PRESSURE_STOP) return MEMORY_APPLY;
     PROBE(MEMORY_EXHAUSTED);
     logger_error(kv->logger, "the data doesn't fit into this member's memory",
                  "data_bytes=%" PRIu64 " resident_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
-                 (uint64_t)(store_bytes / MIB * MIB), (uint64_t)(guard->measured.resident_bytes / MIB * MIB),
-                 guard->measured.limit_bytes);
+                 (uint64_t)((store_bytes + added_bytes) / MIB * MIB),
+                 (uint64_t)(guard->measured.resident_bytes / MIB * MIB), guard->measured.limit_bytes);
     return MEMORY_STOP;
 }
 
@@ -242,6 +265,7 @@ static void guard_evaluate(struct kv *kv, uint64_t store_bytes)
     struct memory_guard *guard = &kv->memory_guard;
     guard->peak_store_bytes = MAX(guard->peak_store_bytes, store_bytes);
     if (guard_release_is_due(kv, store_bytes)) guard_release(kv, store_bytes);
+    guard_update_reuse_pressure(kv, store_bytes);
 
     uint64_t freeing_share = per_mille(guard_unfreed_bytes(kv), store_logical_bytes(kv->store));
     uint64_t freeing_bytes = guard_expects_freeing(kv) ? store_memory_bytes(kv->store) * freeing_share / 1000 : 0;
@@ -254,25 +278,21 @@ static void guard_evaluate(struct kv *kv, uint64_t store_bytes)
 
     uint64_t resident = guard_resident_pressure(guard, store_bytes, freeing_bytes);
     if (MAX(data, resident) >= PRESSURE_TIGHT) guard_request_compaction(kv, MAX(data, resident));
-    guard->state.action = guard_choose_action(kv, store_bytes);
+    guard->state.action = guard_choose_action(kv, store_bytes, 0);
 }
 
-struct replog_memory memory_guard_check(void *machine)
+static void guard_update(struct kv *kv)
 {
-    struct kv *kv = machine;
-    struct memory_guard *guard = &kv->memory_guard;
-    if (kv->config.memory.measure == NULL) return guard->state;
-
+    const struct memory_guard *guard = &kv->memory_guard;
     uint64_t store_bytes = guard_store_bytes(kv);
     uint64_t change_bytes =
         MAX(store_bytes, guard->measured_store_bytes) - MIN(store_bytes, guard->measured_store_bytes);
     if (kv->time->now >= guard->measure_at || change_bytes > guard->measured.limit_bytes / MEASURE_SHARE) {
         guard_measure(kv, store_bytes);
     } else if (guard->state.level == MEMORY_OK) {
-        return guard->state; /* this runs for every entry, so it must be cheap */
+        return; /* this runs for every entry, so it must be cheap */
     }
     guard_evaluate(kv, store_bytes);
-    return guard->state;
 }
 
 /* ---- admission ---- */
@@ -349,7 +369,7 @@ static bool guard_copies_fit(const struct kv *kv, uint64_t copied_bytes)
     if (guard->measured.available_bytes > 0 && added_bytes > guard->measured.available_bytes / 2) return false;
     uint64_t added = per_mille(added_bytes, guard->measured.limit_bytes);
     return guard->pressure + added < PRESSURE_FULL &&
-           process_pressure(guard, guard->measured_store_bytes, 0) + added < PRESSURE_REUSE_MAX;
+           process_pressure(guard, guard->measured_store_bytes, 0) + added < PRESSURE_REUSE;
 }
 
 /* The limit on unapplied entries bounds what ordinary puts add before the level rises. It doesn't bound the puts that
@@ -384,4 +404,44 @@ enum error memory_guard_admit(struct kv *kv, const struct command *command)
     }
     bool is_guarded = kv->memory_guard.measured.limit_bytes > 0;
     return is_guarded ? guard_reserve_copies(kv, command) : ERR_OK;
+}
+
+/* ---- applying an entry ---- */
+
+struct kept_values {
+    const struct kv *kv;
+    uint64_t bytes;
+};
+
+static void kept_values_add(void *user, const struct txn_op *op)
+{
+    struct kept_values *kept = user;
+    const struct store_record *current;
+    if (op->kind != TXN_PUT || !op->put.keep_value) return;
+    if (store_get(kept->kv->store, op->put.key, 0, &current) != ERR_OK) return;
+    kept->bytes += kept->kv->config.compresses ? store_record_stored_value_bytes(current) : current->value_bytes;
+}
+
+/* Returns the memory for the values that a transaction would copy on this member, or 0 if that is negligible. The
+   leader has only checked that they fit into its own memory. */
+static uint64_t guard_kept_bytes(const struct kv *kv, const struct command *command)
+{
+    if (command->kind != COMMAND_TXN) return 0;
+    uint64_t bytes_max = puts_of_command(kv->store, command, 0).copied_bytes;
+    if (bytes_max <= kv->memory_guard.measured.limit_bytes / MEASURE_SHARE) return 0;
+    struct kept_values kept = {.kv = kv};
+    txn_visit_writes(kv->store, &command->txn, kept_values_add, &kept);
+    return kept.bytes;
+}
+
+struct replog_memory memory_guard_check(void *machine, const void *next_command)
+{
+    struct kv *kv = machine;
+    if (kv->config.memory.measure == NULL) return kv->memory_guard.state;
+    guard_update(kv);
+
+    struct replog_memory state = kv->memory_guard.state;
+    uint64_t kept_bytes = next_command != NULL && state.action == MEMORY_APPLY ? guard_kept_bytes(kv, next_command) : 0;
+    if (kept_bytes > 0) state.action = guard_choose_action(kv, guard_store_bytes(kv), kept_bytes);
+    return state;
 }

@@ -12,7 +12,8 @@
  *                         compacted, and must always fit. This matters only if values are small.
  *     the process         its resident memory, minus 11 %. This covers fragmentation, clients' buffers, and the
  *                         versions that a snapshot, a view or a watcher retains. Below 78 %, memory that the store has
- *                         freed doesn't count, because new data can reuse it, unless its values are too large.
+ *                         freed doesn't count, because new data can reuse it, unless its values are too large. Each
+ *                         large delete moves that bound to 1 % above the process, but not beyond 81 %.
  *
  *     pressure  level            effect
  *     70 %      MEMORY_TIGHT     The member asks for a compaction that brings it down to 67.5 %.
@@ -28,7 +29,8 @@
  * commands of root, while authentication is enabled.
  *
  * A put that keeps its value has a small entry, but copies the value. At every level, and also for root, the leader
- * appends it only if that copy and all unapplied ones leave its own pressure below 75 %.
+ * appends it only if that copy and all unapplied ones leave its own pressure below 75 %. A smaller member
+ * counts a transaction's copies before it applies it, so that it stops instead of being killed.
  *
  * The leader acts on its own level, and on that of the voters that it needs for a quorum (replog_cluster_memory). A
  * learner or a minority therefore can't block writes. It stops once the data doesn't fit.
@@ -45,7 +47,7 @@
 
 /* Returns this member's state, for replog_machine.check_memory. Measures the process when that is due, and returns
    freed memory to the system. */
-struct replog_memory memory_guard_check(void *machine);
+struct replog_memory memory_guard_check(void *machine, const void *next_command);
 
 /* Leader only. Checks a command before it is appended. Errors: ERR_NO_MEMORY. For a command that keeps a value, also
    ERR_OVERLOADED if it may fit once earlier entries are applied, and ERR_NO_LEADER until the leader has applied an

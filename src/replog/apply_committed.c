@@ -131,12 +131,12 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
        references. */
     raft_index first = replog->current.applied + 1;
     for (raft_index index = first; index <= last; index++) {
-        if (replog_check_memory(replog) != MEMORY_APPLY) break;
         if ((index - first) % PREFETCHED_MAX == 0 && replog->functions->commands.prefetch)
             apply_prefetch_batch(replog, index, last);
         const struct entry *entry = raft_committed_entry(replog->raft, index);
         const void *command;
         bool readable = decode_committed(replog, entry, &command);
+        if (replog_check_memory(replog, command) != MEMORY_APPLY) break;
         bool has_cost = command != NULL && replog->functions->commands.cost != NULL;
         replog->apply_waits = !apply_charge_budget(
             replog, index, has_cost ? replog->functions->commands.cost(replog->machine, command) : 1);

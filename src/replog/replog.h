@@ -238,8 +238,9 @@ struct replog_machine {
        that is committed. NULL allows all changes. */
     enum error (*authorize_change)(const void *machine, uint64_t requester);
     /* Called before each entry is applied, after each chunk of a snapshot is loaded, and in each loop iteration. The
-       result may delay or stop this member, but must not influence what `apply` does. */
-    struct replog_memory (*check_memory)(void *machine);
+       result may delay or stop this member, but must not influence what `apply` does. `next_command` is the borrowed,
+       decoded command that is about to be applied, or NULL. */
+    struct replog_memory (*check_memory)(void *machine, const void *next_command);
 };
 
 /* ---- settings, events, effects ---- */

@@ -237,8 +237,8 @@ struct peer_view *replog_peer_view(struct replog *replog, member_id id);
 bool replog_member_is_active(const struct replog *replog, member_id id);
 /* Returns true if the WAL write in flight has taken an election timeout or longer. */
 bool replog_disk_hangs(const struct replog *replog);
-/* Updates current.memory from the state machine, and returns its action. */
-enum memory_action replog_check_memory(struct replog *replog);
+/* Updates current.memory from the state machine, and returns its action. `next_command` may be NULL. */
+enum memory_action replog_check_memory(struct replog *replog, const void *next_command);
 /* Responds to a request through the state machine. Does nothing if `request` is 0. */
 void replog_respond(struct replog *replog, uint64_t request, enum error error);
 /* Calls a hook of the state machine, unless it is NULL. */

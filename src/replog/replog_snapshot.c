@@ -171,7 +171,7 @@ enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes p
     CHECK(replog->loading);
     if (type != SNAPSHOT_CHUNK_SESSIONS) {
         enum error error = replog->functions->restore.chunk(replog->machine, type, payload);
-        return error == ERR_OK && replog_check_memory(replog) == MEMORY_STOP ? ERR_NO_MEMORY : error;
+        return error == ERR_OK && replog_check_memory(replog, NULL) == MEMORY_STOP ? ERR_NO_MEMORY : error;
     }
     if (replog->load_sessions_seen) return ERR_CORRUPT_FILE;
     replog->load_sessions_seen = true;

@@ -58,11 +58,11 @@ bool replog_disk_hangs(const struct replog *replog)
            replog->current.now >= replog->log_write_began + replog->config.raft.election_timeout;
 }
 
-enum memory_action replog_check_memory(struct replog *replog)
+enum memory_action replog_check_memory(struct replog *replog, const void *next_command)
 {
     struct replog_memory *memory = &replog->current.memory;
     if (replog->functions->check_memory != NULL && memory->action != MEMORY_STOP)
-        *memory = replog->functions->check_memory(replog->machine);
+        *memory = replog->functions->check_memory(replog->machine, next_command);
     return memory->action;
 }
 

@@ -154,7 +154,7 @@ static void replog_flush(struct replog *replog, struct replog_effects *effects)
 {
     proposals_retry_waiting(replog, effects);
     replog_call_hook(replog, replog->functions->hooks.before_flush, effects);
-    replog_check_memory(replog);
+    replog_check_memory(replog, NULL);
     snapshot_check_memory(replog, effects);
     snapshot_check_due(replog, effects);
     reads_flush(replog, effects);

@@ -1,6 +1,7 @@
 """Tests nodes whose memory is too small for the data. Each runs in a memory cgroup of its own, where the kernel would kill it. If the test
 may not create cgroups, it sets --memory-limit-bytes instead. In both cases, it checks the peak of the resident memory."""
 
+import base64
 import os
 import pathlib
 import re
@@ -94,10 +95,16 @@ class MemoryTest(e2e.TestCase):
         self.assertIn("memory is full; delete keys", self.run_command(node, "put", "new", "1").stderr)
         self.assertIn("3600", self.run_command(node, "etcdctl", "lease", "keep-alive", "--once", "1").stdout)
         self.assertIn("memory full", self.run_command(node, "status").stdout)
-        self.assertIn("The memory of node-1 is full", self.run_command(node, "doctor").stdout)
+        self.assertRegex(self.run_command(node, "doctor").stdout, r"The memory of node-1 is full\W+It uses \d+ of 128 MiB")
         metrics = node.metrics()
         self.assertEqual((metrics["coracle_memory_full"], metrics["coracle_memory_limit_bytes"]), (1, LIMIT))
         self.assertEqual(metrics["coracle_memory_used_bytes"] % MIB, 0)
+
+        # A transaction's response is built at once. This one has 10 MB, and would take four times as much.
+        hundred_keys = {"key": base64.b64encode(b"fill/001").decode(), "range_end": base64.b64encode(b"fill/002").decode()}
+        for extra, text in (([], "the response"), ([{"request_delete_range": {"key": "eA=="}}], "was executed, but its response")):
+            response = node.request("POST", "/v3/kv/txn", {"success": [{"request_range": hundred_keys}, *extra]})
+            self.assertIn(f"{text} is too large for this member's memory limit", response.json()["message"])
 
         # Updates continue while a snapshot is written, and while a list and a watch are stalled.
         for path, body in (("kv/range", '{"key":"AA==","range_end":"AA=="}'), ("watch", '{"create_request":{"key":"AA==","range_end":"AA=="}}')):
@@ -124,9 +131,26 @@ class MemoryTest(e2e.TestCase):
 
         self.assertEqual(self.run_command(node, "del", "fill/", "--prefix").returncode, 0)
         e2e.wait_until(lambda: node.resident_bytes() < LIMIT / 3, "the memory returns to the system")
+        if pathlib.Path("/sys/kernel/mm/transparent_hugepage").exists():  # khugepaged must not take it back
+            smaps = pathlib.Path(f"/proc/{node.process.pid}/smaps").read_text()
+            self.assertIn("nh", re.search(r"\[heap\].*?VmFlags:([^\n]*)", smaps, re.DOTALL)[1].split())
         e2e.wait_until_writable(node)
         self.assertGreater(self.fill(node) * VALUE_BYTES, LIMIT * 2 / 3)
         self.assert_peak_fits(node)
+
+    def test_a_minority_stops_before_it_copies_values(self):
+        """One small entry would double the data."""
+        cluster = self.started([None, None, LIMIT * 3 // 8])
+        first, _, small = cluster.nodes
+        keys = [f"{number:03}" for number in range(64)]
+        for key in keys:
+            e2e.wait_until(lambda key=key: first.request("PUT", f"/v1/data/{key}", os.urandom(400_000)).status == 200, "the write succeeds")
+        cluster.wait_until_equal()
+        small.kill()  # as the leader, it would reject the transaction
+        puts = [{"request_put": {"key": base64.b64encode(key.encode()).decode(), "ignore_value": True}} for key in keys]
+        e2e.wait_until(lambda: first.request("POST", "/v3/kv/txn", {"success": puts}).status == 200, "the transaction succeeds")
+        small.start()
+        self.assert_stops(small, 1)
 
     def test_a_minority_stops(self):
         """It runs out of memory while it applies entries, while it replays its log, and while it loads the leader's snapshot."""
@@ -143,7 +167,16 @@ class MemoryTest(e2e.TestCase):
         self.assert_stops(small, 2)
 
         leader = cluster.wait_for_leader()
-        e2e.wait_until(lambda: leader.cluster()["first_index"] > 10, "the leader's log is truncated")
+
+        def is_truncated():
+            """The leader keeps its log if the small member was active at the time of the last snapshot."""
+            if leader.cluster()["first_index"] > 10:
+                return True
+            leader.request("PUT", "/v1/data/change", b"")
+            leader.request("POST", "/v1/snapshot")
+            return False
+
+        e2e.wait_until(is_truncated, "the leader's log is truncated")
         small.wipe()
         small.start()
         self.assert_stops(small, 3)

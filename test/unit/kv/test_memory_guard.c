@@ -248,7 +248,7 @@ static void test_resident_memory_counts(void **state)
     assert_true(hosts[1].release_count > 0);
 
     /* At this size, it doesn't help that the compacted history can be reused. */
-    hosts[1].measurement.resident_bytes = SMALL / 100 * 89;
+    hosts[1].measurement.resident_bytes = SMALL / 100 * 92;
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(put(harness, 1, 1, 1), ERR_NO_MEMORY);
     hosts[1].measurement.resident_bytes = SMALL / 2;
@@ -275,6 +275,20 @@ static void test_freed_memory_is_reused(void **state)
     unsigned key = 100;
     for (; put(harness, 1, key, VALUE_BYTES) == ERR_OK; key++) hosts[1].measurement.resident_bytes += VALUE_BYTES;
     assert_in_range(key, 101, 104);
+
+    /* Each further delete lets writes resume, although the process doesn't shrink. That ends before it must stop. */
+    hosts[1].measurement.resident_bytes = SMALL / 100 * 89;
+    for (unsigned end = 43; end <= 63; end += 10) {
+        assert_int_equal(delete_below(harness, end), ERR_OK);
+        harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+        for (unsigned i = 0; i < 3; i++) assert_int_equal(put(harness, 1, key++, VALUE_BYTES / 10), ERR_OK);
+        hosts[1].measurement.resident_bytes += VALUE_BYTES;
+        harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+        assert_int_equal(put(harness, 1, key, 1), ERR_NO_MEMORY);
+    }
+    assert_int_equal(delete_below(harness, key), ERR_OK);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(put(harness, 1, key, 1), ERR_NO_MEMORY);
     assert_int_equal(action_of(harness, 1), MEMORY_APPLY);
     requests_end(harness);
 }
@@ -285,7 +299,7 @@ static void test_futile_releases_become_rare(void **state)
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
     hosts[1].measurement.resident_bytes = SMALL / 100 * 82;
     harness_run(harness, 200 * TIME_NS_PER_S);
-    assert_in_range(hosts[1].release_count, 2, 4);
+    assert_in_range(hosts[1].release_count, 6, 8); /* after 2, 4, 8, 16, 32, 64 and 64 seconds */
     requests_end(harness);
 }
 
@@ -335,6 +349,26 @@ static void test_kept_values_are_reserved(void **state)
     assert_int_equal(run(harness, 2, keep_values(50)), ERR_NO_MEMORY);
     assert_int_equal(run(harness, 2, keep_values(2)), ERR_OK);
     for (member_id id = 1; id <= 3; id++) assert_int_equal(action_of(harness, id), MEMORY_APPLY);
+    requests_end(harness);
+}
+
+static void test_a_small_member_stops_before_it_copies(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, LARGE, SMALL});
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
+
+    /* Only the branch that is executed counts. */
+    struct txn_op ops[50];
+    for (unsigned i = 0; i < 50; i++) ops[i] = (struct txn_op){TXN_PUT, .put = {.key = key_of(0), .keep_value = true}};
+    assert_int_equal(run(harness, 1, command_txn(&(struct txn){.failure = ops, .failure_count = 50})), ERR_OK);
+    assert_int_equal(run(harness, 1, keep_values(5)), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_APPLY);
+
+    assert_int_equal(run(harness, 1, keep_values(50)), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_STOP);
+    assert_in_range(percent_used(harness, 3), 55, 60);
+    harness_crash(harness, 3, true); /* requests_end compares the stores */
     requests_end(harness);
 }
 
@@ -435,6 +469,7 @@ int main(void)
         cmocka_unit_test(test_freed_memory_is_reused),
         cmocka_unit_test(test_futile_releases_become_rare),
         cmocka_unit_test(test_kept_values_are_reserved),
+        cmocka_unit_test(test_a_small_member_stops_before_it_copies),
         cmocka_unit_test(test_other_processes_never_stop_a_member),
         cmocka_unit_test(test_a_snapshot_retains_memory),
         cmocka_unit_test(test_a_slow_snapshot_is_aborted),

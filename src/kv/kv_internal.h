@@ -156,6 +156,7 @@ struct memory_guard {
     uint64_t reusable_bytes;    /* what the store has freed since then, and the process hasn't returned */
     uint64_t reuse_pressure;    /* from this pressure of the process on, reusable_bytes count as used */
     uint64_t reuse_store_bytes; /* the store's peak since reuse_pressure was set */
+    uint64_t reuse_live_bytes;  /* likewise, for the uncompressed live data */
 
     /* Leader only. Together, these cover the unapplied puts: `older` up to older_index, and `newer` after it. */
     struct appended_puts older, newer;

@@ -17,14 +17,13 @@
 #define PRESSURE_REUSE 780u
 #define PRESSURE_CRITICAL 790u
 #define PRESSURE_WAIT 800u
-#define PRESSURE_REUSE_MAX 810u
 #define PRESSURE_STOP 850u
 #define MARGIN_TOMBSTONES 100u
 #define MARGIN_PROCESS 110u
 #define MARGIN_REUSE 10u
 
-/* The process may grow by MARGIN_REUSE again each time the store has freed 1/REUSE_SHARE of the limit. That is more
-   than an early compaction frees, so that updates alone don't let it creep upward. */
+/* The process may grow by MARGIN_REUSE again each time 1/REUSE_SHARE of the limit is deleted and freed. Compacted
+   history alone doesn't count, or updates would let the process creep upward. */
 #define REUSE_SHARE 20u
 
 /* The process is measured at this interval, and whenever the store has changed by 1/MEASURE_SHARE of the limit. */
@@ -101,17 +100,21 @@ static void guard_measure(struct kv *kv, uint64_t store_bytes)
 }
 
 /* After a delete, raises reuse_pressure above the size of the process. Otherwise a process that has reached it would
-   stay full, however many scattered values are deleted. */
+   stay full, however many scattered values are deleted. No write may be admitted while entries wait, so
+   PRESSURE_WAIT is the maximum. */
 static void guard_update_reuse_pressure(struct kv *kv, uint64_t store_bytes)
 {
     struct memory_guard *guard = &kv->memory_guard;
     uint64_t pressure = process_pressure(guard, store_bytes, 0) + MARGIN_REUSE;
+    uint64_t live_bytes = store_live_bytes(kv->store);
     guard->reuse_store_bytes = MAX(guard->reuse_store_bytes, store_bytes);
-    bool has_freed =
-        !kv->compaction_pending && guard->reuse_store_bytes - store_bytes >= guard->measured.limit_bytes / REUSE_SHARE;
+    guard->reuse_live_bytes = MAX(guard->reuse_live_bytes, live_bytes);
+    uint64_t freed_bytes = MIN(guard->reuse_store_bytes - store_bytes, guard->reuse_live_bytes - live_bytes);
+    bool has_freed = !kv->compaction_pending && freed_bytes >= guard->measured.limit_bytes / REUSE_SHARE;
     if (!has_freed && process_is_short(guard, store_bytes) && guard->reuse_pressure > 0) return;
     guard->reuse_store_bytes = store_bytes;
-    guard->reuse_pressure = has_freed ? MIN(MAX(pressure, PRESSURE_REUSE), PRESSURE_REUSE_MAX) : PRESSURE_REUSE;
+    guard->reuse_live_bytes = live_bytes;
+    guard->reuse_pressure = has_freed ? MIN(MAX(pressure, PRESSURE_REUSE), PRESSURE_WAIT) : PRESSURE_REUSE;
 }
 
 /* Chooses between a pressure with and without reusable_bytes. Large values may not fit into the freed memory. The

@@ -13,7 +13,7 @@
  *     the process         its resident memory, minus 11 %. This covers fragmentation, clients' buffers, and the
  *                         versions that a snapshot, a view or a watcher retains. Below 78 %, memory that the store has
  *                         freed doesn't count, because new data can reuse it, unless its values are too large. Each
- *                         large delete moves that bound to 1 % above the process, but not beyond 81 %.
+ *                         large delete moves that bound to 1 % above the process, but not beyond 80 %.
  *
  *     pressure  level            effect
  *     70 %      MEMORY_TIGHT     The member asks for a compaction that brings it down to 67.5 %.

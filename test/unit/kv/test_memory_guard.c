@@ -248,7 +248,7 @@ static void test_resident_memory_counts(void **state)
     assert_true(hosts[1].release_count > 0);
 
     /* At this size, it doesn't help that the compacted history can be reused. */
-    hosts[1].measurement.resident_bytes = SMALL / 100 * 92;
+    hosts[1].measurement.resident_bytes = SMALL / 100 * 89;
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(put(harness, 1, 1, 1), ERR_NO_MEMORY);
     hosts[1].measurement.resident_bytes = SMALL / 2;
@@ -276,9 +276,9 @@ static void test_freed_memory_is_reused(void **state)
     for (; put(harness, 1, key, VALUE_BYTES) == ERR_OK; key++) hosts[1].measurement.resident_bytes += VALUE_BYTES;
     assert_in_range(key, 101, 104);
 
-    /* Each further delete lets writes resume, although the process doesn't shrink. That ends before it must stop. */
+    /* Each further delete lets writes resume, although the process doesn't shrink. That ends where entries may wait. */
     hosts[1].measurement.resident_bytes = SMALL / 100 * 89;
-    for (unsigned end = 43; end <= 63; end += 10) {
+    for (unsigned end = 43; end <= 53; end += 10) {
         assert_int_equal(delete_below(harness, end), ERR_OK);
         harness_run(harness, HARNESS_ELECTION_TIMEOUT);
         for (unsigned i = 0; i < 3; i++) assert_int_equal(put(harness, 1, key++, VALUE_BYTES / 10), ERR_OK);

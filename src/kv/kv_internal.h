@@ -162,6 +162,8 @@ struct memory_guard {
     struct appended_puts older, newer;
     raft_index older_index;
 
+    uint64_t awaited_bytes; /* the copies for which the next entry waits, or 0 */
+
     /* Returning memory to the system */
     uint64_t peak_store_bytes; /* since the last release */
     time_ns release_at;
@@ -270,6 +272,8 @@ void kv_expire_views(struct kv *kv);
 uint64_t apply_command_cost(const void *machine, const void *decoded);
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count);
 uint64_t apply_entry(void *machine, struct replog_entry *entry);
+/* Returns true if an alarm, a missing permission or a prefix quota would reject this COMMAND_TXN now. */
+bool apply_would_reject(const struct kv *kv, const struct command *command);
 /* Returns false while a revoked lease still has keys to delete. */
 bool apply_revoke_is_complete(const void *machine, uint64_t lease);
 

@@ -241,20 +241,27 @@ static void guard_set_pressure(struct kv *kv, uint64_t pressure, uint64_t machin
     }
 }
 
+static uint64_t guard_pressure_after(const struct memory_guard *guard, uint64_t store_bytes, uint64_t added_bytes)
+{
+    return process_pressure(guard, MAX(guard->measured.resident_bytes, store_bytes) + added_bytes, 0);
+}
+
+/* Waits only for what completes without applying an entry. The replicated log aborts a snapshot that is too slow. */
+static bool guard_must_wait(const struct kv *kv, uint64_t store_bytes, uint64_t added_bytes)
+{
+    return guard_pressure_after(&kv->memory_guard, store_bytes, added_bytes) >= PRESSURE_WAIT &&
+           (kv->compaction_pending || kv->writes_snapshot) && kv->load_store == NULL && guard_unfreed_bytes(kv) > 0;
+}
+
 /* Decides what to do with an entry that will allocate `added_bytes`. */
 static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_bytes, uint64_t added_bytes)
 {
     const struct memory_guard *guard = &kv->memory_guard;
-    uint64_t pressure = process_pressure(guard, MAX(guard->measured.resident_bytes, store_bytes) + added_bytes, 0);
-    if (pressure < PRESSURE_WAIT) return MEMORY_APPLY;
-    /* Wait only for what completes without applying an entry. The replicated log aborts a snapshot that is too slow. */
-    if ((kv->compaction_pending || kv->writes_snapshot) && kv->load_store == NULL && guard_unfreed_bytes(kv) > 0)
-        return MEMORY_WAIT;
-    if (pressure < PRESSURE_STOP) return MEMORY_APPLY;
+    if (guard_must_wait(kv, store_bytes, added_bytes)) return MEMORY_WAIT;
+    if (guard_pressure_after(guard, store_bytes, added_bytes) < PRESSURE_STOP) return MEMORY_APPLY;
 
     guard_release(kv, store_bytes);
-    pressure = process_pressure(guard, MAX(guard->measured.resident_bytes, store_bytes) + added_bytes, 0);
-    if (pressure < PRESSURE_STOP) return MEMORY_APPLY;
+    if (guard_pressure_after(guard, store_bytes, added_bytes) < PRESSURE_STOP) return MEMORY_APPLY;
     PROBE(MEMORY_EXHAUSTED);
     logger_error(kv->logger, "the data doesn't fit into this member's memory",
                  "data_bytes=%" PRIu64 " resident_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
@@ -432,6 +439,7 @@ static uint64_t guard_kept_bytes(const struct kv *kv, const struct command *comm
     if (command->kind != COMMAND_TXN) return 0;
     uint64_t bytes_max = puts_of_command(kv->store, command, 0).copied_bytes;
     if (bytes_max <= kv->memory_guard.measured.limit_bytes / MEASURE_SHARE) return 0;
+    if (apply_would_reject(kv, command)) return 0;
     struct kept_values kept = {.kv = kv};
     txn_visit_writes(kv->store, &command->txn, kept_values_add, &kept);
     return kept.bytes;
@@ -443,8 +451,16 @@ struct replog_memory memory_guard_check(void *machine, const void *next_command)
     if (kv->config.memory.measure == NULL) return kv->memory_guard.state;
     guard_update(kv);
 
-    struct replog_memory state = kv->memory_guard.state;
-    uint64_t kept_bytes = next_command != NULL && state.action == MEMORY_APPLY ? guard_kept_bytes(kv, next_command) : 0;
-    if (kept_bytes > 0) state.action = guard_choose_action(kv, guard_store_bytes(kv), kept_bytes);
+    struct memory_guard *guard = &kv->memory_guard;
+    struct replog_memory state = guard->state;
+    if (state.action != MEMORY_APPLY) return state;
+
+    if (next_command != NULL) {
+        uint64_t kept_bytes = guard_kept_bytes(kv, next_command);
+        if (kept_bytes > 0) state.action = guard_choose_action(kv, guard_store_bytes(kv), kept_bytes);
+        guard->awaited_bytes = state.action == MEMORY_WAIT ? kept_bytes : 0;
+    } else if (guard->awaited_bytes > 0 && guard_must_wait(kv, guard_store_bytes(kv), guard->awaited_bytes)) {
+        state.action = MEMORY_WAIT;
+    }
     return state;
 }

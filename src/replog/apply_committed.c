@@ -106,6 +106,12 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     replog_record_apply_hash(replog);
 }
 
+static bool apply_is_duplicate(const struct replog *replog, const struct entry *entry)
+{
+    struct entry_identity identity = entry_identity(entry);
+    return sessions_contains(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
+}
+
 /* Passes up to PREFETCHED_MAX entries, from `index` to `last`, to commands.prefetch. */
 static void apply_prefetch_batch(struct replog *replog, raft_index index, raft_index last)
 {
@@ -126,7 +132,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
        faster, that might never happen. So while a snapshot is due, don't apply beyond the durable index. */
     bool waits = replog->snapshot_waits && !replog_disk_hangs(replog);
     if (waits && status.durable_index < last) last = status.durable_index;
-    if (last <= replog->current.applied) return;
+    if (last <= replog->current.applied || replog_check_memory(replog, NULL) != MEMORY_APPLY) return;
     /* Raft keeps the entries in memory until it receives RAFT_APPLIED below, so the loop can use them without taking
        references. */
     raft_index first = replog->current.applied + 1;
@@ -136,7 +142,6 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
         const struct entry *entry = raft_committed_entry(replog->raft, index);
         const void *command;
         bool readable = decode_committed(replog, entry, &command);
-        if (replog_check_memory(replog, command) != MEMORY_APPLY) break;
         bool has_cost = command != NULL && replog->functions->commands.cost != NULL;
         replog->apply_waits = !apply_charge_budget(
             replog, index, has_cost ? replog->functions->commands.cost(replog->machine, command) : 1);
@@ -144,6 +149,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
             PROBE(APPLY_DEFERRED);
             break;
         }
+        if (replog_check_memory(replog, apply_is_duplicate(replog, entry) ? NULL : command) != MEMORY_APPLY) break;
         apply_one_entry(replog, entry, readable, command);
     }
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_APPLIED, .index = replog->current.applied}, effects);

@@ -239,7 +239,8 @@ struct replog_machine {
     enum error (*authorize_change)(const void *machine, uint64_t requester);
     /* Called before each entry is applied, after each chunk of a snapshot is loaded, and in each loop iteration. The
        result may delay or stop this member, but must not influence what `apply` does. `next_command` is the borrowed,
-       decoded command that is about to be applied, or NULL. */
+       decoded command that is about to be applied, or NULL. Its cost is already charged to the apply budget. If it must
+       wait, calls without a command must return MEMORY_WAIT too, until it is worth trying again. */
     struct replog_memory (*check_memory)(void *machine, const void *next_command);
 };
 

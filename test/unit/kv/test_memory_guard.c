@@ -11,6 +11,7 @@
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "base/work.h"
 #include "kv/memory_guard.h"
 
 #define SMALL 1000000u
@@ -372,6 +373,36 @@ static void test_a_small_member_stops_before_it_copies(void **state)
     requests_end(harness);
 }
 
+static void test_copies_that_are_never_made_stop_nobody(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, LARGE, SMALL});
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
+
+    struct command quota = {COMMAND_PREFIX_QUOTA, .prefix_quota = {bytes_of_string("n"), {.bytes = 1}}};
+    assert_int_equal(run(harness, 1, command_encode(&quota)), ERR_OK);
+    struct txn_op ops[51] = {[50] = {TXN_PUT, .put = {.key = bytes_of_string("new")}}};
+    for (unsigned i = 0; i < 50; i++) ops[i] = (struct txn_op){TXN_PUT, .put = {.key = key_of(0), .keep_value = true}};
+    assert_int_equal(run(harness, 1, command_txn(&(struct txn){.success = ops, .success_count = 51})),
+                     ERR_PREFIX_QUOTA);
+    assert_int_equal(action_of(harness, 3), MEMORY_APPLY);
+
+    /* The leader appends a forwarded command twice. The small member has memory for one set of copies. */
+    raft_index last_index = harness->members[1].status.raft.last_index;
+    harness_command(harness, 2, keep_values(25));
+    harness_flush(harness, 2);
+    harness_duplicate(harness, harness_find(harness, PEER_FORWARD, 2, 1));
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_true(harness->members[1].status.raft.last_index >= last_index + 2);
+    assert_int_equal(action_of(harness, 3), MEMORY_APPLY);
+
+    struct command alarm = {COMMAND_ALARM, .alarm_change = {.alarm = {1, ALARM_NO_SPACE}, .raised = true}};
+    assert_int_equal(run(harness, 1, command_encode(&alarm)), ERR_OK);
+    assert_int_not_equal(run(harness, 1, keep_values(50)), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_APPLY);
+    requests_end(harness);
+}
+
 static void test_other_processes_never_stop_a_member(void **state)
 {
     (void)state;
@@ -438,6 +469,31 @@ static void test_a_slow_snapshot_is_aborted(void **state)
     requests_end(harness);
 }
 
+static void test_waiting_copies_abort_a_snapshot(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, LARGE, SMALL});
+    const struct harness_member *slow = &harness->members[3];
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 65), 65);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(harness_snapshot_begin(harness, 3), ERR_OK);
+    for (unsigned key = 30; key < 65; key++) assert_int_equal(put(harness, 1, key, 1), ERR_OK);
+    struct command compact = {COMMAND_COMPACT, .compact = store_current_revision(store_of(harness, 1))};
+    assert_int_equal(run(harness, 1, command_encode(&compact)), ERR_OK);
+    assert_int_equal(run(harness, 1, keep_values(30)), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_WAIT);
+
+    /* The transaction isn't evaluated again while it waits. */
+    uint64_t work = work_done();
+    harness_flush(harness, 3);
+    assert_in_range(work_done() - work, 0, 29 * WORK_KEY_VISIT);
+
+    harness_run(harness, 3 * HARNESS_ELECTION_TIMEOUT);
+    assert_false(slow->making.active);
+    assert_int_equal(slow->revision, harness->members[1].revision);
+    requests_end(harness);
+}
+
 static void test_a_stalled_view_expires(void **state)
 {
     (void)state;
@@ -470,9 +526,11 @@ int main(void)
         cmocka_unit_test(test_futile_releases_become_rare),
         cmocka_unit_test(test_kept_values_are_reserved),
         cmocka_unit_test(test_a_small_member_stops_before_it_copies),
+        cmocka_unit_test(test_copies_that_are_never_made_stop_nobody),
         cmocka_unit_test(test_other_processes_never_stop_a_member),
         cmocka_unit_test(test_a_snapshot_retains_memory),
         cmocka_unit_test(test_a_slow_snapshot_is_aborted),
+        cmocka_unit_test(test_waiting_copies_abort_a_snapshot),
         cmocka_unit_test(test_a_stalled_view_expires),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

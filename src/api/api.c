@@ -57,13 +57,24 @@ enum api_wait api_propose_change(struct awaited_request *awaited_request, const 
     return API_PROPOSE;
 }
 
-bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, const struct txn *txn)
+static bool response_bytes_fit(const struct api *api, uint64_t bytes)
+{
+    if (bytes <= 2 * (api->host->value_bytes_max + STORE_KEY_BYTES_MAX + STORE_RECORD_COST_BYTES)) return true;
+    uint64_t limit_bytes = kv_status(api->kv).memory_limit_bytes;
+    return limit_bytes == 0 || bytes <= limit_bytes / RESPONSE_SHARE;
+}
+
+enum error api_check_txn_limits(const struct api *api, const struct caller *caller, const struct txn *txn)
 {
     const struct store *store = kv_store(api->kv);
     struct caller quiet_caller = *caller;
     quiet_caller.quiet = true;
     const struct command command = {COMMAND_TXN, .txn = *txn};
-    return users_check(kv_users(api->kv), store, &quiet_caller, &command) == ERR_OK && txn_exceeds_limits(store, txn);
+    if (users_check(kv_users(api->kv), store, &quiet_caller, &command) != ERR_OK) return ERR_OK;
+
+    uint64_t bytes = txn_estimate_response(store, txn);
+    if (bytes == TXN_OVER_LIMITS) return ERR_TOO_LARGE;
+    return response_bytes_fit(api, bytes) ? ERR_OK : ERR_NO_MEMORY;
 }
 
 static uint64_t response_bytes(const struct txn_response *response)
@@ -79,10 +90,7 @@ static uint64_t response_bytes(const struct txn_response *response)
 
 bool api_response_fits(const struct api *api, const struct txn_response *response)
 {
-    uint64_t bytes = response_bytes(response);
-    if (bytes <= 2 * (api->host->value_bytes_max + STORE_KEY_BYTES_MAX + STORE_RECORD_COST_BYTES)) return true;
-    uint64_t limit_bytes = kv_status(api->kv).memory_limit_bytes;
-    return limit_bytes == 0 || bytes <= limit_bytes / RESPONSE_SHARE;
+    return response_bytes_fit(api, response_bytes(response));
 }
 
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait)

@@ -230,10 +230,10 @@ struct awaited_request {
 };
 /* Encodes the command as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. */
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command);
-/* Returns true if the transaction would visit too many keys, or if its response would be too large. Returns false if
-   the caller lacks permission for the transaction, so that the result reveals nothing about data that the caller may
-   not read. */
-bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
+/* Returns ERR_TOO_LARGE if the transaction would exceed the limits in txn_cost.h, and ERR_NO_MEMORY if its response
+   would fail api_response_fits. Returns ERR_OK if the caller lacks permission for the transaction, so that the result
+   reveals nothing about data that the caller may not read. */
+enum error api_check_txn_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
 /* Returns false if this member has too little memory to encode the response, which takes up to four times its size. */
 bool api_response_fits(const struct api *api, const struct txn_response *response);
 #define API_RESPONSE_UNFIT_TEXT "response is too large for this member's memory limit; read fewer keys in one request"

@@ -214,13 +214,13 @@ static uint64_t txn_response_bytes(struct txn_cost *cost, const struct txn *txn)
     return MAX(success, failure);
 }
 
-bool txn_exceeds_limits(const struct store *store, const struct txn *txn)
+uint64_t txn_estimate_response(const struct store *store, const struct txn *txn)
 {
     struct txn_cost cost = {.store = store, .root = txn};
     uint64_t bytes = txn_response_bytes(&cost, txn);
     mem_free(cost.own.puts);
     mem_free(cost.own.sums);
-    return cost_exceeds_limits(&cost, bytes);
+    return cost_exceeds_limits(&cost, bytes) ? TXN_OVER_LIMITS : bytes;
 }
 
 /* ---- execution cost ---- */

@@ -29,14 +29,15 @@ static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 #define TXN_WORK_MAX ((uint64_t)TXN_VISITS_MAX * WORK_KEY_VISIT)
 
 /*
- * Returns true if, in the store's current state, the transaction would exceed TXN_RESPONSE_BYTES_MAX or TXN_VISITS_MAX.
- * It must then be rejected before it is proposed.
+ * Estimates the size of the transaction's response in the store's current state. Returns TXN_OVER_LIMITS if it would
+ * exceed TXN_RESPONSE_BYTES_MAX or TXN_VISITS_MAX. It must then be rejected before it is proposed.
  *
  * Key visits are summed over both branches. The response size is that of the larger branch, and excludes values that
  * weren't requested. A sorted or filtered range with a limit is charged for all its keys, because any of them may end
  * up in the result, but not for their values. The transaction's own puts count in every range that may return them.
  */
-bool txn_exceeds_limits(const struct store *store, const struct txn *txn);
+uint64_t txn_estimate_response(const struct store *store, const struct txn *txn);
+#define TXN_OVER_LIMITS UINT64_MAX
 /* Estimates the cost of executing the transaction, in key visits. Takes O(log n) per range. */
 uint64_t txn_visits(const struct store *store, const struct txn *txn);
 #define TXN_CHANGE_VISITS 16u /* the cost of changing one key */

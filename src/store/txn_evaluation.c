@@ -9,7 +9,7 @@ struct txn_evaluation {
     const struct store *store;
     struct store *writable;  /* NULL for a read-only transaction */
     struct arena *arena;     /* NULL if no response is built */
-    uint64_t response_bytes; /* bytes collected so far, counted as in txn_exceeds_limits */
+    uint64_t response_bytes; /* bytes collected so far, counted as in txn_estimate_response */
     /* Range operations abort once work_done() reaches this value, and the response is then too large. */
     uint64_t work_end;
 };

@@ -102,9 +102,17 @@ class MemoryTest(e2e.TestCase):
 
         # A transaction's response is built at once. This one has 10 MB, and would take four times as much.
         hundred_keys = {"key": base64.b64encode(b"fill/001").decode(), "range_end": base64.b64encode(b"fill/002").decode()}
-        for extra, text in (([], "the response"), ([{"request_delete_range": {"key": "eA=="}}], "was executed, but its response")):
-            response = node.request("POST", "/v3/kv/txn", {"success": [{"request_range": hundred_keys}, *extra]})
-            self.assertIn(f"{text} is too large for this member's memory limit", response.json()["message"])
+        read, delete = {"request_range": hundred_keys}, {"request_delete_range": hundred_keys}
+        for path, body, status in (
+            ("/v3/kv/txn", {"success": [read]}, 429),
+            ("/v3/kv/txn", {"success": [read, delete]}, 429),
+            ("/v3/kv/deleterange", {**hundred_keys, "prev_kv": True}, 429),
+            ("/v1/txn", {"then": [{"op": "get", "k": f"fill/001{number:02}"} for number in range(100)]}, 413),
+        ):
+            response = node.request("POST", path, body)
+            self.assertEqual(response.status, status, response.body)
+            self.assertIn(b"the response is too large for this member's memory limit", response.body)
+        self.assertEqual(node.metrics()["etcd_debugging_mvcc_keys_total"], metrics["etcd_debugging_mvcc_keys_total"])
 
         # Updates continue while a snapshot is written, and while a list and a watch are stalled.
         for path, body in (("kv/range", '{"key":"AA==","range_end":"AA=="}'), ("watch", '{"create_request":{"key":"AA==","range_end":"AA=="}}')):

@@ -44,14 +44,20 @@ static enum api_wait reject_over_limits(struct etcd_call *call)
                           "read large ranges in separate requests");
 }
 
+static enum api_wait reject_unfit_response(struct etcd_call *call)
+{
+    return etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED, "coracle: the " API_RESPONSE_UNFIT_TEXT);
+}
+
 /* Enforces the limits on a transaction's key visits and response size before proposing, because a committed transaction
    can't be rejected. The check uses the current store, so it misses keys that are added before the transaction is
    applied. */
 static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
 {
-    if (!api_txn_exceeds_limits(call->api, &call->awaited_request.caller, txn)) return false;
-    reject_over_limits(call);
-    return true;
+    enum error error = api_check_txn_limits(call->api, &call->awaited_request.caller, txn);
+    if (error == ERR_TOO_LARGE) reject_over_limits(call);
+    if (error == ERR_NO_MEMORY) reject_unfit_response(call);
+    return error != ERR_OK;
 }
 
 /* Returns true if the transaction is expensive enough that it must yield to other clients first. */
@@ -211,8 +217,7 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
     if (error == ERR_FUTURE_REVISION && !confirmed) return API_READ;
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
     if (response.too_large) return reject_over_limits(call);
-    if (!api_response_fits(api, &response))
-        return etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED, "coracle: the " API_RESPONSE_UNFIT_TEXT);
+    if (!api_response_fits(api, &response)) return reject_unfit_response(call);
     audit_responded_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
     etcd_append_response(call->out, &header, &response);

@@ -140,9 +140,9 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
                         .failure_count = failure.count};
     if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
         return rest_reject(reading->why, ERR_BAD_REQUEST, "the transaction changes the same key twice");
-    if (api_txn_exceeds_limits(reading->api, reading->caller, txn)) {
-        return rest_reject(reading->why, ERR_TOO_LARGE, "the response would exceed 16 MiB");
-    }
+    error = api_check_txn_limits(reading->api, reading->caller, txn);
+    if (error == ERR_NO_MEMORY) return rest_reject(reading->why, ERR_TOO_LARGE, "the " API_RESPONSE_UNFIT_TEXT);
+    if (error != ERR_OK) return rest_reject(reading->why, ERR_TOO_LARGE, "the response would exceed 16 MiB");
     struct command command = {COMMAND_TXN, .txn = *txn};
     return command_bytes(&command) > api_command_bytes_max(reading->api->host) ? ERR_TOO_LARGE : ERR_OK;
 }

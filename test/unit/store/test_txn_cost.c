@@ -17,6 +17,11 @@
 
 #define MANY_KEYS 1000u
 
+static bool exceeds_limits(const struct store *store, const struct txn *txn)
+{
+    return txn_estimate_response(store, txn) == TXN_OVER_LIMITS;
+}
+
 static struct store *store_of_many_keys(size_t value_bytes)
 {
     struct store *store = store_new();
@@ -45,10 +50,10 @@ static void key_visits_of_compares_are_limited(void **state)
     struct txn txn = DO((struct txn_op){.kind = TXN_PUT, .put = {.key = TEXT("k"), .value = TEXT("v")}});
     txn.compares = compares;
     txn.compare_count = COUNT(compares) - 1;
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     assert_int_equal(txn_apply(store, &txn, NULL, NULL), ERR_OK);
     txn.compare_count = COUNT(compares);
-    assert_true(txn_exceeds_limits(store, &txn));
+    assert_true(exceeds_limits(store, &txn));
     assert_int_equal(txn_apply(store, &txn, NULL, NULL), ERR_TOO_LARGE);
     /* Compares after one that doesn't hold aren't evaluated. The compares of a nested transaction count together with
        the others. */
@@ -60,7 +65,7 @@ static void key_visits_of_compares_are_limited(void **state)
     struct txn outer = DO((struct txn_op){.kind = TXN_NESTED, .nested = inner});
     outer.compares = compares;
     outer.compare_count = txn.compare_count;
-    assert_true(txn_exceeds_limits(store, &outer));
+    assert_true(exceeds_limits(store, &outer));
     assert_int_equal(txn_apply(store, &outer, NULL, NULL), ERR_TOO_LARGE);
     assert_int_equal(store_current_revision(store), 3);
     store_free(store);
@@ -88,7 +93,7 @@ static void long_values_count_for_more(void **state)
     assert_true(txn_compare_visits(store, &compares[0]) > MANY_KEYS * 100);
     assert_int_equal(txn_apply(store, &txn, NULL, NULL), ERR_OK);
     txn.compare_count = 2;
-    assert_true(txn_exceeds_limits(store, &txn));
+    assert_true(exceeds_limits(store, &txn));
     assert_int_equal(txn_apply(store, &txn, NULL, NULL), ERR_TOO_LARGE);
     compares[0].value.size = compares[1].value.size = 1;
     assert_int_equal(txn_apply(store, &txn, NULL, NULL), ERR_OK);
@@ -104,7 +109,7 @@ static void sorted_values_count_for_what_is_compared(void **state)
     struct txn_op op = GET_ALL(.target = RANGE_BY_VALUE, .order = RANGE_ASCENDING, .limit = 1, .keys_only = true);
     struct txn txn = {.success = &op, .success_count = 1};
     uint64_t begun = work_done();
-    assert_true(txn_exceeds_limits(store, &txn));
+    assert_true(exceeds_limits(store, &txn));
     assert_true(work_done() - begun < 2 * TXN_WORK_MAX);
     struct arena arena = {.chunks = NULL};
     struct txn_response response;
@@ -113,7 +118,7 @@ static void sorted_values_count_for_what_is_compared(void **state)
     assert_true(response.too_large);
     assert_true(work_done() - begun < 2 * TXN_WORK_MAX);
     op.range.target = RANGE_BY_VERSION;
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     arena_free(&arena);
     store_free(store);
 }
@@ -124,19 +129,19 @@ static void response_size_is_limited(void **state)
     struct store *store = store_of_many_keys(10000); /* 10 MB */
     struct txn once = DO(GET_ALL()), twice = DO(GET_ALL(), GET_ALL());
     struct txn either = {.success = once.success, .success_count = 1, .failure = once.success, .failure_count = 1};
-    assert_false(txn_exceeds_limits(store, &once));
-    assert_true(txn_exceeds_limits(store, &twice));
-    assert_false(txn_exceeds_limits(store, &either));
+    assert_false(exceeds_limits(store, &once));
+    assert_true(exceeds_limits(store, &twice));
+    assert_false(exceeds_limits(store, &either));
     struct txn keys = DO(GET_ALL(.keys_only = true), GET_ALL(.keys_only = true), GET_ALL(.limit = 5));
-    assert_false(txn_exceeds_limits(store, &keys));
+    assert_false(exceeds_limits(store, &keys));
 
     /* The cost depends on the requested revision. */
     store_begin(store);
     store_delete_range(store, TEXT(""), TEXT(""));
     store_end(store);
-    assert_false(txn_exceeds_limits(store, &twice));
+    assert_false(exceeds_limits(store, &twice));
     struct txn past = DO(GET_ALL(.revision = 2), GET_ALL(.revision = 2));
-    assert_true(txn_exceeds_limits(store, &past));
+    assert_true(exceeds_limits(store, &past));
     store_free(store);
 }
 
@@ -153,25 +158,25 @@ static void put_keys_count_toward_the_response(void **state)
     ops[0] = (struct txn_op){.kind = TXN_PUT, .put = {.key = TEXT("k"), .value = buffer_bytes(&value)}};
     for (size_t i = 1; i < COUNT(ops); i++) ops[i] = (struct txn_op){.kind = TXN_RANGE, .range = {.key = TEXT("k")}};
     struct txn txn = {.success = ops, .success_count = COUNT(ops)};
-    assert_true(txn_exceeds_limits(store, &txn));
+    assert_true(exceeds_limits(store, &txn));
     txn.success_count = 17; /* 16 MB are a little less than 16 MiB */
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     txn.success_count = COUNT(ops);
     for (size_t i = 1; i < COUNT(ops); i++) ops[i] = GET_ALL(.limit = 0);
-    assert_true(txn_exceeds_limits(store, &txn));
+    assert_true(exceeds_limits(store, &txn));
     /* A nested transaction, and then ranges in the other branch or over other keys. */
     struct txn outer =
         DO(ops[0], (struct txn_op){.kind = TXN_NESTED, .nested = {.failure = ops + 1, .failure_count = 20}});
-    assert_true(txn_exceeds_limits(store, &outer));
+    assert_true(exceeds_limits(store, &outer));
     for (size_t i = 1; i < COUNT(ops); i++) ops[i].range = (struct range_request){.key = TEXT("l"), .range_end = ZERO};
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     for (size_t i = 1; i < COUNT(ops); i++)
         ops[i].range = (struct range_request){.key = TEXT("a"), .range_end = TEXT("k")};
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     for (size_t i = 1; i < COUNT(ops); i++) ops[i] = GET_ALL(.keys_only = true);
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     for (size_t i = 1; i < COUNT(ops); i++) ops[i] = GET_ALL(.count_only = true);
-    assert_false(txn_exceeds_limits(store, &txn));
+    assert_false(exceeds_limits(store, &txn));
     buffer_free(&value);
     store_free(store);
 }

@@ -117,6 +117,8 @@ struct api_snapshots {
                        struct snapshot_download **out);
     void (*next)(struct snapshot_download *copy);
     void (*close)(struct snapshot_download *copy);
+    /* Returns the number of prefix quotas that the download's format omits. Call it only from `read`. */
+    uint32_t (*omitted_quota_count)(const struct snapshot_download *copy);
 };
 
 struct audit;

@@ -58,6 +58,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
         written = download->write(download->user, piece);
         size_bytes += piece.size;
         if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
+        download->omitted_quota_count = response->omitted_quota_count;
         total_bytes = size_bytes + response->remaining_bytes;
     }
     observer_progress_end(download->observer);

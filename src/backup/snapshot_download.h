@@ -17,6 +17,7 @@ struct snapshot_fetch {
     void *user;
 
     /* Results. */
+    uint32_t omitted_quota_count;         /* the prefix quotas that etcd's format can't hold */
     char version[SNAPSHOT_VERSION_BYTES]; /* of the server; "" if it sent none */
     char text[SESSION_EXPLANATION_BYTES]; /* why the download failed; "" if `write` or a signal aborted it */
 };

@@ -122,6 +122,11 @@ static void download_read_next(struct snapshot_download *download)
     disk_submit(download->downloads->queue, &download->job);
 }
 
+static uint32_t download_omitted_quota_count(const struct snapshot_download *download)
+{
+    return download->etcd_db != NULL ? etcd_db_writer_omitted_quota_count(download->etcd_db) : 0;
+}
+
 static void snapshot_downloads_read_done(struct disk_job *job)
 {
     struct snapshot_download *download = CONTAINER_OF(job, struct snapshot_download, job);
@@ -141,11 +146,10 @@ static void snapshot_downloads_read_done(struct disk_job *job)
         snapshot_store_request_scrub(download->downloads->snapshots, download->pin.snapshot.epoch);
     }
     bool is_first_piece = error == ERR_OK && download->offset == download->data.size;
-    if (is_first_piece && download->etcd_db != NULL && etcd_db_writer_omitted_quota_count(download->etcd_db) > 0) {
-        logger_warn(download->downloads->logger,
-                    "a client is saving a snapshot in etcd's format, which omits prefix quotas",
-                    "quotas=%" PRIu32 " remedy=\"%s\"", etcd_db_writer_omitted_quota_count(download->etcd_db),
-                    "`coracle backup` keeps them");
+    if (is_first_piece && download_omitted_quota_count(download) > 0) {
+        logger_warn(
+            download->downloads->logger, "a client is saving a snapshot in etcd's format, which omits prefix quotas",
+            "quotas=%" PRIu32 " remedy=\"%s\"", download_omitted_quota_count(download), "`coracle backup` keeps them");
     }
     download->read(download->user, error, error == ERR_OK ? buffer_bytes(&download->data) : bytes_of(NULL, 0),
                    download->size_bytes - download->offset);
@@ -195,8 +199,10 @@ static void download_close(struct snapshot_download *download)
     if (!download->reading) download_free(download); /* if a disk job is in flight, its completion frees the download */
 }
 
-const struct api_snapshots snapshot_downloads_functions = {
-    .open = download_open, .next = download_read_next, .close = download_close};
+const struct api_snapshots snapshot_downloads_functions = {.open = download_open,
+                                                           .next = download_read_next,
+                                                           .close = download_close,
+                                                           .omitted_quota_count = download_omitted_quota_count};
 
 struct snapshot_downloads *snapshot_downloads_new(struct snapshot_store *snapshots, struct disk_queue *queue,
                                                   struct logger *logger)

@@ -152,6 +152,18 @@ class QuotaTest(test_cli.CommandLine, archiver.TestCase):
         self.node.stop()
         self.assertEqual(self.node.log().count("which omits prefix quotas"), 2)
 
+    def test_an_export_to_etcd_warns_although_the_quorum_is_lost(self):
+        self.fill(3)
+        self.assertEqual(self.node.request("PUT", "/v1/data/large", bytes(200_000)).status, 200)  # more than a pipe holds
+        command = [e2e.BINARY, "backup", "-", "--format=etcd", f"--endpoints={self.node.endpoint()}"]
+        with subprocess.Popen(command, env=e2e.clean_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as backup:
+            backup.stdout.read(1)
+            for node in self.nodes.nodes[1:]:
+                node.kill()
+            warned = any(b"this file omits 1 quota;" in line for line in backup.stdout)
+            backup.kill()  # it waits to report the backup
+        self.assertTrue(warned)
+
     def test_an_archive_keeps_a_quota_that_is_set_after_its_base_backup(self):
         self.fill()
         self.run_ok("quota", "remove", "app/*/")

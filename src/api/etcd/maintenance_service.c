@@ -341,6 +341,8 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     response.remaining_bytes = left_bytes;
     response.blob = proto_binary(piece);
     response.version = (char *)API_ETCD_STORAGE_VERSION;
+    const struct api_snapshots *snapshots = call->stream.api->snapshots;
+    if (call->client_reports) response.omitted_quota_count = snapshots->omitted_quota_count(call->download);
     protobuf_pack(&response.base, etcd_stream_begin(&call->stream));
     etcd_stream_sent(&call->stream);
 }

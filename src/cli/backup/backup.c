@@ -64,16 +64,6 @@ static void warn_of_omitted_quotas(size_t count)
             count, cli_plural(count));
 }
 
-/* Returns 0 if the request fails, as it does if the server is etcd. */
-static size_t fetch_quota_count(struct session *session)
-{
-    struct arena arena = {0};
-    const json_t *response = session_call_json(session, "GET", "/v1/quotas", "", "quotas", &arena);
-    size_t count = json_array_size(json_object_get(response, "quotas"));
-    arena_free(&arena);
-    return count;
-}
-
 int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
                   char version[static SNAPSHOT_VERSION_BYTES])
 {
@@ -82,8 +72,10 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
         .download = {.as_etcd = as_etcd, .observer = cli_observer(), .write = append_piece},
     };
     int exit_code = new_file_create(path, json, download_into, &save);
-    if (exit_code == CLI_OK) report_backup(session);
-    if (exit_code == CLI_OK && as_etcd) warn_of_omitted_quotas(fetch_quota_count(session));
+    if (exit_code == CLI_OK) {
+        warn_of_omitted_quotas(save.download.omitted_quota_count);
+        report_backup(session);
+    }
     memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
     return exit_code;
 }

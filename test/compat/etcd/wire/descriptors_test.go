@@ -121,6 +121,7 @@ func differences(ours, theirs map[string]string) []string {
 var extensions = []string{
 	"field etcdserverpb.SnapshotRequest.own_format",
 	"field etcdserverpb.SnapshotRequest.client_reports",
+	"field etcdserverpb.SnapshotResponse.omitted_quota_count",
 }
 
 // compile returns the descriptors of our files.

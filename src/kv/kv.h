@@ -209,5 +209,8 @@ struct kv_status {
     bool memory_is_full;
 };
 struct kv_status kv_status(const struct kv *kv);
+/* Returns how much the process may grow before entries may have to wait (memory_guard.h), or UINT64_MAX if memory isn't
+   guarded. */
+uint64_t kv_spare_memory_bytes(const struct kv *kv);
 
 #endif

@@ -416,6 +416,14 @@ enum error memory_guard_admit(struct kv *kv, const struct command *command)
     return is_guarded ? guard_reserve_copies(kv, command) : ERR_OK;
 }
 
+uint64_t kv_spare_memory_bytes(const struct kv *kv)
+{
+    const struct memory_measurement *measured = &kv->memory_guard.measured;
+    if (measured->limit_bytes == 0) return UINT64_MAX;
+    return excess_over(measured->limit_bytes * (PRESSURE_WAIT + MARGIN_PROCESS) / 1000,
+                       MAX(measured->resident_bytes, guard_store_bytes(kv)));
+}
+
 /* ---- applying an entry ---- */
 
 struct kept_values {

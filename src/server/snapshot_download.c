@@ -165,6 +165,10 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, api_s
         count++;
         if (download->etcd_db != NULL) etcd_count++;
     }
+    /* The open downloads count again, because they may not have allocated their memory yet. */
+    uint64_t index_bytes = kind.own_format ? 0 : kind.version_count * ETCD_DB_WRITER_BYTES_PER_VERSION;
+    if (index_bytes * etcd_count > kind.spare_bytes) return etcd_count > 1 ? ERR_OVERLOADED : ERR_NO_MEMORY;
+
     download = mem_alloc_zero(sizeof *download);
     enum error error = snapshot_store_pin(downloads->snapshots, &download->pin);
     if (error == ERR_OK && (count >= SNAPSHOT_DOWNLOADS_MAX || etcd_count > SNAPSHOT_ETCD_DOWNLOADS_MAX)) {

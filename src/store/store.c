@@ -667,6 +667,11 @@ uint64_t store_change_count(const struct store *store)
     return store->history.end;
 }
 
+uint64_t store_version_count(const struct store *store)
+{
+    return store->record_count;
+}
+
 uint64_t store_key_count(const struct store *store)
 {
     return store->index.live;

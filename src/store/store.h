@@ -182,6 +182,8 @@ uint64_t store_live_key_bytes(const struct store *store);
 uint64_t store_change_count(const struct store *store);
 /* Returns the number of live keys. O(1). */
 uint64_t store_key_count(const struct store *store);
+/* Returns the number of versions in memory, including tombstones. */
+uint64_t store_version_count(const struct store *store);
 /* These return the number of puts, and of deleted keys, since the store was created or loaded. For metrics. */
 uint64_t store_put_count(const struct store *store);
 uint64_t store_delete_count(const struct store *store);

@@ -2,6 +2,7 @@
 may not create cgroups, it sets --memory-limit-bytes instead. In both cases, it checks the peak of the resident memory."""
 
 import base64
+import itertools
 import os
 import pathlib
 import re
@@ -145,6 +146,17 @@ class MemoryTest(e2e.TestCase):
         e2e.wait_until_writable(node)
         self.assertGreater(self.fill(node) * VALUE_BYTES, LIMIT * 2 / 3)
         self.assert_peak_fits(node)
+
+    def test_an_export_to_etcd_needs_memory(self):
+        (node,) = self.started([LIMIT * 3 // 8], {"max-txn-ops": 2000}).nodes
+        with node.client() as client:
+            for batch in itertools.count():
+                puts = [{"op": "put", "k": f"{batch:04}/{number:04}", "v": ""} for number in range(2000)]
+                if client.request("POST", "/v1/txn", {"then": puts}).status == 507:
+                    break
+        file = self.directory() / "backup"
+        self.assertIn("too little free memory to convert", self.run_command(node, "backup", file, "--format=etcd").stderr)
+        self.assertEqual(self.run_command(node, "backup", file).returncode, 0)
 
     def test_a_minority_stops_before_it_copies_values(self):
         """One small entry would double the data."""

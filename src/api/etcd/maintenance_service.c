@@ -407,10 +407,16 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
     const struct api *api = stream->api;
     enum error error = result->error;
     call->kind.has_users = may_see_users(stream);
+    call->kind.version_count = store_version_count(kv_store(api->kv));
+    call->kind.spare_bytes = kv_spare_memory_bytes(api->kv);
     if (error == ERR_OK)
         error = api->snapshots->open(api->snapshots_host, call->kind, snapshot_on_read, call, &call->download);
     if (error == ERR_OK) {
         api->snapshots->next(call->download);
+    } else if (error == ERR_NO_MEMORY) {
+        etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,
+                           "coracle: this member has too little free memory to convert its snapshot to etcd's format; "
+                           "use `coracle backup` without --format=etcd");
     } else {
         etcd_stream_fail(stream, etcd_error_of(error));
     }

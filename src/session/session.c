@@ -336,6 +336,12 @@ static const char *choose_error_text(const struct session *session)
     case ERR_NOT_FOUND:
     case ERR_NO_PERMISSION:
         return session->text[0] != '\0' ? session->text : error_text(session->error);
+    case ERR_TOO_LARGE: {
+        /* Coracle says which limit was exceeded. The standard text names only the limit on requests. */
+        static const char name[] = "coracle: ";
+        bool names_limit = strncmp(session->server_text, name, strlen(name)) == 0;
+        return names_limit ? session->server_text + strlen(name) : error_text(ERR_TOO_LARGE);
+    }
     case ERR_PREFIX_QUOTA: {
         /* The details follow the standard text. Over gRPC, the server's name precedes it. */
         const char *text = strstr(session->text, error_text(ERR_PREFIX_QUOTA));

@@ -165,9 +165,13 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, api_s
         count++;
         if (download->etcd_db != NULL) etcd_count++;
     }
-    /* The open downloads count again, because they may not have allocated their memory yet. */
-    uint64_t index_bytes = kind.own_format ? 0 : kind.version_count * ETCD_DB_WRITER_BYTES_PER_VERSION;
-    if (index_bytes * etcd_count > kind.spare_bytes) return etcd_count > 1 ? ERR_OVERLOADED : ERR_NO_MEMORY;
+
+    /* The open downloads count again, because they may not have allocated their memory yet. One backup must always be
+       possible, so the buffers of a single download don't count. */
+    uint64_t index_bytes = kind.version_count * ETCD_DB_WRITER_BYTES_PER_VERSION;
+    uint64_t needed_bytes = index_bytes * etcd_count + kind.buffer_bytes * (count + 1);
+    if (count > 0 && needed_bytes > kind.spare_bytes) return ERR_OVERLOADED;
+    if (!kind.own_format && index_bytes > kind.spare_bytes) return ERR_NO_MEMORY;
 
     download = mem_alloc_zero(sizeof *download);
     enum error error = snapshot_store_pin(downloads->snapshots, &download->pin);

@@ -3,6 +3,7 @@
 #include "api/cluster_status.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "api/etcd/etcd.h"
 #include "api/etcd/stream.h"
@@ -312,6 +313,9 @@ const struct etcd_stream_kind etcd_hash_kv = {.bytes = sizeof(struct hash_call),
 /* The snapshot bytes per gRPC message, the same as in etcd. */
 #define PIECE_BYTES (32u * 1024)
 
+/* Converting a lease to etcd's format takes at most as much memory as this many versions. */
+#define VERSIONS_PER_LEASE 3u
+
 #define TAKEN_BYTES_PER_SECOND_MIN (128u * 1024)
 /* The grace period before a download must reach TAKEN_BYTES_PER_SECOND_MIN. */
 #define SLOW_TIME_MAX (10 * TIME_NS_PER_S)
@@ -407,7 +411,9 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
     const struct api *api = stream->api;
     enum error error = result->error;
     call->kind.has_users = may_see_users(stream);
-    call->kind.version_count = store_version_count(kv_store(api->kv));
+    const struct store *store = kv_store(api->kv);
+    call->kind.version_count = store_version_count(store) + VERSIONS_PER_LEASE * store_lease_count(store);
+    call->kind.buffer_bytes = 4 * MAX(api->host->value_bytes_max, ETCD_STREAM_WAITING_BYTES_MAX); /* buffers double */
     call->kind.spare_bytes = kv_spare_memory_bytes(api->kv);
     if (error == ERR_OK)
         error = api->snapshots->open(api->snapshots_host, call->kind, snapshot_on_read, call, &call->download);

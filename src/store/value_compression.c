@@ -70,31 +70,32 @@ bool value_compress(struct bytes value, const struct value_base *base, struct bu
     return size > 0;
 }
 
-/* Reads a length of an LZ4 sequence: four bits of the token and, if they are all set, further bytes. */
-static size_t block_read_length(struct reader *block, unsigned token_bits)
+/* Reads a length of an LZ4 sequence: four bits of the token and, if they are all set, further bytes at *offset. */
+static size_t block_read_length(struct bytes block, size_t *offset, unsigned token_bits)
 {
     size_t length = token_bits;
-    for (bool more = token_bits == 15; more;) {
-        uint8_t byte = reader_u8(block);
-        length += byte;
-        more = byte == 255;
+    for (bool more = token_bits == 15; more && *offset < block.size; (*offset)++) {
+        length += block.data[*offset];
+        more = block.data[*offset] == 255;
     }
     return length;
 }
 
 /* The format forbids a match at offset 0, but LZ4 1.9.4 accepts it, and may leave that part of the output unwritten. A
-   hostile block could then show clients what the buffer held before. */
-static bool block_offsets_are_valid(struct bytes bytes)
+   hostile block could then show clients what the buffer held before. This runs for every value of a snapshot, so it
+   avoids the calls of struct reader. */
+static bool block_offsets_are_valid(struct bytes block)
 {
-    struct reader block = reader_of(bytes);
-    while (!block.failed) {
-        uint8_t token = reader_u8(&block);
-        reader_bytes(&block, block_read_length(&block, token >> 4));
-        if (reader_left(&block) == 0) break; /* the last sequence has no match */
-        if (reader_u16(&block) == 0) return false;
-        block_read_length(&block, token & 15);
+    for (size_t offset = 0; offset < block.size;) {
+        uint8_t token = block.data[offset++];
+        size_t literal_bytes = block_read_length(block, &offset, token >> 4);
+        offset += literal_bytes;
+        if (offset == block.size) return true; /* the last sequence has no match */
+        if (offset + 2 > block.size || get_u16(block.data + offset) == 0) return false;
+        offset += 2;
+        block_read_length(block, &offset, token & 15);
     }
-    return !block.failed;
+    return false;
 }
 
 bool value_is_well_formed(const struct compressed_value *value)

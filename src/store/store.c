@@ -37,12 +37,13 @@ struct value_base *store_candidate_base(struct bytes key, const struct store_rec
 
 /* Returns the first base that the value fits, with the result in `block`. Otherwise returns a new base, and leaves
    `block` empty. */
-static struct value_base *choose_base(struct bytes key, struct bytes value, const struct store_record *const *similar,
-                                      size_t similar_count, struct buffer *block)
+static struct value_base *choose_base(struct store *store, struct bytes key, struct bytes value,
+                                      const struct store_record *const *similar, size_t similar_count,
+                                      struct buffer *block)
 {
     struct value_base *previous = store_candidate_base(key, similar[0]);
     struct value_base *successor = previous != NULL ? previous->successor : NULL;
-    if (successor != NULL && value_compress(value, successor, block)) return successor;
+    if (successor != NULL && value_compress(&store->compressor, value, successor, block)) return successor;
 
     const struct value_base *tried[BASES_TRIED_MAX];
     size_t tried_count = 0;
@@ -51,7 +52,7 @@ static struct value_base *choose_base(struct bytes key, struct bytes value, cons
         bool is_new = base != NULL && base != successor;
         for (size_t j = 0; j < tried_count; j++) is_new = is_new && tried[j] != base;
         if (!is_new) continue;
-        if (value_compress(value, base, block)) return base;
+        if (value_compress(&store->compressor, value, base, block)) return base;
         tried[tried_count++] = base;
     }
 
@@ -87,8 +88,8 @@ struct store_record *store_record_new(struct store *store, struct bytes key, str
     if (store->compresses && value_may_compress(value)) {
         struct buffer block = {0};
         struct value_base *base = NULL;
-        if (value.size <= VALUE_BASE_BYTES_MAX) base = choose_base(key, value, similar, similar_count, &block);
-        if (base != NULL || value_compress(value, NULL, &block))
+        if (value.size <= VALUE_BASE_BYTES_MAX) base = choose_base(store, key, value, similar, similar_count, &block);
+        if (base != NULL || value_compress(&store->compressor, value, NULL, &block))
             record = store_record_alloc_compressed(key, (uint32_t)value.size, base, buffer_bytes(&block), numbers);
         buffer_free(&block);
     }
@@ -222,6 +223,7 @@ void store_free(struct store *store)
     skip_index_free(&store->skip_index);
     history_free(&store->history);
     lease_table_free(&store->leases);
+    value_compressor_free(&store->compressor);
     mem_free(store->pins);
     mem_free(store);
 }

@@ -30,6 +30,7 @@ struct store {
     uint64_t record_count;
     uint64_t live_key_bytes; /* the keys' part of live_bytes */
     bool compresses;
+    struct value_compressor compressor;
     uint64_t compressed_value_bytes;  /* the uncompressed size of all values that are stored compressed */
     uint64_t compressed_memory_bytes; /* the memory that these values occupy, with their bases */
     uint64_t put_count, delete_count; /* since the store was created */

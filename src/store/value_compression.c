@@ -52,7 +52,26 @@ static size_t gain_min(const struct value_base *base)
     return base->stored_count < AMORTIZED_BASE_USERS ? GAIN_MIN_WITH_BASE : GAIN_MIN_WITH_AMORTIZED_BASE;
 }
 
-bool value_compress(struct bytes value, const struct value_base *base, struct buffer *block)
+void value_compressor_free(struct value_compressor *compressor)
+{
+    mem_free(compressor->dictionary);
+}
+
+/* Returns the state of a stream that has loaded `base` as its dictionary. */
+static const LZ4_stream_t *compressor_dictionary(struct value_compressor *compressor, struct value_base *base)
+{
+    if (base->dictionary_number > 0 && base->dictionary_number == compressor->dictionary_number)
+        return compressor->dictionary;
+
+    if (compressor->dictionary == NULL) compressor->dictionary = mem_alloc(sizeof(LZ4_stream_t));
+    LZ4_initStream(compressor->dictionary, sizeof(LZ4_stream_t));
+    LZ4_loadDict(compressor->dictionary, (const char *)base->data, (int)base->size);
+    base->dictionary_number = ++compressor->dictionary_number;
+    return compressor->dictionary;
+}
+
+bool value_compress(struct value_compressor *compressor, struct bytes value, struct value_base *base,
+                    struct buffer *block)
 {
     buffer_clear(block);
     if (base != NULL && base->size > BASE_TO_VALUE_RATIO_MAX * value.size) return false;
@@ -61,8 +80,11 @@ bool value_compress(struct bytes value, const struct value_base *base, struct bu
     size_t size_max = value.size / gain_min(base);
     buffer_reserve(block, size_max);
     LZ4_stream_t stream;
-    LZ4_initStream(&stream, sizeof stream);
-    if (base != NULL) LZ4_loadDict(&stream, (const char *)base->data, (int)base->size);
+    if (base != NULL) {
+        stream = *compressor_dictionary(compressor, base);
+    } else {
+        LZ4_initStream(&stream, sizeof stream);
+    }
     /* LZ4 stops, and returns 0, as soon as the output is full. */
     int size = LZ4_compress_fast_continue(&stream, (const char *)value.data, (char *)block->data, (int)value.size,
                                           (int)size_max, 1);

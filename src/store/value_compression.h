@@ -39,6 +39,7 @@ struct value_base {
     uint64_t stored_count; /* those of them that are in the store, which counts the base's memory while there is one */
     struct value_base *successor;   /* see value_base_set_successor; or NULL. Not a reference. */
     struct value_base *predecessor; /* the base whose successor this is, or NULL */
+    uint64_t dictionary_number;     /* set each time a compressor indexes this base; 0 before that */
     uint32_t size;
     uint8_t data[];
 };
@@ -70,9 +71,19 @@ struct compressed_value {
 /* Returns true if the value has a size that is compressed, and doesn't look random. */
 bool value_may_compress(struct bytes value);
 
+/* Keeps LZ4's index of the base that was used last, because indexing is a third of a compression. Starts zeroed. A base
+   must always be used with the same compressor. */
+struct value_compressor {
+    union LZ4_stream_u *dictionary; /* or NULL */
+    uint64_t dictionary_number;
+};
+
+void value_compressor_free(struct value_compressor *compressor);
+
 /* Compresses `value` against `base`, which may be NULL, and replaces the content of `block` with the result. Returns
    false if the block would be too large to be worth keeping. Requires value_may_compress(value). */
-bool value_compress(struct bytes value, const struct value_base *base, struct buffer *block);
+bool value_compress(struct value_compressor *compressor, struct bytes value, struct value_base *base,
+                    struct buffer *block);
 
 /* Checks what decompression doesn't: that the sizes are within the limits above, and that the block has no match at
    offset 0. Call it before decompressing untrusted input. */

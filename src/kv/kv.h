@@ -149,7 +149,7 @@ uint64_t kv_hash_seed(const struct kv *kv);
 /* Returns an estimate of the size of a snapshot of the present state, which clients may see. */
 uint64_t kv_snapshot_estimate_bytes(const struct kv *kv);
 /* Returns the size of the state that decides when a snapshot is due (replog_config.snapshot_state_percent): the
-   uncompressed size, but at most three times the compressed one. Clients may see it. */
+   uncompressed size, but at most twice the compressed one. Clients may see it. */
 uint64_t kv_state_bytes(const struct kv *kv);
 
 /*

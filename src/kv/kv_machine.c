@@ -155,7 +155,7 @@ uint64_t kv_snapshot_estimate_bytes(const struct kv *kv)
 /* A compressed snapshot is cheap to write and to load, but the log after it must be compressed again when it is
    replayed. Going by the uncompressed size would make restarts slow. Going by the compressed size would write as many
    bytes of snapshots as if nothing were compressed. This factor is the compromise. */
-#define STATE_BYTES_PER_SNAPSHOT_BYTE_MAX 3u
+#define STATE_BYTES_PER_SNAPSHOT_BYTE_MAX 2u
 
 uint64_t kv_state_bytes(const struct kv *kv)
 {

@@ -230,12 +230,12 @@ static void test_compression_brings_snapshots_forward_and_needs_less_disk(void *
     struct store *store = fixture_store(&fixture);
     store_set_compression(store, true);
 
-    /* The values take less than 1 MiB. The disk must hold three times that in the log, and two snapshots. */
+    /* The values take less than 1 MiB. The disk must hold twice that in the log, and two snapshots. */
     put_large_values(true);
-    assert_int_equal(kv_state_bytes(fixture.api.kv), 3 * mib);
-    assert_int_equal(member_field(0, "disk_needed_bytes"), 3 * mib / 100 * 100 + 2 * mib);
+    assert_int_equal(kv_state_bytes(fixture.api.kv), 2 * mib);
+    assert_int_equal(member_field(0, "disk_needed_bytes"), 2 * mib / 100 * 100 + 2 * mib);
 
-    /* If the data shrinks to no less than a third, snapshots are due as they are without compression. */
+    /* If the data shrinks to no less than half, snapshots are due as they are without compression. */
     put_large_values(false);
     assert_int_equal(kv_state_bytes(fixture.api.kv), store_live_bytes(store) + store_history_bytes(store));
     assert_int_equal(kv_snapshot_estimate_bytes(fixture.api.kv), 17 * mib);

@@ -147,7 +147,7 @@ static int help_command(int argument_count, char **arguments)
     }
     bool all = argument_count > 0 && strcmp(arguments[0], "--all") == 0;
     puts("Usage: coracle COMMAND [arguments]\n\n"
-         "Coracle is a replicated, strongly consistent key-value store for up to a few gigabytes of data.");
+         "Coracle is a replicated, strongly consistent key-value store for data that fits into memory.");
     for (size_t i = 0; i < ARRAY_COUNT(commands) && (all || commands[i].summary != rarely_needed); i++) {
         if (commands[i].name[0] != '\0') {
             const char *summary = commands[i].run != NULL ? commands[i].summary : call_summary(commands[i].name);

@@ -22,15 +22,20 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
 
 services:
-  # Generates the cluster secret at the first start. It runs in the image, so that the file belongs to the nodes' user.
+  # Generates the cluster secret at the first start, for the nodes' user. Coracle's own image has no shell.
   secret:
-    <<: *node
-    entrypoint: [sh, -c]
-    command: ["umask 077; test -s secret || head -c 32 /dev/urandom | base64 >secret"]
-    depends_on: {}
-    restart: "no"
+    image: debian:12-slim
+    working_dir: /run/coracle
+    command:
+      - sh
+      - -ec
+      - test -s secret || { umask 077; rm -f new; head -c 32 /dev/urandom | base64 >new; chown 10001:10001 new; mv new secret; }
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+    cap_add: [CHOWN]
     volumes:
-      - secret:/var/lib/coracle
+      - secret:/run/coracle
   node-1:
     <<: *node
     environment:

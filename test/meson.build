@@ -85,7 +85,7 @@ if unit_tests
         ],
         'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
         'packaging/install': ['dev', 'image', 'package', 'texts'],
-        'packaging/fresh': ['debian12', 'debian13'],
+        'packaging/fresh': ['debian12', 'debian13', 'dockerfile'],
         'chaos': ['judges', 'lossyfs', 'run'],
         'compat/clients': ['etcdctl', 'go', 'node', 'prometheus', 'python'],
         'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
@@ -110,6 +110,7 @@ if unit_tests
         'packaging/release': [],
         'packaging/fresh': [],
         'packaging/install/dev': [],
+        'packaging/install/image': [],
     }
     # Then the targets of other builds, as BUILD:TARGET. Meson can't build these, but passes them on to ./dev test. Flags decide which
     # builds `binary` and `simulator` are; usually release and sim. `dist` is what ./dev release builds.
@@ -118,6 +119,7 @@ if unit_tests
     depends_elsewhere = {
         'unit/layers': '',
         'packaging/fresh': '',
+        'packaging/fresh/dockerfile': 'binary:coracle release:coracle',
         'packaging/install/dev': '',
         'explore/bounds': 'release:test/explore/coracle-explore',
         'explore/mutants': 'sim:test/explore/coracle-explore',
@@ -140,7 +142,7 @@ if unit_tests
     # These tests run last, and alone: a request that timed out would abort the comparison with etcd, and the Kubernetes tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own
     # ports and directories.
-    fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13']
+    fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13', 'packaging/fresh/dockerfile']
     alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.

@@ -3,6 +3,7 @@
 # needs: python3-yaml
 
 import json
+import os
 import pathlib
 import re
 import subprocess
@@ -200,25 +201,16 @@ class ImageTest(e2e.TestCase):
 
     def test_it_installs_what_the_build_needs(self):
         (needed,) = constant("dev", r"BUILD_PACKAGES=\(([^)]*)\)")
-        build = self.lines.split("\nFROM ")[-2]
+        build = self.lines.split("\nFROM ")[1]
         for package in needed.split():
             self.assertRegex(build, rf"\s{re.escape(package)}\s")
 
-    def test_it_runs_as_non_root(self):
-        last = self.lines.split("\nFROM ")[-1]
-        (user,) = re.findall(r"^USER (\d+):(\d+)$", last, re.MULTILINE)
-        self.assertNotIn("0", user)
-        (volume,) = re.findall(r"^VOLUME (.*)$", last, re.MULTILINE)
-        self.assertRegex(last, rf"install -d -o {user[0]} .*{re.escape(volume)}\n")
-        self.assertNotIn("-dev", last)
-
-    def test_it_installs_what_the_binary_needs(self):
-        (script,) = re.findall(r"^RUN (\S+) /build/coracle >/build/packages$", self.lines, re.MULTILINE)
-        files = e2e.run("dpkg-query", "--listfiles", *e2e.run(e2e.REPOSITORY / script, e2e.BINARY).split())
-        linked = re.findall(r"NEEDED.*\[(.*)\]", e2e.run("readelf", "--dynamic", e2e.BINARY))
-        self.assertIn("libuv.so.1", linked)
-        for library in *linked, "libcurl.so.4":
-            self.assertIn(f"/{library}\n", files)
+    def test_it_builds_like_dev_image(self):
+        """packaging/install/image compares the two images, but replaces the stage that compiles."""
+        (options,) = constant("dev", r"local release=\(([^)]*)\)")
+        (setup,) = re.findall(r"^RUN meson setup /build (.*) \\$", self.lines, re.MULTILINE)
+        self.assertEqual(set(setup.split()), {*options.split(), "-Db_lto=true"})
+        self.assertIn("&& tools/image_root.sh /build/coracle /image\n", self.lines)
 
 
 class ComposeTest(e2e.TestCase):
@@ -252,11 +244,13 @@ class ComposeTest(e2e.TestCase):
     def test_the_secret_is_generated_once(self):
         (document,) = read_yaml(DEPLOY / "compose.yaml")
         service = document["services"]["secret"]
-        (directory,) = constant("deploy/Dockerfile", r"WORKDIR (/var\S*)")
-        self.assertEqual(service["volumes"], [f"secret:{directory}"])
+        self.assertEqual(service["volumes"], [f"secret:{service['working_dir']}"])
+        user = constant("deploy/Dockerfile", r"USER (.*)")[-1]
+        self.assertIn(f"chown {user} ", service["command"][-1])
+        command = [word.replace(user, f"{os.getuid()}:{os.getgid()}") for word in service["command"]]
         work_dir, contents = self.directory(), set()
         for _ in range(2):
-            subprocess.run([*service["entrypoint"], *service["command"]], cwd=work_dir, check=True)
+            subprocess.run(command, cwd=work_dir, check=True)
             contents.add((work_dir / "secret").read_text())
         self.assertEqual((len(contents), (work_dir / "secret").stat().st_mode & 0o777), (1, 0o600))
         result = e2e.coracle("serve", "--id=a", "--cluster-secret-file=secret", "--check", cwd=work_dir)

@@ -1,85 +1,169 @@
 #!/usr/bin/env python3
-"""Tests the unpacked image in isolation, as root and as the user `nobody`."""
+"""Runs the image under runc, with a read-only root and no capabilities, and compares it with the image of deploy/Dockerfile.
 
-# needs: ca-certificates skopeo umoci
+The containers share this machine's network, and use only loopback.
+"""
 
+# needs: buildah ca-certificates go runc skopeo umoci
+
+import copy
+import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
+import tarfile
+import tempfile
 import unittest
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(REPOSITORY / "test/e2e"))
+sys.path[:0] = [str(REPOSITORY / "test/e2e"), str(REPOSITORY / "test/compat/s3")]
 
+import booted  # noqa: E402
 import cluster as e2e  # noqa: E402
+import images  # noqa: E402
+import s3_servers  # noqa: E402
+
+CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 
 
-@unittest.skipUnless(os.getuid() == 0, "only root can run it without an engine")
+def name_of(archive):
+    with tarfile.open(archive) as files:
+        (manifest,) = json.load(files.extractfile("index.json"))["manifests"]
+    return manifest["annotations"]["io.containerd.image.name"]
+
+
+class Container:
+    """Starts a command in the image. `user` is "UID:GID", by default the image's. `mounts` is {path inside: path outside}."""
+
+    def __init__(self, test, *command, user=None, mounts=None, environment=None):
+        bundle, config = test.directory(), copy.deepcopy(test.image.runtime_config)
+        config["root"] = {"path": str(test.image.root), "readonly": True}
+        config["linux"]["namespaces"] = [each for each in config["linux"]["namespaces"] if each["type"] != "network"]
+        config["mounts"] = [each for each in config["mounts"] if each["destination"] not in test.image.config["Volumes"]]
+        config["mounts"] += [{"destination": inside, "source": str(outside), "options": ["bind"]} for inside, outside in (mounts or {}).items()]
+        process = config["process"]
+        process.update(terminal=False, capabilities={}, noNewPrivileges=True, args=command or process["args"])
+        process["env"] += [f"{name}={value}" for name, value in (environment or {}).items()]
+        if user:
+            process["user"] = dict(zip(("uid", "gid"), map(int, user.split(":"))))
+        (bundle / "config.json").write_text(json.dumps(config))
+
+        self.runc, self.name, self.log_file = ["runc", f"--root={bundle}/state"], bundle.name, bundle / "log"
+        with open(self.log_file, "ab") as log:
+            self.process = subprocess.Popen([*self.runc, "run", f"--bundle={bundle}", self.name], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        test.addCleanup(self.process.wait)
+        test.addCleanup(self.process.kill)
+        test.addCleanup(subprocess.run, [*self.runc, "delete", "--force", self.name], capture_output=True)
+
+    def log(self):
+        return self.log_file.read_text()
+
+    def assert_running(self):
+        assert self.process.poll() is None, self.log()
+
+    def succeeds(self):
+        return self.process.wait(e2e.WAIT_S) == 0
+
+    def output(self):
+        assert self.succeeds(), self.log()
+        return self.log()
+
+    def stop(self):
+        """The process has ID 1 in the container, so SIGTERM has an effect only if it has a handler."""
+        e2e.run(*self.runc, "kill", self.name, "TERM")
+        assert self.succeeds(), self.log()
+
+
+@unittest.skipUnless(os.getuid() == 0 and booted.can_boot(), "runc needs root, namespaces and a control group")
 class ImageTest(e2e.TestCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        e2e.run("bash", REPOSITORY / "tools/image.sh")
-        (cls.archive,) = (REPOSITORY / "build/image").glob("*.tar")
+        place = pathlib.Path(tempfile.mkdtemp(prefix="coracle-image-"))
+        cls.addClassCleanup(shutil.rmtree, place)
+        cls.archive, cls.etcd_archive = images.pack(place, images.RELEASE_BINARY)
+        cls.image = images.Image(f"oci-archive:{cls.archive}", place)
+        cls.files = cls.image.files()  # before runc adds mount points
 
-    def setUp(self):
-        super().setUp()
-        place = self.directory()
-        # umoci wrote the image, and skopeo reads it like a container engine.
-        e2e.run("skopeo", "copy", f"oci-archive:{self.archive}", f"oci:{place}/layout:image")
-        e2e.run("umoci", "unpack", "--image", f"{place}/layout:image", place / "bundle")
-        self.root = place / "bundle/rootfs"
+    def volume(self, path):
+        """Returns a new volume for this path. A container engine copies the mode from the image."""
+        volume = self.directory()
+        shutil.copymode(self.image.root / path.lstrip("/"), volume)
+        return volume
 
-    def inside(self, user, *command):
-        return ["chroot", f"--userspec={user}:{user}", self.root, *command]
+    def wait_for_output(self, server, text, *command, **options):
+        """Repeats the command in new containers until it succeeds and prints the text."""
 
-    def test_tag(self):
-        """The tag must be a semantic version that isn't older than 3.7.0-0, because kubeadm compares it. In a semantic
-        version, a word counts as newer than a number."""
-        tag = self.archive.stem.removeprefix("coracle-")
-        version, name = re.fullmatch(r"(\d+\.\d+\.\d+)-([a-z]+)(?:\.(?:0|[1-9]\d*))+", tag).groups()
-        self.assertGreaterEqual([int(number) for number in version.split(".")], [3, 7, 0])
-        self.assertEqual(name, "coracle")
+        def prints():
+            server.assert_running()
+            client = Container(self, *command, **options)
+            return client.succeeds() and text in client.log()
 
-    def test_small(self):
+        e2e.wait_until(prints, f"{text!r} from {command}", interval=0.2)
+
+    def test_contents(self):
+        programs = {path for path in self.files if "bin/" in path}
+        self.assertEqual(programs, {f"usr/local/bin/{name}" for name in ("coracle", "etcd", "etcdctl", "etcdutl")})
+        self.assertGreater((self.image.root / CA_BUNDLE[1:]).read_text().count("BEGIN CERTIFICATE"), 100)
+        for package in "libc6", "libssl3", "ca-certificates":
+            self.assertTrue(any(path.startswith(f"var/lib/dpkg/status.d/{package}") for path in self.files), package)
         self.assertLess(self.archive.stat().st_size, 20 << 20)
-        self.assertFalse((self.root / "bin/sh").exists())
 
-    def test_serves(self):
-        for user in (0, 65534):
-            with self.subTest(user=user):
-                self.serve(user)
+    def test_default_command(self):
+        self.assertIn("Usage: coracle COMMAND", Container(self).output())
 
-    def serve(self, user):
-        """Uses kubeadm's command line, but without TLS."""
-        self.assertRegex(e2e.run(*self.inside(user, "etcd", "--version")), r"^etcd Version: 3\.")
+    def test_the_dockerfile_gives_the_same_image(self):
+        """A directory replaces the stage that compiles. ./dev test fresh/dockerfile runs that stage, too."""
+        stage, storage = self.directory(), self.directory()
+        e2e.run(REPOSITORY / "tools/image_root.sh", images.RELEASE_BINARY, stage / "image")
+        built = images.Image(images.build_dockerfile(storage, f"--build-context=build={stage}"), self.directory())
+        self.assertEqual(built.config, self.image.config)
+        self.assertEqual(built.files(), self.files)
+        for_etcd = images.build_dockerfile(storage, f"--build-context=build={stage}", "--target=etcd")
+        self.assertEqual(images.config_of(for_etcd), images.config_of(f"oci-archive:{self.etcd_archive}"))
+
+    def test_serves_and_archives_to_s3(self):
+        api, rpc = e2e.free_ports(2)
+        data, endpoints = self.volume("/var/lib/coracle"), f"--endpoints=127.0.0.1:{api}"
+        flags = ["--id=node", "--data-dir=/var/lib/coracle/data", "--listen-host=127.0.0.1", f"--api-port={api}", f"--rpc-port={rpc}"]
+        node = Container(self, "coracle", "serve", *flags, mounts={"/var/lib/coracle": data})
+        self.wait_for_output(node, "", "coracle", "put", "boat", "wicker", endpoints)
+        self.assertEqual((data / "data").stat().st_uid, 10001)
+
+        # The server's CA replaces the image's bundle, so libcurl must read the file at that path.
+        certificates = self.make_certificates()
+        (certificates / "ca.crt").chmod(0o644)
+        server = s3_servers.Server(self, [f"--cert={certificates}/node-1.crt", f"--key={certificates}/node-1.key"], "https")
+        s3 = {"environment": server.environment, "mounts": {CA_BUNDLE: certificates / "ca.crt", "/var/tmp": self.volume("/var/tmp")}}
+        archiver = Container(self, "coracle", "archive", "s3://backups/prod", endpoints, **s3)
+        self.wait_for_output(archiver, "wicker", "coracle", "get", "boat", "--archive=s3://backups/prod", **s3)
+        node.stop()
+
+    def test_in_place_of_etcd(self):
+        """kubeadm and etcd-operator choose no user, and mount a directory of root at /var/lib/etcd. The operator starts etcd by its
+        path, and kubeadm by its name."""
+        config = images.config_of(f"oci-archive:{self.etcd_archive}")
+        self.assertEqual(config, {**self.image.config, "User": "0:0"})
+        as_etcd = {"user": config["User"], "mounts": {"/var/lib/etcd": self.directory()}}
+
+        # kubeadm replaces a version that is older than its own 3.7.0-0. In a semantic version, a word is newer than a number.
+        version, release = re.fullmatch(r"etcd Version: (\S+)\nServed by: coracle (\S+)\n", Container(self, "etcd", "--version").output()).groups()
+        self.assertGreaterEqual([int(number) for number in version.split(".")], [3, 7, 0])
+        self.assertEqual(name_of(self.etcd_archive), f"localhost/etcd:{version}-coracle.{release}")
+        self.assertEqual(name_of(self.archive), f"localhost/coracle:{release}")
+
         client, peer = (f"http://127.0.0.1:{port}" for port in e2e.free_ports(2))
-        flags = [
-            "--name=node",
-            f"--data-dir=/var/lib/coracle/{user}",
-            f"--listen-client-urls={client}",
-            f"--advertise-client-urls={client}",
-            f"--listen-peer-urls={peer}",
-            f"--initial-advertise-peer-urls={peer}",
-            f"--initial-cluster=node={peer}",
-            "--snapshot-count=10000",
-        ]
-        node = subprocess.Popen(
-            self.inside(user, "etcd", *flags), stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True
-        )
-        self.addCleanup(node.stderr.close)
-        self.addCleanup(node.wait)
-        self.addCleanup(node.kill)
-        for line in node.stderr:
-            if "ready to serve client requests" in line:
-                break
-        endpoints = f"--endpoints={client}"
-        e2e.run(*self.inside(user, "etcdctl", "put", "boat", "coracle", endpoints))
-        self.assertIn("coracle", e2e.run(*self.inside(user, "etcdctl", "get", "boat", endpoints)))
-        node.terminate()
-        self.assertEqual(node.wait(e2e.WAIT_S), 0)
+        flags = ["--name=node", f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
+        flags += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+        environment = {"ETCD_DATA_DIR": "/var/lib/etcd", "ETCD_INITIAL_CLUSTER": f"node={peer}", "ETCD_INITIAL_CLUSTER_STATE": "new"}
+        node = Container(self, "/usr/local/bin/etcd", *flags, environment=environment, **as_etcd)
+        self.wait_for_output(node, "OK", "etcdctl", f"--endpoints={client}", "put", "boat", "wicker")
+        self.wait_for_output(node, "saved", "etcdctl", f"--endpoints={client}", "snapshot", "save", "/var/lib/etcd/last.db", **as_etcd)
+        self.assertIn('"totalKey"', Container(self, "etcdutl", "snapshot", "status", "-w=json", "/var/lib/etcd/last.db", **as_etcd).output())
+        node.stop()
 
 
 if __name__ == "__main__":

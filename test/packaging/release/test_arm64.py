@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Runs the unit tests and the README's tour for arm64, under qemu-user. This doesn't test arm64's weak memory ordering."""
 
+# needs: ca-certificates skopeo umoci
+
 import json
 import os
 import re
@@ -10,6 +12,7 @@ import unittest
 import dist  # first, because it sets sys.path
 
 import cluster as e2e
+import images
 
 BUILD = dist.REPOSITORY / "build/static/arm64/out"
 os.environ["QEMU_CPU"] = "neoverse-n1"  # qemu's default has pointer authentication, which it emulates very slowly
@@ -29,6 +32,23 @@ class Arm64Test(e2e.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertEqual(re.findall(r"^Ok: +(\d+)", done.stdout, re.MULTILINE), [str(len(tests))])
         print(f"{len(tests)} programs with unit tests pass")
+
+    def test_image_with_both_platforms(self):
+        archive, _ = images.pack(self.directory(), e2e.BINARY, BUILD / "coracle")
+        native, emulated = (images.Image(f"oci-archive:{archive}", self.directory(), each) for each in ("amd64", "arm64"))
+        self.assertEqual(native.config, emulated.config)
+        self.assertIn("X86-64", e2e.run("readelf", "--file-header", native.root / "usr/local/bin/coracle"))
+        self.assertIn("curl", (emulated.root / "usr/share/doc/coracle/NOTICES").read_text())
+
+        programs = emulated.root / "usr/local/bin"
+        cluster = self.cluster(1, binary=programs / "coracle")
+        (node,) = cluster.nodes
+        node.prefix = ["qemu-aarch64"]
+        cluster.start()
+        cluster.wait_until_writable()
+        etcdctl = ["qemu-aarch64", programs / "etcdctl", f"--endpoints={cluster.endpoints()}", f"--command-timeout={e2e.WAIT_S}s"]
+        e2e.run(*etcdctl, "put", "boat", "coracle" * 1000)
+        self.assertEqual(e2e.run(*etcdctl, "get", "boat").split(), ["boat", "coracle" * 1000])
 
     @unittest.skipUnless(tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (6, 7), "needs binfmt_misc in a namespace")
     def test_tour(self):

@@ -1,0 +1,209 @@
+# Alerts for Prometheus. Each one says what to look at first. test/compat/clients/test_prometheus.py provokes each alert, and checks that it fires.
+# The alerts find the nodes by the name of their job, which must contain "coracle", as in prometheus.yaml.
+groups:
+  - name: coracle
+    rules:
+      - alert: CoracleMemberDown
+        expr: up{job=~".*coracle.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is down or unreachable."
+          description: "The cluster serves as long as a majority of its members is up. Look at the node's process and the end of its log."
+
+      - alert: CoracleMajorityLost
+        expr: sum by (job) (up{job=~".*coracle.*"}) <= count by (job) (up{job=~".*coracle.*"}) / 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Only {{ $value }} members of {{ $labels.job }} are up: quorum is lost, and writes fail."
+          description: "Start the other members again, with their data. If their data is lost, run `coracle recover` on a survivor."
+
+      - alert: CoracleNoLeader
+        expr: etcd_server_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader, and can't serve writes."
+          description: "Either a majority of the members is down, or this member can't reach the others. `coracle status` shows which."
+
+      - alert: CoraclePeerUnreachable
+        expr: coracle_peer_reachable == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no connection to the member {{ $labels.To }}."
+          description: "If that member is up, look at the network between their RPC ports."
+
+      - alert: CoracleManyLeaderChanges
+        expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} saw {{ $value | humanize }} leader changes in 15 minutes."
+          description: "Slow disks, busy CPUs and bad networks cause this. Other alerts that fire show which one it is. Each change delays requests."
+
+      - alert: CoracleRequestsFail
+        expr: >
+          sum without (grpc_code) (rate(grpc_server_handled_total{grpc_code=~"Unknown|DeadlineExceeded|ResourceExhausted|Internal|Unavailable|DataLoss"}[5m]))
+          > 0.05 * sum without (grpc_code) (rate(grpc_server_handled_total[5m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 5 % of the calls of {{ $labels.grpc_method }} fail on {{ $labels.instance }}."
+          description: "Look at the codes in grpc_server_handled_total. ResourceExhausted means a quota or a limit, Unavailable means no leader."
+
+      - alert: CoracleRequestsSlow
+        expr: >
+          histogram_quantile(0.99, rate(grpc_server_handling_seconds_bucket{grpc_type="unary", grpc_method!~"Lock|Campaign"}[5m])) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The p99 latency of {{ $labels.grpc_method }} is {{ $value | humanizeDuration }} on {{ $labels.instance }}."
+          description: "Look for slow disks and networks first, then for large ranges and transactions."
+
+      - alert: CoraclePeersSlow
+        expr: histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])) > 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for responses from the member {{ $labels.To }}."
+          description: "The network between them is slow, or that member is busy."
+
+      - alert: CoracleDiskSlow
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writing to the log takes {{ $value | humanizeDuration }} on {{ $labels.instance }}."
+          description: "Every write waits for the disks of a majority. If this time gets close to the election timeout, it causes leader elections."
+
+      - alert: CoracleQuotaNearlyReached
+        expr: etcd_mvcc_db_total_size_in_bytes - coracle_store_history_bytes > 0.8 * etcd_server_quota_backend_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The live keys of {{ $labels.instance }} take {{ $value | humanize1024 }}B, more than 80 % of its quota."
+          description: "At the quota, puts are rejected. Delete keys, or raise --quota-bytes."
+
+      - alert: CoracleQuotaReachedSoon
+        expr: >
+          predict_linear((etcd_mvcc_db_total_size_in_bytes - coracle_store_history_bytes)[1h:1m], 4 * 3600) > etcd_server_quota_backend_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, {{ $labels.instance }} will reach its quota within four hours."
+          description: "Find out which client adds the keys. History that can be compacted doesn't count."
+
+      - alert: CoraclePrefixQuotaNearlyReached
+        expr: coracle_prefix_quota_fullest_ratio >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A prefix has used {{ $value | humanizePercentage }} of its quota, according to {{ $labels.instance }}."
+          description: "`coracle quota list` names it. At the limit, new keys below this prefix are rejected. Delete keys, or raise the limit."
+
+      - alert: CoraclePrefixQuotaRejects
+        expr: increase(coracle_prefix_quota_rejections_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A prefix quota keeps rejecting writes, according to {{ $labels.instance }}."
+          description: "`coracle quota list` shows which prefix is full. Writes to other prefixes continue."
+
+      - alert: CoracleMemoryLow
+        expr: coracle_memory_used_bytes > 0.6 * coracle_memory_limit_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanize1024 }}B, more than 60 % of its memory."
+          description: "History is compacted early at 70 %, and new keys are rejected at 75 %. Delete keys, compact more often, or give the member more memory."
+
+      - alert: CoracleMemoryFull
+        expr: coracle_memory_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The memory of {{ $labels.instance }} is full."
+          description: "If the quorum needs this member, new keys are rejected. Otherwise it stops once the data doesn't fit. See 'Memory is full' in docs/OPERATIONS.md."
+
+      - alert: CoracleAlarm
+        expr: coracle_alarms > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports the alarm {{ $labels.type }}."
+          description: "NOSPACE: the quota was exceeded or a disk is full, and puts are rejected. CORRUPT: members differ, and all changes are rejected. See 'Troubleshooting' in docs/OPERATIONS.md."
+
+      - alert: CoracleMemberUncertain
+        expr: coracle_raft_recovering == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has lost some or all of its data, and hasn't caught up."
+          description: "This member doesn't count toward a quorum until it has received the missing data from the others. Its log names the members that it waits for."
+
+      - alert: CoracleCertificateEnds
+        expr: coracle_certificate_days_left < 14
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.port }} on {{ $labels.instance }} expires in {{ $value | humanize }} days."
+          description: "Replace the certificate and its key. No restart is needed. If you have done that, the node's log says why it rejected the new files."
+
+      - alert: CoracleDamage
+        expr: sum without (file) (coracle_damage_found_total) > coracle_damage_repaired_total
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "Files of {{ $labels.instance }} are corrupt, and haven't been repaired."
+          description: "The other members have the missing data: make sure that this member can reach them. Then check the disk, which may be failing."
+
+      # Every member reports on archives and backups, and the worst report counts. The cluster tracks them until
+      # `coracle archive forget`.
+      - alert: CoracleArchiveBehind
+        expr: max by (job, target) (coracle_archive_target_behind) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive {{ $labels.target }} lacks the recent changes of {{ $labels.job }}."
+          description: "Its archiver isn't running, or can't write: look at its log. If the archive is no longer in use, run `coracle archive forget`."
+
+      - alert: CoracleArchiveProblem
+        expr: max by (job, target) (coracle_archive_target_problem) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "An archiver reports a problem with the archive {{ $labels.target }}: a restore may fail."
+          description: "`coracle archive list` shows what the archiver reported."
+
+      - alert: CoracleArchiveNotMonitored
+        expr: max by (job) (coracle_archive_targets_overflowed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has more archives than it can track."
+          description: "Run `coracle archive forget` for those in `coracle archive list` that are no longer in use."
+
+      - alert: CoracleRestoreDrillFailed
+        expr: min by (job, target) (coracle_archive_drill_passed) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The last restore drill of the archive {{ $labels.target }} failed."
+          description: "`coracle archive list` shows why. The alert resolves when `coracle archive check --restore` passes."
+
+      - alert: CoracleRestoreDrillOverdue
+        expr: max by (job, target) (coracle_archive_drill_age_seconds) >= 15 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last restore drill of the archive {{ $labels.target }} was {{ $value | humanizeDuration }} ago."
+          description: "Check the timer that runs `coracle archive check --restore`. An age of +Inf means that a member's clock is or was wrong."
+
+      - alert: CoracleBackupOverdue
+        expr: max by (job) (coracle_backup_age_seconds) >= 2 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old."
+          description: "Check the timer that runs `coracle backup`. If you rely on an archive instead, run `coracle archive forget --last-backup`."

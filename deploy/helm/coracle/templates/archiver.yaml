@@ -1,0 +1,102 @@
+{{- with .Values.archive }}
+{{- if .enabled }}
+{{- $name := include "coracle.fullname" $ }}
+{{- $account := include "coracle.serviceAccountName" (list .serviceAccount (printf "%s-archiver" $name)) }}
+{{- if .serviceAccount.create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $account }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels:
+    {{- include "coracle.labels" (list $ "archiver") | nindent 4 }}
+  {{- with .serviceAccount.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+automountServiceAccountToken: false
+{{- end }}
+{{- if not (or .url .persistence.existingClaim) }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  {{- include "coracle.metadata" (list $ "archiver" "-archive") | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  {{- include "coracle.claimSpec" .persistence | nindent 2 }}
+{{- end }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "coracle.metadata" (list $ "archiver" "-archiver") | nindent 2 }}
+spec:
+  replicas: 1
+  # The next pod may need the volume on another machine. Meanwhile, changes wait in the cluster's history.
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels:
+      {{- include "coracle.selectorLabels" (list $ "archiver") | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "coracle.podLabels" (list $ "archiver") | nindent 8 }}
+      annotations:
+        {{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "staging" }}
+        {{- merge $evictable .podAnnotations | toYaml | nindent 8 }}
+    spec:
+      serviceAccountName: {{ $account }}
+      {{- include "coracle.podSettings" $ | nindent 6 }}
+      containers:
+        - name: archiver
+          {{- include "coracle.containerSettings" $ | nindent 10 }}
+          args:
+            - archive
+            - {{ default "/var/lib/coracle-archive/archive" .url | quote }}
+            - --keep={{ .keep }}
+            {{- if .keySecret }}
+            - --key-file=/etc/coracle/archive.key
+            {{- end }}
+            {{- range .extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            {{- include "coracle.clientEnv" $ | nindent 12 }}
+            {{- include "coracle.archiveEnv" . | trim | nindent 12 }}
+          {{- with .s3.existingSecret }}
+          envFrom:
+            - secretRef:
+                name: {{ quote . }}
+          {{- end }}
+          resources:
+            {{- toYaml .resources | nindent 12 }}
+          volumeMounts:
+            - name: secrets
+              mountPath: /etc/coracle
+              readOnly: true
+            - name: staging
+              mountPath: /var/tmp
+            {{- if not .url }}
+            - name: archive
+              mountPath: /var/lib/coracle-archive
+            {{- end }}
+      volumes:
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- include "coracle.rootFiles" (list $ false) | nindent 14 }}
+              {{- include "coracle.archiveFiles" . | trim | nindent 14 }}
+        - name: staging
+          emptyDir: {}
+        {{- if not .url }}
+        - name: archive
+          persistentVolumeClaim:
+            claimName: {{ default (printf "%s-archive" $name) .persistence.existingClaim | quote }}
+        {{- end }}
+{{- end }}
+{{- end }}

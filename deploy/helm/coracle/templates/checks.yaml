@@ -1,0 +1,71 @@
+{{- /* Rejects combinations of values that values.schema.json can't explain well. This file renders nothing. */}}
+
+{{- with .Values.tls }}
+{{- if and .enabled (eq (empty .existingSecret) (not .certManager.enabled)) }}
+{{- fail "tls.enabled needs either tls.existingSecret or tls.certManager.enabled" }}
+{{- end }}
+{{- if and (not .enabled) .clientCertAuth }}
+{{- fail "tls.clientCertAuth needs tls.enabled" }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.auth.rootPassword .Values.auth.existingSecret }}
+{{- fail "set either auth.rootPassword or auth.existingSecret" }}
+{{- end }}
+
+{{- /* The chart would still manage that Secret for its other key, so Helm would delete this key from it. */}}
+{{- $name := include "coracle.fullname" . }}
+{{- $existing := list .Values.auth.existingSecret .Values.clusterSecret.existingSecret }}
+{{- if and (has $name $existing) (has "" $existing) }}
+{{- fail (printf "the Secret %s is this release's own, and is reused anyway; set both auth.existingSecret and clusterSecret.existingSecret, or neither" $name) }}
+{{- end }}
+
+{{- $names := list }}
+{{- range .Values.users }}
+{{- if eq .name "root" }}
+{{- fail "users: root is configured in `auth`" }}
+{{- else if has .name $names }}
+{{- fail (printf "users: %s is listed twice" .name) }}
+{{- else if and .password .existingSecret }}
+{{- fail (printf "users: give %s either password or existingSecret" .name) }}
+{{- else if not (or .existingSecret (regexMatch "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$" .name)) }}
+{{- fail (printf "users: %s can't be part of a Secret's name; give this user an existingSecret" .name) }}
+{{- end }}
+{{- $names = append $names .name }}
+{{- end }}
+
+{{- with .Values.restore }}
+{{- if and .from (eq (hasPrefix "s3://" .from) (not (empty .existingClaim))) }}
+{{- fail "restore.from must be either s3://BUCKET/PREFIX, or a path within restore.existingClaim" }}
+{{- end }}
+{{- if and (not .from) (or .existingClaim .time) }}
+{{- fail "restore.existingClaim and restore.time need restore.from; without it, the cluster would start empty" }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.metrics.prometheusRule.enabled (not .Values.metrics.serviceMonitor.enabled) }}
+{{- fail "metrics.prometheusRule.enabled needs metrics.serviceMonitor.enabled, whose job the alerts select" }}
+{{- end }}
+
+{{- /*
+An install removes no member. With fewer pods than before, the cluster may have no quorum. If pod 0 has lost its volume, it
+might even start a second cluster, since it doesn't see the pods that have the data.
+*/}}
+{{- if .Release.IsInstall }}
+{{- $before := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "size" "0" | int }}
+{{- if gt $before (int .Values.replicaCount) }}
+{{- range until $before }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) }}
+{{- fail (printf "data-%s-%d belongs to a cluster of %d members; install with replicaCount=%d and then scale down, or delete all its volumes" $name . $before $before) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The hook that removes members connects with the new settings to pods that still have the old ones. */}}
+{{- if include "coracle.switchesTls" . }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if lt (int .Values.replicaCount) (int $live.spec.replicas) }}
+{{- fail "one upgrade can't both switch TLS and lower replicaCount; make two upgrades" }}
+{{- end }}
+{{- end }}

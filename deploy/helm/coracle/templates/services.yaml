@@ -1,0 +1,39 @@
+# Gives each pod a name, by which the other members find it.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "coracle.metadata" (list . "peers" "-peers") | nindent 2 }}
+spec:
+  clusterIP: None
+  # Pods become ready only after they have found each other.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "coracle.selectorLabels" (list . "member") | nindent 4 }}
+  ports:
+    - name: client
+      port: 2379
+      targetPort: client
+    - name: peer
+      port: 2380
+      targetPort: peer
+    - name: metrics
+      port: 2381
+      targetPort: metrics
+---
+# Sends clients to the members that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "coracle.metadata" (list . "member" "") | nindent 2 }}
+  {{- with .Values.service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    {{- include "coracle.selectorLabels" (list . "member") | nindent 4 }}
+  ports:
+    - name: client
+      port: 2379
+      targetPort: client

@@ -983,6 +983,7 @@ components:
           learner: {type: boolean, description: The member has no vote until it is promoted}
           serves_clients: {const: true, description: The learner was started with --serve-clients}
           priority: {type: integer, minimum: 0, maximum: 100, description: The healthy voter with the highest one should lead. Missing while the member isn't reachable}
+          requires_auth: {type: boolean, description: The member was started with --root-password-file. Missing while the member isn't reachable}
           witness: {const: true, description: 'The member votes, but has no data and serves no clients'}
           joining: {const: true, description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}

@@ -19,11 +19,16 @@ bool api_has_store(const struct api *api)
     return api->kv != NULL && !replog_current(api->replog)->released;
 }
 
+bool api_awaits_auth(const struct api *api)
+{
+    return api->host->requires_auth && api->caught_up && api_has_store(api) && !kv_users(api->kv)->enabled;
+}
+
 enum error api_check_state(const struct api *api, enum api_needs needs)
 {
     if (needs == API_NEEDS_NOTHING) return ERR_OK;
     if (api->kv != NULL && needs == API_NEEDS_LOG) return ERR_OK;
-    if (api->caught_up && api_has_store(api)) return ERR_OK;
+    if (api->caught_up && api_has_store(api) && !api_awaits_auth(api)) return ERR_OK;
 
     if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
     if (api->kv == NULL) return ERR_NOT_READY;

@@ -73,6 +73,7 @@ struct api_host {
     bool is_witness;                       /* the node stores neither keys nor users */
     bool has_console;                      /* serves the pages in src/console */
     bool serves_as_learner;                /* a learner accepts all requests, like a follower */
+    bool requires_auth;                    /* the node has a root password; see api_awaits_auth */
     bool encrypts_members;                 /* peer URLs may use https:// */
     const struct member_urls *client_urls; /* advertised URLs from this node's settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];
@@ -168,6 +169,11 @@ enum api_needs {
 /* Returns false if the node has no replog yet, or has released its store in order to load a snapshot. */
 bool api_has_store(const struct api *api);
 
+/* Returns true if the node requires authentication, has caught up, and authentication is off. The server is then
+   enabling it (server_config.root_password). */
+bool api_awaits_auth(const struct api *api);
+#define API_AWAITS_AUTH_TEXT "the node has a root_password_file, and serves no data until authentication is on"
+
 /*
  * Checks whether the node's state allows serving a request. Every request passes this check before it starts.
  *
@@ -177,7 +183,8 @@ bool api_has_store(const struct api *api);
  * has applied, even while it is partitioned.
  *
  * Errors, which all mean that the request had no effect:
- *    ERR_NO_LEADER, ERR_NOT_READY     the node is waiting for a leader, a replog or entries, or is loading a snapshot
+ *    ERR_NO_LEADER, ERR_NOT_READY     the node is waiting for a leader, a replog, entries or authentication
+ *                                     (api_awaits_auth), or is loading a snapshot
  *    ERR_SHUTTING_DOWN, ERR_DIVERGED  the node will never catch up
  */
 enum error api_check_state(const struct api *api, enum api_needs needs);

@@ -143,6 +143,7 @@ static struct member_report build_own_report(const struct api *api)
         .has_other_secret = has_other_secret(host),
         .priority = replog_settings(api->replog)->priority,
         .serves_as_learner = host->serves_as_learner,
+        .requires_auth = host->requires_auth,
         .durable_index = host->log.raft.durable_index,
     };
     safe_points_report(&host->safe_points, clock_of(api), &report);
@@ -181,6 +182,18 @@ static bool api_find_progress(const struct api *api, member_id id, struct member
         if (out->id == id) return true;
     }
     return false;
+}
+
+bool api_any_member_requires_auth(struct api *api)
+{
+    api->refresh_member(api->user);
+    const struct replog_status *log = api_log(api);
+    for (uint32_t i = 0; i < log->members->count; i++) {
+        member_id id = log->members->items[i].id;
+        struct member_report report;
+        if (id != log->self && api_find_report(api, id, &report) && report.requires_auth) return true;
+    }
+    return api->host->requires_auth;
 }
 
 void api_compare_audit_levels(struct api *api)
@@ -402,6 +415,7 @@ static void write_member_json(struct buffer *out, const struct api *api, const s
         json_append_format(out, ",'match_index':%" PRIu64, report.durable_index);
     }
     if (has_report) json_append_format(out, ",'log_sync_us':%" PRIu64, report.log_sync_us);
+    if (has_report) json_append_format(out, ",'requires_auth':%hhd", (bool)(report.requires_auth != 0));
     if (has_report && !member->witness) {
         json_append_format(out, ",'data_bytes':%" PRIu64 ",'priority':%" PRIu64, report.data_bytes, report.priority);
         if (learns && report.serves_as_learner != 0) json_append_format(out, ",'serves_clients':true");

@@ -34,6 +34,10 @@ uint64_t api_backup_time_s(const struct api *api);
    api.refresh_member first. */
 void api_backup_status(const struct api *api, struct backup_status *out);
 
+/* Returns true if this member, or a reachable one that has reported it, would enable authentication again if it were
+   disabled. Requires a replog. */
+bool api_any_member_requires_auth(struct api *api);
+
 /* Passes the audit levels of the other data members to api->audit. Requires an audit log and a replog. */
 void api_compare_audit_levels(struct api *api);
 

@@ -56,6 +56,7 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
     if (alarms_any(&alarms, ALARM_NO_SPACE) && !is_excluded(query, "NOSPACE")) return "ALARM NOSPACE";
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
     if (!serializable && api_log(api)->raft.leader == 0) return "RAFT NO LEADER";
+    if (!serializable && api->host->requires_auth && !kv_users(api->kv)->enabled) return "WAITING FOR AUTHENTICATION";
     return "";
 }
 
@@ -129,6 +130,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         return api_vote_problem(log);
     default:
         if (!live && !api_has_store(api)) return "the node is loading a snapshot";
+        if (!live && api_awaits_auth(api)) return API_AWAITS_AUTH_TEXT;
         return live || api->caught_up ? NULL : "the node hasn't caught up since it started";
     }
 }

@@ -30,6 +30,7 @@
     FIELD(audit_lines_missing)                                                                                         \
     FIELD(priority)                                                                                                    \
     FIELD(serves_as_learner)                                                                                           \
+    FIELD(requires_auth)                                                                                               \
     FIELD(has_other_secret)                                                                                            \
     FIELD(audit_gap_count)                                                                                             \
     FIELD(thread_headroom)                                                                                             \

@@ -206,7 +206,9 @@ static enum api_wait reject_for_state(struct api_call *call, const struct route 
 {
     if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
     struct buffer why = {0};
-    if (call->api->kv != NULL && api_is_worth_waiting(call->api, API_NEEDS_CATCH_UP)) {
+    if (error == ERR_NOT_READY && api_awaits_auth(call->api)) {
+        buffer_append_string(&why, API_AWAITS_AUTH_TEXT "; retry");
+    } else if (call->api->kv != NULL && api_is_worth_waiting(call->api, API_NEEDS_CATCH_UP)) {
         const char *until = api_has_store(call->api) ? "caught up after starting" : "loaded the leader's snapshot";
         buffer_append_format(&why, "%s, and serves no data until it has %s; retry, or try another node",
                              error_text(error), until);

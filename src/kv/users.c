@@ -402,6 +402,24 @@ static enum error users_change_role(struct users *users, const struct users_chan
                                       : users_revoke_permission(role, permission);
 }
 
+static enum error users_enable_with_root(struct users *users, struct bytes hash)
+{
+    if (users->enabled) return ERR_OK;
+
+    /* The user, the role and the grant may each exist already. */
+    struct bytes name = bytes_of_string(USERS_ROOT);
+    users_add_user(users, &(struct users_change){.name = name});
+    users_add_role(users, name);
+    struct user *root = users_lookup_user(users, name);
+    bool changed;
+    users_grant_role(users, root, name, &changed);
+
+    root->no_password = false;
+    users_change_password(users, root, hash);
+    users->revision++;
+    return users_enable(users);
+}
+
 enum error users_change(struct users *users, const struct users_change *change)
 {
     if (users_change_grows(change->kind) && users_accounted_bytes(users) >= USERS_BYTES_MAX) return ERR_QUOTA;
@@ -410,6 +428,8 @@ enum error users_change(struct users *users, const struct users_change *change)
     switch (change->kind) {
     case USERS_ENABLE:
         return users_enable(users);
+    case USERS_ENABLE_WITH_ROOT:
+        return users_enable_with_root(users, change->secret);
     case USERS_DISABLE:
         return users_disable(users);
     case USERS_SECRET:

@@ -25,6 +25,9 @@ struct lease;
 /* Limit on the total size of users and roles. Once it is reached, additions fail with ERR_QUOTA. */
 #define USERS_BYTES_MAX (16u * 1024 * 1024)
 
+/* bcrypt uses only this many bytes of a password, so longer passwords are rejected. */
+#define USERS_PASSWORD_BYTES_MAX 72u
+
 /* The size of the random secret that signs auth tokens. Turning authentication on, or restoring a backup, clears the
    secret. The next login then proposes a new one. */
 #define USERS_SECRET_BYTES 32u
@@ -52,6 +55,9 @@ enum users_change_kind {
     ROLE_GRANT = 10,
     ROLE_REVOKE = 11,
     USERS_SECRET = 12, /* sets the secret that signs auth tokens; ignored if one is already set */
+    /* If authentication is off: creates root or replaces its password, grants it the root role, and enables
+       authentication. It is one change, so no client can act in between. Ignored if authentication is on. */
+    USERS_ENABLE_WITH_ROOT = 13,
 };
 
 /* A change to users or roles. It doesn't own the bytes that it points to. */
@@ -60,7 +66,7 @@ struct users_change {
     bool no_password;             /* USER_ADD: the user has no password, and can't log in with one */
     struct bytes name;            /* the user's name; for ROLE_… the role's name */
     struct bytes role;            /* USER_GRANT, USER_REVOKE: the role's name */
-    struct bytes secret;          /* USER_ADD, USER_PASSWORD: the password hash; USERS_SECRET: the signing secret */
+    struct bytes secret;          /* USERS_SECRET: the signing secret; otherwise the password hash, if there is one */
     struct permission permission; /* ROLE_GRANT, ROLE_REVOKE; a revoke ignores the type */
 };
 

@@ -317,6 +317,10 @@ const struct setting settings_table[SETTING_COUNT] = {
         "How long all members must run a new release before the upgrade is finalized, which enables its new "
         "formats and prevents downgrades. With 0, only `coracle upgrade finish` finalizes it. Use the same "
         "value on all nodes."},
+    [SETTING_ROOT_PASSWORD_FILE] = {
+        "root_password_file", "root-password-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
+        "Require authentication. While it is off, the node serves no data, and enables it with the first line of "
+        "this file as root's password. If it is on already, the file changes nothing. Give it to all nodes."},
     [SETTING_AUTH_TOKEN] = {
         "auth_token", "auth-token", NULL, NULL, SETTING_IS_TEXT, "simple", 0, 0, NULL,
         "Type of auth tokens: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Use the "

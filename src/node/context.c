@@ -558,6 +558,8 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     }
     struct member_config *member = &context->server_config.member;
     if (context->credentials.has_secret) member->secret = &context->credentials.secret;
+    if (context->credentials.root_password[0] != '\0')
+        context->server_config.root_password = context->credentials.root_password;
     if (context->credentials.has_join_token) member->token = &context->credentials.token;
     if (config_number(context->config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S) {
         join_k8s_list_pods(&member->members.items[0], &context->pods);

@@ -32,6 +32,48 @@ static bool has_raft_state(const struct config *config)
     return config->raft_state_file != NULL && access(config->raft_state_file, F_OK) == 0;
 }
 
+/* Reads the beginning of a file into `content`, and points *out to it. `setting` is for the message. */
+static enum error read_secret_file(const char *setting, const char *path, uint8_t content[static SECRET_FILE_BYTES_MAX],
+                                   struct bytes *out, char text[static ERROR_TEXT_BYTES])
+{
+    FILE *file = fopen(path, "re");
+    *out = bytes_of(content, file != NULL ? fread(content, 1, SECRET_FILE_BYTES_MAX, file) : 0);
+    enum error error = ERR_OK;
+    if (file == NULL || ferror(file))
+        error = error_format(text, ERR_CONFIG, "%s: can't be read: %.500s: %s", setting, path, strerror(errno));
+    if (file != NULL) fclose(file);
+    return error;
+}
+
+static struct bytes first_line_of(struct bytes text)
+{
+    size_t size = 0;
+    while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') size++;
+    return bytes_of(text.data, size);
+}
+
+/* Whitespace is part of the password, as in the --password-file of client commands. */
+static enum error load_root_password(const struct config *config, struct node_credentials *out,
+                                     char text[static ERROR_TEXT_BYTES])
+{
+    const char *path = config_text(config, SETTING_ROOT_PASSWORD_FILE);
+    if (path == NULL) return ERR_OK;
+
+    uint8_t content[SECRET_FILE_BYTES_MAX];
+    struct bytes all;
+    if (read_secret_file("root_password_file", path, content, &all, text) != ERR_OK) return ERR_CONFIG;
+
+    struct bytes password = first_line_of(all);
+    if (password.size == 0 || password.size > ROOT_PASSWORD_BYTES_MAX || memchr(password.data, 0, password.size)) {
+        return error_format(text, ERR_CONFIG,
+                            "root_password_file: the first line of %.500s must be a password of 1 to %u bytes, without "
+                            "NUL; generate one with `openssl rand -hex 16`",
+                            path, ROOT_PASSWORD_BYTES_MAX);
+    }
+    memcpy(out->root_password, password.data, password.size);
+    return ERR_OK;
+}
+
 /* Loads the cluster secret, which is the first nonblank line of cluster_secret_file. */
 static enum error load_cluster_secret(const struct config *config, struct node_credentials *out,
                                       char text[static ERROR_TEXT_BYTES])
@@ -40,19 +82,10 @@ static enum error load_cluster_secret(const struct config *config, struct node_c
     if (path == NULL) return ERR_OK;
 
     uint8_t content[SECRET_FILE_BYTES_MAX];
-    FILE *file = fopen(path, "re");
-    size_t size = file != NULL ? fread(content, 1, sizeof content, file) : 0;
-    if (file == NULL || ferror(file)) {
-        snprintf(text, ERROR_TEXT_BYTES, "cluster_secret_file: can't be read: %.500s: %s", path, strerror(errno));
-        if (file != NULL) fclose(file);
-        return ERR_CONFIG;
-    }
-    fclose(file);
+    struct bytes all;
+    if (read_secret_file("cluster_secret_file", path, content, &all, text) != ERR_OK) return ERR_CONFIG;
 
-    struct bytes rest = trim_credential(bytes_of(content, size));
-    size_t line_bytes = 0;
-    while (line_bytes < rest.size && rest.data[line_bytes] != '\n' && rest.data[line_bytes] != '\r') line_bytes++;
-    struct bytes secret = trim_credential(bytes_of(rest.data, line_bytes));
+    struct bytes secret = trim_credential(first_line_of(trim_credential(all)));
     if (secret.size < CLUSTER_SECRET_BYTES_MIN) {
         return error_format(
             text, ERR_CONFIG,
@@ -96,6 +129,7 @@ enum error credentials_load(const struct config *config, struct node_credentials
 {
     *out = (struct node_credentials){0};
     enum error error = load_join_token(config, out, text);
+    if (error == ERR_OK) error = load_root_password(config, out, text);
     return error == ERR_OK ? load_cluster_secret(config, out, text) : error;
 }
 

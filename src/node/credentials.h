@@ -1,6 +1,6 @@
 /*
  * credentials.h - loads the secrets named in a node's settings. The cluster secret and the join token admit the node to
- * its cluster (replog/cluster/admission.h), and a private key signs JWTs.
+ * its cluster (replog/cluster/admission.h), a private key signs JWTs, and the root password enables authentication.
  */
 #ifndef CORACLE_NODE_CREDENTIALS_H
 #define CORACLE_NODE_CREDENTIALS_H
@@ -14,14 +14,18 @@
    whichever process listens at a member's address, and an attacker could use that proof to test guesses offline. */
 #define CLUSTER_SECRET_BYTES_MIN 32u
 
+/* bcrypt ignores the rest of a longer password. */
+#define ROOT_PASSWORD_BYTES_MAX 72u
+
 struct node_credentials {
     struct private_key secret;
     struct join_token token;
     bool has_secret, has_join_token;
+    char root_password[ROOT_PASSWORD_BYTES_MAX + 1]; /* "" if there is none */
 };
 
-/* Loads the cluster secret and the join token, ignoring surrounding whitespace. Returns ERR_CONFIG if either is
-   unusable. `text` gives the reason, but never contains a secret. */
+/* Loads the cluster secret and the join token, ignoring surrounding whitespace, and the root password. Returns
+   ERR_CONFIG if one is unusable. `text` gives the reason, but never contains a secret. */
 enum error credentials_load(const struct config *config, struct node_credentials *out,
                             char text[static ERROR_TEXT_BYTES]);
 

@@ -43,8 +43,12 @@
    denials since the previous line. */
 #define REJECTIONS_LOG_INTERVAL TIME_NS_PER_S
 
-/* The request number of the node's own read barrier (request_startup_read). */
-#define CATCH_UP_REQUEST AWAITED_REQUESTS_UNUSED_NUMBER
+/* The number of the node's own request. Until the node has caught up, that is its read barrier (request_startup_read).
+   Afterwards, it is its proposal to enable authentication. */
+#define OWN_REQUEST AWAITED_REQUESTS_UNUSED_NUMBER
+
+/* The pause after a failed attempt to enable authentication. */
+#define ROOT_RETRY_PAUSE TIME_NS_PER_S
 
 enum server_phase {
     SERVER_NEW,
@@ -52,6 +56,17 @@ enum server_phase {
     SERVER_STOPPING, /* transfers leadership, and finishes the requests in flight */
     SERVER_CLOSING,  /* waits for disk jobs */
     SERVER_ENDED,
+};
+
+/* What the node is doing with config.root_password. */
+enum root_state {
+    ROOT_IDLE,
+    ROOT_HASHING,
+    ROOT_HASHED,
+    ROOT_PROPOSING,
+    ROOT_PAUSED,   /* an attempt has failed */
+    ROOT_CHECKING, /* authentication is on, and the password is being compared with root's */
+    ROOT_CHECKED,
 };
 
 struct server {
@@ -74,8 +89,12 @@ struct server {
     struct api_host host;
     struct largest_prefixes largest_prefixes;
     uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this iteration */
-    bool awaits_read_index; /* CATCH_UP_REQUEST is in flight */
-    bool was_released;      /* the store was released when the last iteration ended */
+    bool awaits_read_index; /* the read barrier after startup is in flight */
+    bool was_deferring;     /* when the last iteration ended, the store was released or authentication was awaited */
+
+    enum root_state root_state;
+    char root_hash[PASSWORD_HASH_BYTES]; /* in ROOT_HASHED */
+    time_ns root_retry_at;               /* in ROOT_PAUSED */
 
     time_ns stop_deadline;
     bool was_leader;          /* this member was the leader when shutdown began */
@@ -178,7 +197,7 @@ static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
     server->awaits_read_index = true;
-    member_step(server->member, &(struct replog_event){REPLOG_READ, .request = {.id = CATCH_UP_REQUEST}});
+    member_step(server->member, &(struct replog_event){REPLOG_READ, .request = {.id = OWN_REQUEST}});
 }
 
 static void on_startup_read(struct server *server, enum error error)
@@ -186,16 +205,103 @@ static void on_startup_read(struct server *server, enum error error)
     server->awaits_read_index = false;
     if (error != ERR_OK) return;
     server->api.caught_up = true;
+    server->was_deferring = api_awaits_auth(&server->api);
     connections_serve(server->clients);
 }
 
-/* Starts the requests that were deferred while a snapshot was being loaded. */
-static void serve_after_install(struct server *server)
+/* Starts the requests that were deferred while a snapshot was being loaded, or authentication was being enabled. */
+static void serve_deferred_requests(struct server *server)
 {
-    bool released = server->api.kv != NULL && !api_has_store(&server->api);
-    if (server->was_released && !released) connections_serve(server->clients);
-    server->was_released = released;
+    bool defers = server->api.kv != NULL && (!api_has_store(&server->api) || api_awaits_auth(&server->api));
+    if (server->was_deferring && !defers) connections_serve(server->clients);
+    server->was_deferring = defers;
 }
+
+/*
+ * ---- the root password ----
+ *
+ * Every member that has one proposes to enable authentication, not only the leader, which may not have the setting yet
+ * during a rolling restart. The first proposal takes effect, and the others change nothing.
+ */
+
+static void pause_enabling_auth(struct server *server, enum error error)
+{
+    logger_warn(server->ports.logger, "can't enable authentication yet; no data is served until it is on",
+                "error=\"%s\"", error_text(error));
+    server->root_state = ROOT_PAUSED;
+    server->root_retry_at = now_of(server) + ROOT_RETRY_PAUSE;
+}
+
+static void on_root_password(void *user, uint64_t number, enum error error, const char *hash)
+{
+    struct server *server = user;
+    (void)number;
+    if (server->root_state == ROOT_CHECKING) {
+        server->root_state = ROOT_CHECKED;
+        if (error != ERR_BAD_PASSWORD) return;
+        logger_warn(server->ports.logger,
+                    "root's password is not the one in root_password_file, which is used only to enable "
+                    "authentication; put root's password into the file, or change it with `coracle user passwd root`",
+                    "node=%s", server->config.member.node_id);
+    } else if (error != ERR_OK) {
+        pause_enabling_auth(server, error);
+    } else {
+        text_format(server->root_hash, sizeof server->root_hash, "%s", hash);
+        server->root_state = ROOT_HASHED;
+    }
+}
+
+/* Hashes the root password if `hash` is empty, and otherwise compares the two. */
+static void submit_root_password(struct server *server, struct bytes hash)
+{
+    const struct password_request request = {.password = bytes_of_string(server->config.root_password),
+                                             .hash = hash,
+                                             .done = on_root_password,
+                                             .user = server};
+    server->root_state = hash.size == 0 ? ROOT_HASHING : ROOT_CHECKING;
+    enum error error = passwords_submit(server->ports.passwords, &request);
+    if (error != ERR_OK) on_root_password(server, 0, error, "");
+}
+
+static void propose_enabling_auth(struct server *server)
+{
+    const struct command command = {COMMAND_USERS,
+                                    .users = {USERS_ENABLE_WITH_ROOT, .name = bytes_of_string(USERS_ROOT),
+                                              .secret = bytes_of_string(server->root_hash)}};
+    server->root_state = ROOT_PROPOSING;
+    server_on_submit(server, OWN_REQUEST,
+                     &(struct awaited_request){.wait = API_PROPOSE, .command = command_encode(&command)});
+}
+
+static void on_auth_proposal(struct server *server, enum error error)
+{
+    server->root_state = ROOT_IDLE;
+    if (error == ERR_OK) {
+        logger_info(server->ports.logger, "authentication enabled with root_password_file", "user=%s", USERS_ROOT);
+    } else if (api_awaits_auth(&server->api)) {
+        pause_enabling_auth(server, error);
+    }
+}
+
+/* Enables authentication whenever it is off. Once it is on, warns if root has another password. */
+static void enforce_root_password(struct server *server)
+{
+    if (!server->host.requires_auth || !server->api.caught_up || !api_has_store(&server->api)) return;
+    if (server->root_state == ROOT_PAUSED && now_of(server) >= server->root_retry_at) server->root_state = ROOT_IDLE;
+
+    const struct users *users = kv_users(server->kv);
+    enum root_state state = server->root_state;
+    if (users->enabled) {
+        if (state == ROOT_IDLE || state == ROOT_HASHED)
+            submit_root_password(server, user_password_hash(users_find(users, bytes_of_string(USERS_ROOT))));
+    } else if (state == ROOT_IDLE || state == ROOT_CHECKED) {
+        submit_root_password(server, bytes_of(NULL, 0));
+    } else if (state == ROOT_HASHED) {
+        propose_enabling_auth(server);
+    }
+}
+
+/* ---- results and events ---- */
 
 /* Delivers the store's results to the calls that await them. */
 static void deliver_kv_results(struct server *server)
@@ -204,7 +310,12 @@ static void deliver_kv_results(struct server *server)
     for (uint32_t i = 0; i < server->results.count; i++) {
         const struct kv_result *result = &server->results.items[i];
         if (result->error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_REQUESTS]++;
-        if (result->request == CATCH_UP_REQUEST) on_startup_read(server, result->error);
+        if (result->request != OWN_REQUEST) continue;
+        if (server->awaits_read_index) {
+            on_startup_read(server, result->error);
+        } else {
+            on_auth_proposal(server, result->error);
+        }
     }
     connections_deliver_results(server->clients, &server->results);
 }
@@ -314,6 +425,7 @@ static void server_set_timer(struct server *server, bool at_once)
     time_ns deadline = member_deadline(server->member), clients = connections_deadline(server->clients);
     if (clients < deadline) deadline = clients;
     if (server->phase == SERVER_STOPPING && server->stop_deadline < deadline) deadline = server->stop_deadline;
+    if (server->root_retry_at > now_of(server) && server->root_retry_at < deadline) deadline = server->root_retry_at;
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
 }
 
@@ -339,6 +451,7 @@ static void announce_waiting(struct server *server)
 static void announce_ready(struct server *server)
 {
     if (server->announced || server->phase != SERVER_RUNNING || !server->api.caught_up) return;
+    if (api_awaits_auth(&server->api)) return;
     struct replog_status status = replog_status(server->api.replog);
     /* Wait until this member has published its name. That is the last step of joining, and other members treat a named
        member as started. etcd also waits for it. */
@@ -431,8 +544,9 @@ static void server_on_iteration_end(void *user)
     if (server->phase == SERVER_RUNNING) {
         member_prepare(server->member);
         request_startup_read(server);
+        enforce_root_password(server);
     }
-    serve_after_install(server);
+    serve_deferred_requests(server);
     connections_resume_postponed(server->clients);
     server_run_effects(server);
     const char *failure = member_failure(server->member);
@@ -545,6 +659,8 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .watch_progress_interval = config->watch_progress_interval,
                                      .watch_memory_max = config->connection_memory_max,
                                      .wall_clock_start = loop_wall_clock(ports->loop)};
+    server->host.requires_auth = config->root_password != NULL && !server->host.is_witness;
+    CHECK(!server->host.requires_auth || ports->passwords != NULL);
     struct kv_config kv = {.snapshot_step_bytes = config->snapshot_step_bytes,
                            .quota_bytes = config->quota_bytes,
                            .compresses = config->member.compresses,

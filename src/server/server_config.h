@@ -45,6 +45,9 @@ struct server_config {
     time_ns slow_call;      /* gRPC calls that take this long are logged; 0 disables that logging */
     time_ns token_ttl;      /* how long an auth token stays valid after its last use */
     bool audits_reads;      /* the audit log also records read-only requests */
+    /* If not NULL, the node serves no data while authentication is off, and enables it with this password for root.
+       Borrowed. A witness ignores it. */
+    const char *root_password;
 };
 
 /* Sets every default that doesn't depend on the node. */

@@ -186,6 +186,7 @@ const char *audit_action_of(const struct command *command)
         [ROLE_DELETE] = "role_delete",
         [ROLE_GRANT] = "role_grant_permission",
         [ROLE_REVOKE] = "role_revoke_permission",
+        [USERS_ENABLE_WITH_ROOT] = "auth_enable",
     };
     switch (command->kind) {
     case COMMAND_PUT:

@@ -11,9 +11,6 @@
 #include "proto/coracle.pb-c.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* bcrypt uses only this many bytes of a password, so longer passwords are rejected. */
-#define PASSWORD_BYTES_MAX 72u
-
 _Static_assert((int)PERMISSION_READ_WRITE == (int)AUTHPB__PERMISSION__TYPE__READWRITE, "the numbers are etcd's");
 
 /* Copies the password, because the unpacked request is freed while the call waits. */
@@ -109,8 +106,13 @@ static enum api_wait begin_change(struct etcd_call *call)
     struct bytes password;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &unpacked)) return API_DONE;
     if (!auth_read_change(unpacked, &change, &password)) return etcd_fail(call, ETCD_ERROR_PERMISSION_NOT_GIVEN);
+    if (change.kind == USERS_DISABLE && api_any_member_requires_auth(call->api)) {
+        return etcd_fail_with(call, GRPC_FAILED_PRECONDITION,
+                              "coracle: authentication can't be disabled while a member has a root_password_file; "
+                              "restart the members without that setting first");
+    }
     if (password.data == NULL) return propose_users_change(call, &change);
-    if (password.size > PASSWORD_BYTES_MAX) {
+    if (password.size > USERS_PASSWORD_BYTES_MAX) {
         return etcd_fail_with(call, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
     keep_password(call, password);

@@ -57,6 +57,8 @@ bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *met
        "no leader", but reconnects after the other errors. */
     if (error == ERR_DIVERGED) {
         *out = etcd_error_of(error);
+    } else if (error == ERR_NOT_READY && api_awaits_auth(api)) {
+        *out = ETCD_ERROR_AWAITS_AUTH;
     } else if (method->stream == NULL || method->one_request) {
         *out = ETCD_ERROR_NO_LEADER;
     } else {

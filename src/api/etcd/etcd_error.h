@@ -68,6 +68,7 @@
     X(BAD_TRANSFEREE, 9, "etcdserver: bad leader transferee")                                                          \
     X(BAD_DOWNGRADE_FORMAT, 3, "etcdserver: wrong downgrade target version format")                                    \
     X(BAD_DOWNGRADE_TARGET, 3, "etcdserver: invalid downgrade target version")                                         \
+    X(AWAITS_AUTH, 14, "coracle: the node serves no data until authentication is on; retry")                           \
     X(PREFIX_QUOTA, 8, "coracle: prefix quota exceeded")                                                               \
     X(NO_MEMORY, 8, "coracle: the cluster's memory is full; delete keys, or give the members more memory")             \
     X(TOO_MANY_LEASES, 8, "coracle: this client has reached its limit of leases; revoke some")

@@ -99,7 +99,7 @@ static void test_leader(void **state)
         "\"admission\":{\"policy\":\"credentials\",\"secret\":false},\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":true,\"learner\":false,"
-        "\"entries_behind\":0,\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
+        "\"entries_behind\":0,\"match_index\":101,\"log_sync_us\":0,\"requires_auth\":false,\"data_bytes\":",
         ",\"priority\":0},"
         "{\"node_id\":\"node-2\",\"member_id\":\"0000000000000022\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"reachable\":true,\"is_leader\":false,\"learner\":false,"
@@ -138,7 +138,7 @@ static void test_follower_without_leader(void **state)
         "\"admission\":{\"policy\":\"credentials\",\"secret\":false},\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":false,\"learner\":true,"
-        "\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
+        "\"match_index\":101,\"log_sync_us\":0,\"requires_auth\":false,\"data_bytes\":",
         ",\"priority\":0}]}");
 }
 

@@ -58,6 +58,39 @@ static struct users *with_ann(void)
     return users;
 }
 
+static void test_one_change_enables_with_a_root_password(void **state)
+{
+    (void)state;
+    struct users_change first = {USERS_ENABLE_WITH_ROOT, .secret = text("first")}, second = first;
+    second.secret = text("second");
+    for (int has_root = 0; has_root <= 1; has_root++) {
+        struct users *users = users_new();
+        struct users_change add = {USER_ADD, .name = text("root"), .no_password = true};
+        if (has_root) assert_int_equal(users_change(users, &add), ERR_OK);
+        assert_int_equal(users_change(users, &first), ERR_OK);
+        assert_true(users->enabled);
+        struct caller root = caller_of(users, "root");
+        assert_int_equal(users_check_admin(users, &root), ERR_OK);
+
+        assert_int_equal(users_change(users, &second), ERR_OK);
+        assert_true(bytes_equal(user_password_hash(users_find_id(users, root.user)), first.secret));
+
+        /* While authentication is off, anybody may have set root's password. So it is replaced. */
+        assert_int_equal(change(users, USERS_DISABLE, "", ""), ERR_OK);
+        assert_int_equal(users_change(users, &second), ERR_OK);
+        assert_int_equal(users_check_admin(users, &root), ERR_BAD_AUTH_TOKEN);
+        assert_true(bytes_equal(user_password_hash(users_find(users, text("root"))), second.secret));
+
+        struct buffer encoded = {0};
+        struct users *decoded;
+        users_encode(users, &encoded);
+        assert_int_equal(users_decode(buffer_bytes(&encoded), &decoded), ERR_OK);
+        users_free(decoded);
+        buffer_free(&encoded);
+        users_free(users);
+    }
+}
+
 static void test_enabling_needs_root(void **state)
 {
     (void)state;
@@ -331,6 +364,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_enabling_needs_root),
+        cmocka_unit_test(test_one_change_enables_with_a_root_password),
         cmocka_unit_test(test_invalid_changes_return_specific_errors),
         cmocka_unit_test(test_a_new_password_makes_another_user_of_it),
         cmocka_unit_test(test_permissions_unite),

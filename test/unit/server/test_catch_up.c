@@ -171,6 +171,37 @@ static void a_crash_without_a_state_loses_nothing(void **state)
     assert_true(operations > 4);
 }
 
+/* All nodes lose power at some disk operation of their first start, while an anonymous client tries to write. */
+static void a_cluster_with_a_root_password_is_never_open(void **state)
+{
+    (void)state;
+    struct server_config config;
+    sim_script_config(&config);
+    config.root_password = "secret";
+    for (uint64_t seed = 1; seed <= 15; seed++) {
+        struct sim_script script;
+        sim_script_begin(&script, seed, &config, 3);
+        sim_script_crash_at(&script, (unsigned)(seed % 3), 4 * seed, true);
+        sim_script_start_all(&script);
+        int status = 0;
+        for (unsigned attempt = 0; attempt < 20 && status != 401; attempt++) {
+            sim_script_post(&script, "/v1/data", "{\"k\":\"intruder\",\"v\":\"here\"}");
+            status = sim_script_await(&script);
+        }
+        assert_int_equal(status, 401);
+
+        sim_script_run(&script, 5 * TIME_NS_PER_S); /* a node whose log is still empty would count as settled */
+        assert_true(sim_script_settle(&script, true, 30 * TIME_NS_PER_S));
+        for (unsigned i = 0; i < 3; i++) {
+            const struct kv *kv = server_kv(script.cluster.nodes[i].server);
+            assert_int_equal(store_key_count(kv_store(kv)), 0);
+            assert_true(kv_users(kv)->enabled);
+            assert_int_equal(kv_users(kv)->revision, 2); /* only one member's proposal took effect */
+        }
+        sim_script_end(&script);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -178,6 +209,7 @@ int main(void)
         cmocka_unit_test(a_read_waits_until_the_snapshot_is_loaded),
         cmocka_unit_test(a_read_in_flight_fails),
         cmocka_unit_test(a_crash_without_a_state_loses_nothing),
+        cmocka_unit_test(a_cluster_with_a_root_password_is_never_open),
     };
     return cmocka_run_group_tests_name("catch_up", tests, NULL, NULL);
 }

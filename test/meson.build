@@ -66,6 +66,7 @@ if unit_tests
             'peer_tls',
             'permissions',
             'progress',
+            'provision',
             'quotas',
             'ranges',
             'readme',

@@ -110,6 +110,11 @@ bool options_parse_number(const char *text, uint64_t *out)
     return parse_option_number(text, false, out);
 }
 
+bool options_parse_size(const char *text, uint64_t *out)
+{
+    return parse_option_number(text, true, out);
+}
+
 static void set_number_option(const struct option_row *row, const char *text, struct buffer *problems)
 {
     uint64_t value;

@@ -87,6 +87,8 @@ void options_describe(const struct option_row *rows, size_t row_count, struct bu
 
 /* Parses an unsigned decimal number. Returns false on any non-digit or on overflow. */
 bool options_parse_number(const char *text, uint64_t *out);
+/* Like options_parse_number, but KiB, MiB or GiB may follow. */
+bool options_parse_size(const char *text, uint64_t *out);
 
 /*
  * ---- "did you mean" suggestions for misspelled names ----

@@ -53,6 +53,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "user"},
     {.name = "role"},
     {.name = "auth"},
+    {.name = "provision"},
     {"", NULL, "Backups"},
     {.name = "backup"},
     {"archive", archive_command, "back up continuously to a directory or S3, and check such an archive"},

@@ -59,6 +59,8 @@ cli_sources = files(
     'run/serve.c',
     'terminal.c',
     'users/auth.c',
+    'users/provision.c',
+    'users/provision_file.c',
     'users/role.c',
     'users/user.c',
 )

@@ -1,6 +1,6 @@
 /*
  * fuzz_texts.c - reads any bytes as each kind of text that users write: settings (including etcd's), lists of members,
- * join tokens, endpoints, times, transactions and seeds.
+ * join tokens, endpoints, times, transactions, provision files and seeds.
  *
  * If a reader rejects a text, it must give a reason.
  */
@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "cli/etcd/etcd_config_file.h"
 #include "cli/keys/txn.h"
+#include "cli/users/provision_file.h"
 #include "client/endpoints.h"
 #include "node/config.h"
 #include "node/join.h"
@@ -99,6 +100,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     struct arena arena = {0};
     check_problems(txn_text_read(text, &arena, &problems) != NULL, &problems);
+    struct provision_file declared;
+    bool is_valid = provision_file_parse(text, &arena, &declared, &problems);
+    check_problems(is_valid, &problems);
+    for (uint32_t i = 0; is_valid && i < declared.quota_count; i++)
+        CHECK(prefix_quota_is_valid(&declared.quotas[i]) && prefix_quota_has_limit(&declared.quotas[i]));
     arena_free(&arena);
 
     struct sim_seeds seeds = {0};

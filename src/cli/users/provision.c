@@ -1,0 +1,516 @@
+/*
+ * provision.c - `coracle provision` makes a cluster's users and quotas match a file.
+ *
+ * A *pass* reads the cluster's state and changes what differs. After a transient error, the next pass starts from the
+ * beginning, so it doesn't matter whether the failed request took effect.
+ *
+ * The command deletes only what it has created. It records that in the *inventory*: a role that no user has, with one
+ * permission for each user and quota. A role is replicated and backed up together with them, and clients that list keys
+ * don't see it. An entry is added before its user or quota, and removed after it, so a crash leaves nothing unrecorded.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backup/archive/retention.h"
+#include "cli/call.h"
+#include "cli/users/provision_file.h"
+
+#define INVENTORY_ROLE "coracle-provision"
+/* Each of these is followed by a user's name or a quota's prefix. */
+#define USER_ROLE INVENTORY_ROLE "/" /* the role with the user's declared permissions */
+#define USER_ENTRY INVENTORY_ROLE "/user/"
+#define QUOTA_ENTRY INVENTORY_ROLE "/quota/"
+
+#define PASS_PAUSE (500 * TIME_NS_PER_MS)
+#define WAIT_MS_MAX (24u * 3600 * 1000)
+
+static const char *provision_wait = "4m";
+
+struct provision {
+    struct session *session;
+    struct provision_file file;
+    const char **passwords; /* of file.users */
+    bool prints_json;
+    struct buffer changes; /* a line for each change so far */
+
+    struct arena arena;  /* for one pass */
+    const char *awaited; /* what the pass has stopped to wait for; NULL if a request has failed instead */
+};
+
+/* ---- helpers for a pass; a function that returns NULL or false has ended it ---- */
+
+static char *join_names(struct provision *provision, const char *first, const char *second)
+{
+    size_t size = strlen(first) + strlen(second) + 1;
+    char *text = arena_alloc(&provision->arena, size);
+    snprintf(text, size, "%s%s", first, second);
+    return text;
+}
+
+/* Returns the rest of `text` after `prefix`, or NULL if it doesn't begin with it. */
+static const char *name_after(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+}
+
+static bool has_name(char *const *names, size_t count, const char *name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(names[i], name) == 0) return true;
+    }
+    return false;
+}
+
+static void report_change(struct provision *provision, const char *what, const char *name)
+{
+    size_t begin = provision->changes.size;
+    buffer_append_format(&provision->changes, "%s%s", what, name != NULL ? " " : "");
+    if (name != NULL) buffer_append_quoted(&provision->changes, bytes_of_string(name));
+    buffer_append_byte(&provision->changes, '\n');
+    if (!provision->prints_json) cli_print(bytes_of(provision->changes.data + begin, provision->changes.size - begin));
+}
+
+static bool request_change(struct provision *provision, enum client_method method, const ProtobufCMessage *request)
+{
+    return session_call(provision->session, method, request, 0) != NULL;
+}
+
+/* Returns a response that is valid until the end of the pass. */
+static void *request_state(struct provision *provision, enum client_method method, const ProtobufCMessage *request)
+{
+    const ProtobufCMessage *response = session_call(provision->session, method, request, 0);
+    if (response == NULL) return NULL;
+    struct buffer packed = {0};
+    protobuf_pack(response, &packed);
+    void *copy = client_unpack(response->descriptor, buffer_bytes(&packed), &provision->arena);
+    buffer_free(&packed);
+    return copy;
+}
+
+/* ---- roles, and the inventory ---- */
+
+/* A role that doesn't exist has no permissions. */
+static const Etcdserverpb__AuthRoleGetResponse *read_role(struct provision *provision, const char *role)
+{
+    static const Etcdserverpb__AuthRoleGetResponse empty = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
+    Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
+    request.role = (char *)role;
+    const Etcdserverpb__AuthRoleGetResponse *response = request_state(provision, ETCD_ROLE_GET, &request.base);
+    return response == NULL && session_error(provision->session) == ERR_ROLE_NOT_FOUND ? &empty : response;
+}
+
+static bool add_role_if_missing(struct provision *provision, const char *role)
+{
+    Etcdserverpb__AuthRoleAddRequest request = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
+    request.name = (char *)role;
+    return request_change(provision, ETCD_ROLE_ADD, &request.base) ||
+           session_error(provision->session) == ERR_ROLE_EXISTS;
+}
+
+static bool grant_permission(struct provision *provision, const char *role, const struct permission *permission)
+{
+    Authpb__Permission granted = AUTHPB__PERMISSION__INIT;
+    granted.permtype = (Authpb__Permission__Type)permission->type;
+    granted.key = proto_binary(permission->key);
+    granted.range_end = proto_binary(permission->range_end);
+    Etcdserverpb__AuthRoleGrantPermissionRequest request = ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT;
+    request.name = (char *)role;
+    request.perm = &granted;
+    return request_change(provision, ETCD_ROLE_GRANT_PERMISSION, &request.base);
+}
+
+static bool revoke_permission(struct provision *provision, const char *role, const Authpb__Permission *permission)
+{
+    Etcdserverpb__AuthRoleRevokePermissionRequest request = ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT;
+    request.role = (char *)role;
+    request.key = permission->key;
+    request.range_end = permission->range_end;
+    return request_change(provision, ETCD_ROLE_REVOKE_PERMISSION, &request.base);
+}
+
+static bool add_to_inventory(struct provision *provision, const char *kind, const char *name)
+{
+    const struct permission entry = {PERMISSION_READ, .key = bytes_of_string(join_names(provision, kind, name))};
+    return add_role_if_missing(provision, INVENTORY_ROLE) && grant_permission(provision, INVENTORY_ROLE, &entry);
+}
+
+/* ---- users ---- */
+
+static bool is_same_range(const Authpb__Permission *granted, const struct permission *declared)
+{
+    return bytes_equal(proto_bytes(granted->key), declared->key) &&
+           bytes_equal(proto_bytes(granted->range_end), declared->range_end);
+}
+
+/* Grants before it revokes, so that a user whose prefix becomes shorter never loses access. */
+static bool provision_permissions(struct provision *provision, const struct provision_user *user, const char *role)
+{
+    const Etcdserverpb__AuthRoleGetResponse *current = read_role(provision, role);
+    if (current == NULL) return false;
+
+    bool changed = false;
+    for (uint32_t i = 0; i < user->permission_count; i++) {
+        const struct permission *declared = &user->permissions[i];
+        size_t at = 0;
+        while (at < current->n_perm && !is_same_range(current->perm[at], declared)) at++;
+        if (at < current->n_perm && (int)current->perm[at]->permtype == (int)declared->type) continue;
+        if (!grant_permission(provision, role, declared)) return false;
+        changed = true;
+    }
+    for (size_t i = 0; i < current->n_perm; i++) {
+        uint32_t at = 0;
+        while (at < user->permission_count && !is_same_range(current->perm[i], &user->permissions[at])) at++;
+        if (at < user->permission_count) continue;
+        if (!revoke_permission(provision, role, current->perm[i])) return false;
+        changed = true;
+    }
+    if (changed) report_change(provision, "set the permissions of user", user->name);
+    return true;
+}
+
+/* Setting a password invalidates the user's auth tokens, even if it is the same. So try to log in first. That is
+   impossible while authentication is off, but then there are no tokens. */
+static bool provision_password(struct provision *provision, const char *name, const char *password)
+{
+    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    Etcdserverpb__AuthUserChangePasswordRequest change = ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
+    login.name = change.name = (char *)name;
+    login.password = change.password = (char *)password;
+    if (session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) != NULL) return true;
+
+    enum error error = session_error(provision->session);
+    if (error != ERR_BAD_PASSWORD && error != ERR_AUTH_DISABLED) return false;
+    if (!request_change(provision, ETCD_USER_CHANGE_PASSWORD, &change.base)) return false;
+    report_change(provision, "set the password of user", name);
+    return true;
+}
+
+static bool create_user(struct provision *provision, const char *name, const char *password)
+{
+    Etcdserverpb__AuthUserAddRequest request = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
+    request.name = (char *)name;
+    request.password = (char *)password;
+    if (!add_to_inventory(provision, USER_ENTRY, name) || !request_change(provision, ETCD_USER_ADD, &request.base))
+        return false;
+    report_change(provision, "created user", name);
+    return true;
+}
+
+/* A user that existed before it was declared may have more permissions than the file shows. */
+static void warn_about_other_roles(const char *name, const Etcdserverpb__AuthUserGetResponse *user,
+                                   const char *own_role)
+{
+    for (size_t i = 0; i < user->n_roles; i++) {
+        if (strcmp(user->roles[i], own_role) == 0) continue;
+        struct buffer text = {0};
+        buffer_append_string(&text, "coracle: warning: user ");
+        buffer_append_quoted(&text, bytes_of_string(name));
+        buffer_append_string(&text, " also has the role ");
+        buffer_append_quoted(&text, bytes_of_string(user->roles[i]));
+        buffer_append_string(&text, ", which isn't declared; `coracle user revoke-role` removes it\n");
+        cli_print_error(buffer_bytes(&text));
+        buffer_free(&text);
+    }
+}
+
+static bool provision_user(struct provision *provision, const struct provision_user *user, const char *password)
+{
+    Etcdserverpb__AuthUserGetRequest get = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    get.name = grant.user = (char *)user->name;
+    grant.role = join_names(provision, USER_ROLE, user->name);
+
+    const Etcdserverpb__AuthUserGetResponse *current = request_state(provision, ETCD_USER_GET, &get.base);
+    if (current == NULL && session_error(provision->session) != ERR_USER_NOT_FOUND) return false;
+    if (!(current == NULL ? create_user : provision_password)(provision, user->name, password)) return false;
+    if (current != NULL) warn_about_other_roles(user->name, current, grant.role);
+
+    if (current == NULL || !has_name(current->roles, current->n_roles, grant.role)) {
+        if (!add_role_if_missing(provision, grant.role) ||
+            !request_change(provision, ETCD_USER_GRANT_ROLE, &grant.base))
+            return false;
+        report_change(provision, "granted role", grant.role);
+    }
+    return provision_permissions(provision, user, grant.role);
+}
+
+/* ---- quotas ---- */
+
+/* A quota without a limit is removed. */
+static bool request_quota(struct provision *provision, const struct prefix_quota *quota)
+{
+    struct buffer path = {0};
+    buffer_append_string(&path, "/v1/quotas?prefix=");
+    buffer_append_for_url(&path, quota->pattern);
+    if (quota->limit.keys != 0) buffer_append_format(&path, "&keys=%" PRIu64, quota->limit.keys);
+    if (quota->limit.bytes != 0) buffer_append_format(&path, "&bytes=%" PRIu64, quota->limit.bytes);
+    const char *method = prefix_quota_has_limit(quota) ? "PUT" : "DELETE";
+    bool good = session_call_rest(provision->session, method, buffer_string(&path), "") != NULL;
+    buffer_free(&path);
+    return good;
+}
+
+static bool provision_quotas(struct provision *provision)
+{
+    if (provision->file.quota_count == 0) return true;
+    const json_t *list = session_call_json(provision->session, "GET", "/v1/quotas", "", "quotas", &provision->arena);
+    if (list == NULL) return false;
+
+    for (uint32_t i = 0; i < provision->file.quota_count; i++) {
+        const struct prefix_quota *quota = &provision->file.quotas[i];
+        const char *prefix = (const char *)quota->pattern.data;
+        const json_t *item, *current = NULL;
+        size_t index;
+        json_array_foreach (json_object_get(list, "quotas"), index, item) {
+            if (strcmp(json_get_text(item, "k"), prefix) == 0) current = json_object_get(item, "quota");
+        }
+        if ((uint64_t)json_get_integer(current, "keys") == quota->limit.keys &&
+            (uint64_t)json_get_integer(current, "bytes") == quota->limit.bytes) {
+            continue;
+        }
+
+        if (current == NULL && !add_to_inventory(provision, QUOTA_ENTRY, prefix)) return false;
+        if (!request_quota(provision, quota)) return false;
+        report_change(provision, "set the quota of", prefix);
+    }
+    return true;
+}
+
+/* ---- what is no longer declared ---- */
+
+static bool declares_user(const struct provision_file *file, const char *name)
+{
+    for (uint32_t i = 0; i < file->user_count; i++) {
+        if (strcmp(file->users[i].name, name) == 0) return true;
+    }
+    return false;
+}
+
+static bool declares_quota(const struct provision_file *file, const char *prefix)
+{
+    for (uint32_t i = 0; i < file->quota_count; i++) {
+        if (bytes_equal(file->quotas[i].pattern, bytes_of_string(prefix))) return true;
+    }
+    return false;
+}
+
+static bool prune_user(struct provision *provision, const char *name)
+{
+    Etcdserverpb__AuthUserDeleteRequest request = ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
+    request.name = (char *)name;
+    if (!request_change(provision, ETCD_USER_DELETE, &request.base))
+        return session_error(provision->session) == ERR_USER_NOT_FOUND;
+    report_change(provision, "deleted user", name);
+    return true;
+}
+
+static bool prune_quota(struct provision *provision, const char *prefix)
+{
+    if (!request_quota(provision, &(struct prefix_quota){.pattern = bytes_of_string(prefix)}))
+        return session_error(provision->session) == ERR_NOT_FOUND;
+    report_change(provision, "removed the quota of", prefix);
+    return true;
+}
+
+static bool prune_inventory(struct provision *provision)
+{
+    const Etcdserverpb__AuthRoleGetResponse *inventory = read_role(provision, INVENTORY_ROLE);
+    if (inventory == NULL) return false;
+
+    for (size_t i = 0; i < inventory->n_perm; i++) {
+        struct bytes key = proto_bytes(inventory->perm[i]->key);
+        const char *entry = arena_copy(&provision->arena, key.data, key.size);
+        const char *name = name_after(entry, USER_ENTRY), *prefix = name_after(entry, QUOTA_ENTRY);
+        if (name != NULL && !declares_user(&provision->file, name)) {
+            if (!prune_user(provision, name)) return false;
+        } else if (prefix != NULL && !declares_quota(&provision->file, prefix)) {
+            if (!prune_quota(provision, prefix)) return false;
+        } else {
+            continue;
+        }
+        if (!revoke_permission(provision, INVENTORY_ROLE, inventory->perm[i])) return false;
+    }
+    return true;
+}
+
+static bool prune_roles(struct provision *provision)
+{
+    Etcdserverpb__AuthRoleListRequest list = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
+    const Etcdserverpb__AuthRoleListResponse *current = request_state(provision, ETCD_ROLE_LIST, &list.base);
+    if (current == NULL) return false;
+
+    for (size_t i = 0; i < current->n_roles; i++) {
+        const char *name = name_after(current->roles[i], USER_ROLE);
+        if (name == NULL || declares_user(&provision->file, name)) continue;
+        Etcdserverpb__AuthRoleDeleteRequest request = ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT;
+        request.role = current->roles[i];
+        if (!request_change(provision, ETCD_ROLE_DELETE, &request.base)) return false;
+        report_change(provision, "deleted role", request.role);
+    }
+    return true;
+}
+
+/* ---- the command ---- */
+
+/* A member with a root password would enable authentication again. One that is down might have one, too. */
+static bool disable_auth(struct provision *provision)
+{
+    const json_t *cluster =
+        session_call_json(provision->session, "GET", "/v1/cluster", "", "members", &provision->arena);
+    if (cluster == NULL) return false;
+    const json_t *member;
+    size_t index;
+    json_array_foreach (json_object_get(cluster, "members"), index, member) {
+        if (json_is_false(json_object_get(member, "requires_auth"))) continue;
+        provision->awaited = "authentication can't be disabled until all members run without --root-password-file";
+        return false;
+    }
+
+    Etcdserverpb__AuthDisableRequest request = ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT;
+    if (!request_change(provision, ETCD_AUTH_DISABLE, &request.base)) return false;
+    report_change(provision, "disabled authentication", NULL);
+    return true;
+}
+
+static bool run_provision_pass(struct provision *provision)
+{
+    const struct provision_file *file = &provision->file;
+    arena_reset(&provision->arena);
+    provision->awaited = NULL;
+
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    const Etcdserverpb__AuthStatusResponse *auth = request_state(provision, ETCD_AUTH_STATUS, &request.base);
+    if (auth == NULL) return false;
+    if (file->auth == PROVISION_AUTH_ON && !auth->enabled) {
+        provision->awaited = "authentication is off; start the nodes with --root-password-file";
+        return false;
+    }
+
+    /* Delete first, so that a quota can replace another at PREFIX_QUOTAS_MAX. */
+    if (!prune_inventory(provision) || !prune_roles(provision) || !provision_quotas(provision)) return false;
+    for (uint32_t i = 0; i < file->user_count; i++) {
+        if (!provision_user(provision, &file->users[i], provision->passwords[i])) return false;
+    }
+    return file->auth != PROVISION_AUTH_OFF || !auth->enabled || disable_auth(provision);
+}
+
+static bool may_next_pass_succeed(const struct provision *provision)
+{
+    /* A request that timed out in an earlier pass may take effect between this pass's read and its change. */
+    enum error error = session_error(provision->session);
+    bool is_conflict = error == ERR_USER_EXISTS || cli_exit_of(error) == CLI_NOT_FOUND;
+    return provision->awaited != NULL || is_conflict || cli_exit_of(error) == CLI_UNAVAILABLE || error == ERR_LEARNER;
+}
+
+static int fail_provision(const struct provision *provision)
+{
+    if (provision->awaited != NULL)
+        return cli_print_failure(provision->prints_json, ERR_TIMEOUT, NULL, provision->awaited);
+    if (session_error(provision->session) != ERR_BAD_PASSWORD) return remote_fail(provision->session, NULL);
+
+    const char *user = session_options_of(provision->session)->credentials.user;
+    return cli_fail_with(provision->prints_json, ERR_BAD_PASSWORD,
+                         "the password of \"%s\" is wrong. Restored data keeps its passwords, and a new "
+                         "--root-password-file doesn't change one. Use the password that the data already has, and "
+                         "change it with `coracle user passwd`; or restore again with --without-users",
+                         user != NULL ? user : "");
+}
+
+/* Runs passes until one succeeds. Returns the exit code. */
+static int run_provision_passes(struct provision *provision, time_ns wait)
+{
+    struct session *session = provision->session;
+    time_ns deadline = session_now(session) + wait;
+    char reason[SESSION_EXPLANATION_BYTES], printed[SESSION_EXPLANATION_BYTES] = "";
+    while (!run_provision_pass(provision)) {
+        if (session_signal(session) != 0) return 128 + session_signal(session);
+        if (!may_next_pass_succeed(provision) || session_now(session) >= deadline) return fail_provision(provision);
+
+        const char *why =
+            provision->awaited != NULL ? provision->awaited : session_explain_error(session, NULL, reason);
+        if (strcmp(why, printed) != 0) fprintf(stderr, "coracle: waiting: %s\n", why);
+        snprintf(printed, sizeof printed, "%s", why);
+
+        session_use_next_node(session);
+        time_ns until = session_now(session) + PASS_PAUSE;
+        while (session_now(session) < until && session_signal(session) == 0) session_wait(session, until);
+    }
+
+    struct buffer out = {0};
+    if (provision->prints_json) {
+        buffer_append_string(&out, "{\"changes\":");
+        json_append_lines(&out, buffer_bytes(&provision->changes));
+        buffer_append_string(&out, "}\n");
+    } else if (provision->changes.size == 0) {
+        buffer_append_string(&out, "nothing to change\n");
+    }
+    cli_print_and_free(&out);
+    return CLI_OK;
+}
+
+/* Reads and checks the file and all passwords, before anything is changed. Prints what is wrong. */
+static bool load_provision_file(const char *path, struct arena *arena, struct provision *provision)
+{
+    struct buffer text = {0}, problem = {0};
+    bool good = cli_read_file(path, PROVISION_FILE_BYTES_MAX, &text);
+    if (good && !provision_file_parse(buffer_bytes(&text), arena, &provision->file, &problem))
+        good = cli_error("%s: %s", path, buffer_string(&problem));
+
+    if (good) provision->passwords = arena_alloc(arena, provision->file.user_count * sizeof provision->passwords[0]);
+    for (uint32_t i = 0; good && i < provision->file.user_count; i++) {
+        const char *password_file = provision->file.users[i].password_file;
+        good = password_read(password_file, &text);
+        if (good && text.size - 1 > USERS_PASSWORD_BYTES_MAX)
+            good = cli_error("%s: the password is longer than %u bytes", password_file, USERS_PASSWORD_BYTES_MAX);
+        if (good) provision->passwords[i] = arena_copy(arena, text.data, text.size);
+    }
+    buffer_free(&text);
+    buffer_free(&problem);
+    return good;
+}
+
+static int run_provision(struct call_run *run)
+{
+    struct provision provision = {.prints_json = run->remote.json};
+    uint64_t wait_ms = retention_parse_duration_ms(provision_wait);
+    if (wait_ms == 0 || wait_ms > WAIT_MS_MAX)
+        return cli_fail(CLI_USAGE, "--wait: invalid duration \"%s\"; use one from 1s to 1d, such as 10m",
+                        provision_wait);
+    if (!load_provision_file(run->arguments[0], &run->arena, &provision)) return CLI_USAGE;
+    if (!call_connect(run, true)) return run->exit_code;
+
+    provision.session = run->session;
+    int exit_code = run_provision_passes(&provision, (time_ns)wait_ms * TIME_NS_PER_MS);
+    arena_free(&provision.arena);
+    buffer_free(&provision.changes);
+    return exit_code;
+}
+
+static const struct option_row provision_flags[] = {
+    OPT_TEXT("wait", &provision_wait, "TIME", "Keep retrying for this long while the cluster isn't ready."),
+};
+
+const struct call provision_calls[] = {
+    {.usage = "provision FILE",
+     .summary = "make users and quotas match a file",
+     .description =
+         "Creates and changes users and quotas until they match FILE, and prints each change. It waits for the\n"
+         "cluster, and is safe to repeat. With authentication, it needs the root role. FILE is JSON:\n"
+         "\n"
+         "  {\"auth\": \"on\",\n"
+         "   \"users\": [{\"name\": \"app\", \"password_file\": \"/etc/coracle/app.password\",\n"
+         "              \"permissions\": [{\"prefix\": \"/app/\", \"access\": \"readwrite\"}]}],\n"
+         "   \"quotas\": [{\"prefix\": \"/app/\", \"bytes\": \"2GiB\", \"keys\": 100000}]}\n"
+         "\n"
+         "\"access\" is read, write or readwrite, and the prefix \"\" is all keys. With \"auth\": \"on\", it first\n"
+         "waits until authentication is on. With \"off\", it finally disables authentication, once all\n"
+         "members run without --root-password-file. Without \"auth\", it does neither.\n"
+         "\n"
+         "Users and quotas that this command has created are deleted if FILE no longer has them; no others\n"
+         "are. So use one file for a cluster. It owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n",
+     .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
+     .flags = CALL_FLAGS(provision_flags),
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = run_provision},
+    {0},
+};

@@ -495,7 +495,11 @@ paths:
                         level: {$ref: '#/components/schemas/Level'}
                         what: {type: string}
                         why: {type: string, description: What it means, and what to do}
-                        command: {type: string, description: The suggested command}
+                        command: {type: string, description: 'The suggested command, for the platform that this node runs on'}
+                        members:
+                          type: array
+                          description: The names of the members that have the problem, worst first. Empty if it concerns the cluster
+                          items: {type: string}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}

@@ -51,6 +51,17 @@ enum api_budget {
     API_BUDGET_COUNT
 };
 
+/* What runs the node. Diagnostics suggest commands that fit it. */
+struct platform {
+    enum platform_kind {
+        PLATFORM_UNKNOWN,
+        PLATFORM_SYSTEMD,
+        PLATFORM_KUBERNETES,    /* each member is a pod of the same name */
+        PLATFORM_LOCAL_CLUSTER, /* `coracle cluster up` */
+    } kind;
+    char k8s_namespace[64]; /* "" if unknown */
+};
+
 /* The node's settings and stats that responses include. The server keeps them up to date. All pointers are borrowed. */
 struct api_host {
     const char *version; /* "0.1.0" */
@@ -79,6 +90,7 @@ struct api_host {
     struct api_encryption encryption[API_PORT_COUNT];
     uint64_t open_connections;
     uint64_t machine; /* identifies the computer that the node runs on; 0 if unknown */
+    struct platform platform;
     struct safe_points safe_points;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
     /* The number of threads that the process may still start, plus 1; 0 if there is no limit. */

@@ -245,6 +245,8 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
     const struct alarms *alarms = kv_alarms(api->kv);
     *state = (struct cluster_state){
         .member_count = log->members->count,
+        .node_id = api->host->node_id,
+        .platform = api->host->platform,
         .has_leader = log->raft.leader != 0,
         .is_over_quota = alarms_any(alarms, ALARM_NO_SPACE),
         .is_corrupt = alarms_any(alarms, ALARM_CORRUPT) || log->diverged,
@@ -298,7 +300,10 @@ static void write_diagnostics_json(const struct diagnostics *diagnostics, struct
         json_append_format(out, "{'level':%s,'what':%s,'why':%s", diagnostic_level_name(diagnostic->level),
                            diagnostic->what, diagnostic->why);
         if (diagnostic->command[0] != '\0') json_append_format(out, ",'command':%s", diagnostic->command);
-        buffer_append_byte(out, '}');
+        buffer_append_string(out, ",\"members\":[");
+        for (uint32_t j = 0; j < diagnostic->member_count; j++)
+            json_append_format(out, ",%s", diagnostic->members[j].state->member->node_id);
+        buffer_append_string(out, "]}");
     }
     buffer_append_string(out, "]}");
 }

@@ -25,17 +25,26 @@
 /* A longer prefix wouldn't fit into a diagnostic. */
 #define PREFIX_LABEL_BYTES 96u
 
-/* Inserts a diagnostic, keeping the list sorted with the most severe first. The caller fills in `why` and `command`. */
-__attribute__((format(printf, 3, 4))) static struct diagnostic *
-add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
+/* ---- building diagnostics ---- */
+
+/* Inserts an empty diagnostic, keeping the list sorted with the most severe first. Diagnostics of the same level stay in
+   the order in which they were inserted. */
+static struct diagnostic *insert_diagnostic(struct diagnostics *out, enum diagnostic_level level)
 {
     if (out->count == DIAGNOSTICS_MAX) out->count--;
     uint32_t index = 0;
     while (index < out->count && out->items[index].level >= level) index++;
     memmove(&out->items[index + 1], &out->items[index], (out->count - index) * sizeof out->items[0]);
     out->count++;
-    struct diagnostic *diagnostic = &out->items[index];
-    *diagnostic = (struct diagnostic){.level = level};
+    out->items[index] = (struct diagnostic){.level = level};
+    return &out->items[index];
+}
+
+/* Adds a diagnostic about the cluster. The caller fills in `why` and `command`. */
+__attribute__((format(printf, 3, 4))) static struct diagnostic *
+add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
+{
+    struct diagnostic *diagnostic = insert_diagnostic(out, level);
     va_list arguments;
     va_start(arguments, format);
     text_vformat(diagnostic->what, sizeof diagnostic->what, format, arguments);
@@ -82,100 +91,278 @@ static bool is_recovering(const struct member_state *state)
     return state->report != NULL ? state->report->is_recovering != 0 : state->is_empty;
 }
 
+/* A problem that members can have, and how to say that several have it: `before`, their names, `after`. */
+struct symptom {
+    enum diagnostic_level level;
+    const char *before, *after;
+    const char *unit; /* follows each member's value; NULL if the problem has no measure */
+    bool is_lower_worse;
+};
+
+/* The worst member comes first. Equal ones are ordered by name, with "node-9" before "node-10". */
+static bool is_listed_before(const struct symptom *symptom, struct affected_member a, struct affected_member b)
+{
+    if (a.value != b.value) return symptom->is_lower_worse == (a.value < b.value);
+    const char *name = member_label(a.state), *other = member_label(b.state);
+    return strlen(name) != strlen(other) ? strlen(name) < strlen(other) : strcmp(name, other) < 0;
+}
+
+static void describe_affected_members(struct diagnostic *diagnostic)
+{
+    const struct symptom *symptom = diagnostic->symptom;
+    struct buffer names = {0};
+    for (uint32_t i = 0; i < diagnostic->member_count; i++) {
+        const struct affected_member *member = &diagnostic->members[i];
+        if (i > 0) buffer_append_string(&names, i + 1 < diagnostic->member_count ? ", " : " and ");
+        buffer_append_string(&names, member_label(member->state));
+        if (symptom->unit != NULL) buffer_append_format(&names, " (%" PRIu64 " %s)", member->value, symptom->unit);
+    }
+    text_format(diagnostic->what, sizeof diagnostic->what, "%s%s%s", symptom->before, buffer_string(&names),
+                symptom->after);
+    buffer_free(&names);
+}
+
+/* Adds the member to the diagnostic of this symptom, which must be static. `format` is the sentence to use if no other
+   member has the symptom. The caller fills in `why` and `command`, for all members that the diagnostic has so far. */
+__attribute__((format(printf, 5, 6))) static struct diagnostic *add_symptom(struct diagnostics *out,
+                                                                            const struct symptom *symptom,
+                                                                            const struct member_state *state,
+                                                                            uint64_t value, const char *format, ...)
+{
+    struct diagnostic *diagnostic = NULL;
+    for (uint32_t i = 0; i < out->count; i++) {
+        if (out->items[i].symptom == symptom) diagnostic = &out->items[i];
+    }
+    if (diagnostic == NULL) diagnostic = insert_diagnostic(out, symptom->level);
+    diagnostic->symptom = symptom;
+
+    struct affected_member added = {state, value};
+    uint32_t index = diagnostic->member_count++;
+    for (; index > 0 && is_listed_before(symptom, added, diagnostic->members[index - 1]); index--)
+        diagnostic->members[index] = diagnostic->members[index - 1];
+    diagnostic->members[index] = added;
+
+    va_list arguments;
+    va_start(arguments, format);
+    text_vformat(diagnostic->what, sizeof diagnostic->what, format, arguments);
+    va_end(arguments);
+    if (diagnostic->member_count > 1) describe_affected_members(diagnostic);
+    return diagnostic;
+}
+
+/* ---- commands that fit the platform ---- */
+
+static bool is_kubernetes(const struct cluster_state *cluster)
+{
+    return cluster->platform.kind == PLATFORM_KUBERNETES;
+}
+
+static bool is_systemd(const struct cluster_state *cluster)
+{
+    return cluster->platform.kind == PLATFORM_SYSTEMD;
+}
+
+/* Returns the name of the diagnostic's worst member whose name is safe in a command, or NULL. */
+static const char *worst_member_name(const struct diagnostic *diagnostic)
+{
+    for (uint32_t i = 0; i < diagnostic->member_count; i++) {
+        if (has_plain_name(diagnostic->members[i].state)) return diagnostic->members[i].state->member->node_id;
+    }
+    return NULL;
+}
+
+/* Suggests kubectl with these arguments, in the namespace of the pods. */
+__attribute__((format(printf, 3, 4))) static void
+suggest_kubectl(const struct cluster_state *cluster, struct diagnostic *diagnostic, const char *format, ...)
+{
+    char text[sizeof diagnostic->command];
+    va_list arguments;
+    va_start(arguments, format);
+    text_vformat(text, sizeof text, format, arguments);
+    va_end(arguments);
+    const char *name_space = cluster->platform.k8s_namespace;
+    COMMAND(diagnostic, "kubectl%s%s %s", name_space[0] != '\0' ? " -n " : "", name_space, text);
+}
+
+/* The operator of a Kubernetes may have neither the binary nor a route to the pods. So commands of `coracle` run in
+   this member's pod, which is known to be up. */
+static void move_commands_into_pod(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    for (uint32_t i = 0; i < out->count; i++) {
+        struct diagnostic *diagnostic = &out->items[i];
+        if (memcmp(diagnostic->command, "coracle ", strlen("coracle ")) != 0) continue;
+        suggest_kubectl(cluster, diagnostic, "exec %s -- %s", cluster->node_id, diagnostic->command);
+    }
+}
+
+static void suggest_starting(const struct cluster_state *cluster, struct diagnostic *diagnostic)
+{
+    const char *name = worst_member_name(diagnostic);
+    COMMAND(diagnostic, "coracle status");
+    if (name == NULL) return;
+
+    switch (cluster->platform.kind) {
+    case PLATFORM_UNKNOWN:
+        break;
+    case PLATFORM_SYSTEMD:
+        COMMAND(diagnostic, "systemctl status coracle");
+        break;
+    case PLATFORM_KUBERNETES:
+        suggest_kubectl(cluster, diagnostic, "describe pod %s", name);
+        break;
+    case PLATFORM_LOCAL_CLUSTER: /* without a name, this command starts all nodes */
+        COMMAND(diagnostic, "coracle cluster start");
+        if (diagnostic->member_count == 1) COMMAND(diagnostic, "coracle cluster start %s", name);
+        break;
+    }
+}
+
+static void suggest_reading_audit_warnings(const struct cluster_state *cluster, struct diagnostic *diagnostic)
+{
+    const char *name = worst_member_name(diagnostic);
+    if (is_systemd(cluster)) COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
+    if (is_kubernetes(cluster) && name != NULL) suggest_kubectl(cluster, diagnostic, "logs %s", name);
+}
+
 /* ---- rules for one member ---- */
 
-static void check_reachability(const struct member_state *state, struct diagnostics *out)
+static void check_reachability(const struct cluster_state *cluster, const struct member_state *state,
+                               struct diagnostics *out)
 {
-    if (!state->is_reachable) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is unreachable", member_label(state));
+    static const struct symptom unreachable = {DIAGNOSTIC_WARNING, "", .after = " are unreachable"};
+    if (state->is_reachable) return;
+
+    struct diagnostic *diagnostic = add_symptom(out, &unreachable, state, 0, "%s is unreachable", member_label(state));
+    if (is_kubernetes(cluster)) {
+        WHY(diagnostic, "A member catches up automatically once its pod runs. The pod's events say why it doesn't. If "
+                        "its volume is lost, delete its PersistentVolumeClaim and then the pod.");
+    } else {
         WHY(diagnostic,
-            "Start it or fix its network; it will catch up automatically. If its disk is lost, start it with an empty "
-            "data directory. It may then need the cluster secret, or a join token from `coracle member replace`.");
-        COMMAND(diagnostic, "systemctl status coracle");
-    } else if (state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
-        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is %" PRIu64 " entries behind",
-                                                       member_label(state), state->entries_behind);
-        WHY(diagnostic, "It is catching up. If the lag doesn't shrink, its disk or network is too slow.");
+            "Start such a node or fix its network; it will catch up automatically. If its disk is lost, start "
+            "it with an empty data directory. It may then need the cluster secret, or a join token from "
+            "`coracle member replace`.%s",
+            is_systemd(cluster) ? " Run this command on its host:" : "");
     }
+    suggest_starting(cluster, diagnostic);
+}
+
+static void check_progress(const struct member_state *state, struct diagnostics *out)
+{
+    static const struct symptom recovering = {DIAGNOSTIC_WARNING, "", .after = " are recovering and don't vote"};
+    static const struct symptom behind = {DIAGNOSTIC_WARNING, "", " are behind", .unit = "entries"};
+    struct diagnostic *diagnostic;
+    if (state->report != NULL && state->report->is_recovering != 0) {
+        diagnostic = add_symptom(out, &recovering, state, 0, "%s is recovering and doesn't vote", member_label(state));
+        WHY(diagnostic, "Such a member may have lost data, and will vote again once it has caught up. Keep the other "
+                        "members running.");
+    }
+    if (state->is_reachable && state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
+        diagnostic = add_symptom(out, &behind, state, state->entries_behind, "%s is %" PRIu64 " entries behind",
+                                 member_label(state), state->entries_behind);
+        WHY(diagnostic, "If the lag doesn't shrink, the member's disk or network is too slow.");
+    }
+}
+
+static void check_role(const struct member_state *state, struct diagnostics *out)
+{
+    static const struct symptom joining = {DIAGNOSTIC_NOTE, "", .after = " are not voters yet"};
+    static const struct symptom learner = {DIAGNOSTIC_NOTE, "", .after = " are not voters"};
     /* A learner that serves clients is meant to remain a learner. */
     bool stays_learner =
         state->member->role == MEMBER_LEARNER && state->report != NULL && state->report->serves_as_learner != 0;
-    if (!state_is_voter(state) && !stays_learner) {
-        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s is not a voter", member_label(state));
-        if (state->member->role == MEMBER_JOINING) {
-            WHY(diagnostic, "It will be promoted automatically once it has caught up.");
-        } else {
-            WHY(diagnostic, "It remains a learner until you promote it.");
-            COMMAND(diagnostic, "coracle member promote %016" PRIx64, state->member->id);
-            if (has_plain_name(state)) COMMAND(diagnostic, "coracle member promote %s", state->member->node_id);
-        }
+    if (state_is_voter(state) || stays_learner) return;
+
+    bool is_joining = state->member->role == MEMBER_JOINING;
+    struct diagnostic *diagnostic =
+        add_symptom(out, is_joining ? &joining : &learner, state, 0, "%s is not a voter", member_label(state));
+    if (is_joining) {
+        WHY(diagnostic, "A joining member is promoted automatically once it has caught up.");
+        return;
     }
+    WHY(diagnostic, "A learner remains a learner until you promote it.");
+    const char *name = worst_member_name(diagnostic);
+    COMMAND(diagnostic, "coracle member promote %016" PRIx64, diagnostic->members[0].state->member->id);
+    if (name != NULL) COMMAND(diagnostic, "coracle member promote %s", name);
 }
 
-static void check_disk(const struct member_state *state, struct diagnostics *out)
+static void check_disk(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
+    static const struct symptom full = {DIAGNOSTIC_BAD, "The disks of ", .after = " are full"};
+    static const struct symptom small = {DIAGNOSTIC_WARNING, "The disks of ", " have too little free space",
+                                         .unit = "MB short"};
+    static const struct symptom small_witness = {DIAGNOSTIC_WARNING, "The disks of the witnesses ",
+                                                 " have too little free space", .unit = "MB short"};
+    static const struct symptom slow = {DIAGNOSTIC_WARNING, "The disks of ", " are slow", .unit = "ms per fsync"};
     const struct member_report *report = state->report;
+    struct diagnostic *diagnostic;
     if (report->is_disk_full != 0) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_BAD, "The disk of %s is full", member_label(state));
+        diagnostic = add_symptom(out, &full, state, 0, "The disk of %s is full", member_label(state));
         WHY(diagnostic, "The member can't store writes until you free disk space. In its data directory, only "
                         "*.damaged-<n> is safe to delete.");
+        if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pvc");
     } else if (report->disk_free_bytes < report->disk_needed_bytes) {
-        struct diagnostic *diagnostic = add_diagnostic(
-            out, DIAGNOSTIC_WARNING, "The disk of %s has %" PRIu64 " MB free, and the member needs %" PRIu64 " MB",
-            member_label(state), report->disk_free_bytes / 1000000, report->disk_needed_bytes / 1000000 + 1);
+        uint64_t free_mb = report->disk_free_bytes / 1000000, needed_mb = report->disk_needed_bytes / 1000000 + 1;
+        diagnostic = add_symptom(out, state->member->witness ? &small_witness : &small, state, needed_mb - free_mb,
+                                 "The disk of %s has %" PRIu64 " MB free, and the member needs %" PRIu64 " MB",
+                                 member_label(state), free_mb, needed_mb);
         WHY(diagnostic,
             "%s Remove unrelated files, enlarge the disk, or delete keys. In its data directory, only *.damaged-<n> is "
             "safe to delete.",
-            state->member->witness ? "While another member is down, the witness keeps a long log and two snapshots of "
-                                     "the cluster's data. If they don't fit, writes stop."
-                                   : "Its log and two snapshots must fit on the disk, or it will stop storing writes.");
+            state->member->witness
+                ? "While another member is down, the witness keeps a long log and two snapshots of "
+                  "the cluster's data. If they don't fit, writes stop."
+                : "A member's log and two snapshots must fit on its disk, or it stops storing writes.");
         COMMAND(diagnostic, "df -h");
+        if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pvc");
     }
     if (report->log_sync_us >= SLOW_SYNC_US) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s is slow: an fsync takes %" PRIu64 " ms",
-                           member_label(state), report->log_sync_us / 1000);
-        WHY(diagnostic, "Every write waits for the disks of a majority. Check for other processes that use this disk.");
-    }
-    if (report->is_recovering != 0) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is recovering and doesn't vote", member_label(state));
-        WHY(diagnostic,
-            "It may have lost data, and will vote again once it has caught up. Keep the other members running.");
+        uint64_t sync_ms = report->log_sync_us / 1000;
+        diagnostic = add_symptom(out, &slow, state, sync_ms, "The disk of %s is slow: an fsync takes %" PRIu64 " ms",
+                                 member_label(state), sync_ms);
+        WHY(diagnostic, "Every write waits for the disks of a majority. Check for other processes that use the disk.");
     }
 }
 
-static void check_audit(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
+static void check_audit_losses(const struct cluster_state *cluster, const struct member_state *state,
+                               struct diagnostics *out)
 {
-    const struct member_report *report = state->report;
-    if (report->audit_lines_missing > 0) {
-        struct diagnostic *diagnostic = add_diagnostic(
-            out, DIAGNOSTIC_WARNING, "The audit log of %s is missing %" PRIu64 " line%s", member_label(state),
-            report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
+    static const struct symptom lines = {DIAGNOSTIC_WARNING, "The audit logs of ", " are missing lines",
+                                         .unit = "lost"};
+    static const struct symptom gaps = {DIAGNOSTIC_WARNING, "The audit logs of ", " have gaps", .unit = "so far"};
+    uint64_t line_count = state->report->audit_lines_missing, gap_count = state->report->audit_gap_count;
+    struct diagnostic *diagnostic;
+    if (line_count > 0) {
+        diagnostic = add_symptom(out, &lines, state, line_count, "The audit log of %s is missing %" PRIu64 " line%s",
+                                 member_label(state), line_count, plural_suffix(line_count));
         WHY(diagnostic, "The audit log's disk was full or too slow; the node's own log has the cause. The action "
                         "lines_missing marks each gap in the audit log. This warning remains until a restart.");
-        COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
+        suggest_reading_audit_warnings(cluster, diagnostic);
     }
-    if (report->audit_gap_count > 0) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s has %" PRIu64 " gap%s", member_label(state),
-                           report->audit_gap_count, plural_suffix(report->audit_gap_count));
+    if (gap_count > 0) {
+        diagnostic = add_symptom(out, &gaps, state, gap_count, "The audit log of %s has %" PRIu64 " gap%s",
+                                 member_label(state), gap_count, plural_suffix(gap_count));
         WHY(diagnostic,
             "The file was deleted, moved or truncated, or the node crashed or ran without an audit log. Lines with the "
             "action lines_missing give the reason. This warning remains until the node is restarted.");
-        COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
+        suggest_reading_audit_warnings(cluster, diagnostic);
     }
+}
 
+static void check_audit_level(const struct cluster_state *cluster, const struct member_state *state,
+                              struct diagnostics *out)
+{
+    static const struct symptom no_log = {DIAGNOSTIC_WARNING, "", .after = " run without --audit-log"};
+    static const struct symptom no_reads = {DIAGNOSTIC_WARNING, "", .after = " run without --audit-reads"};
+    uint64_t level = state->report->audit_level;
     for (uint32_t i = 0; i < cluster->member_count && !state->member->witness; i++) {
         const struct member_state *other = &cluster->members[i];
-        if (other->report == NULL || other->report->audit_level <= report->audit_level) continue;
-        const char *flag = report->audit_level == 0 ? "--audit-log" : "--audit-reads";
-        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s runs without %s, unlike %s",
-                                                       member_label(state), flag, member_label(other));
+        if (other->report == NULL || other->report->audit_level <= level) continue;
+        const char *flag = level == 0 ? "--audit-log" : "--audit-reads";
+        struct diagnostic *diagnostic =
+            add_symptom(out, level == 0 ? &no_log : &no_reads, state, 0, "%s runs without %s, unlike %s",
+                        member_label(state), flag, member_label(other));
         WHY(diagnostic,
-            "Each node audits only the requests that it receives, so a client can bypass the audit log by using this "
+            "Each node audits only the requests that it receives, so a client can bypass the audit log by using such a "
             "node. Restart it with %s.",
             flag);
         return;
@@ -184,112 +371,165 @@ static void check_audit(const struct cluster_state *cluster, const struct member
 
 static void check_memory(const struct member_state *state, struct diagnostics *out)
 {
+    static const struct symptom full = {DIAGNOSTIC_BAD, "The memory of ", " is full", .unit = "MiB"};
+    static const struct symptom high = {DIAGNOSTIC_WARNING, "", " have used much of their memory", .unit = "%"};
     const struct member_report *report = state->report;
     if (report->is_memory_full != 0) {
+        uint64_t used_mib = report->memory_used_bytes >> 20;
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_BAD, "The memory of %s is full", member_label(state));
+            add_symptom(out, &full, state, used_mib, "The memory of %s is full", member_label(state));
+        char use[80] = "";
+        if (diagnostic->member_count == 1) {
+            text_format(use, sizeof use, "It uses %" PRIu64 " of %" PRIu64 " MiB. ", used_mib,
+                        report->memory_limit_bytes >> 20);
+        }
         WHY(diagnostic,
-            "It uses %" PRIu64 " of %" PRIu64
-            " MiB. If the cluster needs this member for a quorum, new keys are rejected. Otherwise the member "
-            "stops once the data doesn't fit. Delete keys, or give the member more memory.",
-            report->memory_used_bytes >> 20, report->memory_limit_bytes >> 20);
+            "%sIf the cluster needs such a member for a quorum, new keys are rejected. Otherwise the member stops once "
+            "the data doesn't fit. Delete keys, or give the member more memory.",
+            use);
         COMMAND(diagnostic, "coracle usage");
     } else if (report->memory_limit_bytes > 0 && report->memory_used_bytes > report->memory_limit_bytes / 5 * 3) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its memory", member_label(state),
-                           percent_of(report->memory_used_bytes, report->memory_limit_bytes));
+        uint64_t percent = percent_of(report->memory_used_bytes, report->memory_limit_bytes);
+        struct diagnostic *diagnostic = add_symptom(
+            out, &high, state, percent, "%s has used %" PRIu64 " %% of its memory", member_label(state), percent);
         WHY(diagnostic, "History is compacted early at 70 %%, and new keys are rejected at 75 %%. Delete keys, compact "
                         "more often, or give the member more memory.");
         COMMAND(diagnostic, "coracle usage");
     }
 }
 
-static void check_limits(const struct member_state *state, struct diagnostics *out)
+static void check_store_limits(const struct member_state *state, struct diagnostics *out)
 {
+    static const struct symptom quota = {DIAGNOSTIC_WARNING, "", " have used most of their quota", .unit = "%"};
+    static const struct symptom compacted = {DIAGNOSTIC_NOTE, "", " have compacted the history early",
+                                             .unit = "so far"};
     const struct member_report *report = state->report;
+    struct diagnostic *diagnostic;
     if (report->quota_bytes > 0 && report->quota_used_bytes > report->quota_bytes / 5 * 4) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its quota", member_label(state),
-                           percent_of(report->quota_used_bytes, report->quota_bytes));
+        uint64_t percent = percent_of(report->quota_used_bytes, report->quota_bytes);
+        diagnostic = add_symptom(out, &quota, state, percent, "%s has used %" PRIu64 " %% of its quota",
+                                 member_label(state), percent);
         WHY(diagnostic,
             "Once the quota is exceeded, puts are rejected. Delete keys, or raise --quota-bytes on all nodes.");
     }
-    if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has %" PRIu64 " open files, and its limit is %" PRIu64,
-                           member_label(state), report->open_files, report->open_files_max);
-        WHY(diagnostic, "Raise LimitNOFILE= for the service, or reduce the number of client connections.");
-        COMMAND(diagnostic, "systemctl edit coracle");
-    }
-    if (report->thread_headroom > 0 && report->thread_headroom <= THREADS_NEEDED) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s can start only %" PRIu64 " more thread%s", member_label(state),
-                           report->thread_headroom - 1, plural_suffix(report->thread_headroom - 1));
-        WHY(diagnostic, "Without new threads it can't verify passwords or resolve host names, and may fail to restart. "
-                        "Raise TasksMax= or LimitNPROC= for the service, or the container's PID limit.");
-        COMMAND(diagnostic, "systemctl edit coracle");
-    }
     if (report->early_compactions > 0) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has compacted the history early %" PRIu64 " time%s",
-                           member_label(state), report->early_compactions, plural_suffix(report->early_compactions));
+        diagnostic = add_symptom(out, &compacted, state, report->early_compactions,
+                                 "%s has compacted the history early %" PRIu64 " time%s", member_label(state),
+                                 report->early_compactions, plural_suffix(report->early_compactions));
         WHY(diagnostic, "Memory was short, or the history exceeded its budget. Clients that read old revisions may "
                         "find them compacted. Give the nodes more memory or a larger --history-bytes.");
     }
 }
 
-static void diagnostics_check_certificate(const struct member_state *state, struct diagnostics *out)
+static void check_process_limits(const struct cluster_state *cluster, const struct member_state *state,
+                                 struct diagnostics *out)
 {
+    static const struct symptom files = {DIAGNOSTIC_WARNING, "", " are near their limit of open files", .unit = "%"};
+    static const struct symptom threads = {DIAGNOSTIC_WARNING, "", " can start few more threads", .unit = "left",
+                                           .is_lower_worse = true};
+    const struct member_report *report = state->report;
+    struct diagnostic *diagnostic;
+    if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
+        diagnostic = add_symptom(out, &files, state, percent_of(report->open_files, report->open_files_max),
+                                 "%s has %" PRIu64 " open files, and its limit is %" PRIu64, member_label(state),
+                                 report->open_files, report->open_files_max);
+        WHY(diagnostic, "Raise %s, or reduce the number of client connections.",
+            is_systemd(cluster)      ? "LimitNOFILE= for the service"
+            : is_kubernetes(cluster) ? "the limit in the settings of the container runtime"
+                                     : "the limit with `ulimit -n`");
+        if (is_systemd(cluster)) COMMAND(diagnostic, "systemctl edit coracle");
+    }
+    if (report->thread_headroom > 0 && report->thread_headroom <= THREADS_NEEDED) {
+        uint64_t left = report->thread_headroom - 1;
+        diagnostic = add_symptom(out, &threads, state, left, "%s can start only %" PRIu64 " more thread%s",
+                                 member_label(state), left, plural_suffix(left));
+        WHY(diagnostic,
+            "Without new threads, a node can't verify passwords or resolve host names, and may fail to restart. "
+            "Raise %s.",
+            is_systemd(cluster)      ? "TasksMax= or LimitNPROC= for the service"
+            : is_kubernetes(cluster) ? "the kubelet's podPidsLimit"
+                                     : "the limit with `ulimit -u`, or the container's PID limit");
+        if (is_systemd(cluster)) COMMAND(diagnostic, "systemctl edit coracle");
+    }
+}
+
+static void diagnostics_check_certificate(const struct cluster_state *cluster, const struct member_state *state,
+                                          struct diagnostics *out)
+{
+    static const struct symptom expired = {DIAGNOSTIC_BAD, "Certificates of ",
+                                           .after = " have expired, or expire within a day"};
+    static const struct symptom expiring = {DIAGNOSTIC_WARNING, "Certificates of ", " expire soon", .unit = "d",
+                                            .is_lower_worse = true};
     uint64_t days = state->report->certificate_days;
     if (days == 0 || days > CERTIFICATE_DAYS) return;
+
     struct diagnostic *diagnostic =
-        days == 1 ? add_diagnostic(out, DIAGNOSTIC_BAD, "A certificate of %s has expired, or expires within a day",
-                                   member_label(state))
-                  : add_diagnostic(out, DIAGNOSTIC_WARNING, "A certificate of %s expires in %" PRIu64 " day%s",
-                                   member_label(state), days - 1, plural_suffix(days - 1));
-    WHY(diagnostic, "Renew it and copy it to the node, which reloads it without a restart.");
-    if (has_plain_name(state)) COMMAND(diagnostic, "coracle cert node %s --renew", state->member->node_id);
+        days == 1 ? add_symptom(out, &expired, state, 0, "A certificate of %s has expired, or expires within a day",
+                                member_label(state))
+                  : add_symptom(out, &expiring, state, days - 1, "A certificate of %s expires in %" PRIu64 " day%s",
+                                member_label(state), days - 1, plural_suffix(days - 1));
+    if (is_kubernetes(cluster)) {
+        WHY(diagnostic, "Renew the certificate in its Secret, or find out why cert-manager hasn't. The pods reload it "
+                        "without a restart.");
+        suggest_kubectl(cluster, diagnostic, "get secrets --field-selector=type=kubernetes.io/tls");
+        return;
+    }
+    WHY(diagnostic, "Renew the certificate and copy it to the node, which reloads it without a restart.");
+    const char *name = worst_member_name(diagnostic);
+    if (name != NULL) COMMAND(diagnostic, "coracle cert node %s --renew", name);
 }
 
 static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
+    static const struct symptom plaintext = {DIAGNOSTIC_NOTE, "", .after = " serve clients without TLS"};
+    static const struct symptom open = {DIAGNOSTIC_WARNING, "Anyone who can reach one of ",
+                                        .after = " can read and change all keys"};
     if (state->member->witness) return; /* a witness serves no clients */
     bool is_plain = (state->report->exposed_ports & 1) != 0;
     struct diagnostic *diagnostic;
     if (cluster->has_authentication) {
         if (!is_plain) return;
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s serves clients without TLS", member_label(state));
+        diagnostic = add_symptom(out, &plaintext, state, 0, "%s serves clients without TLS", member_label(state));
         WHY(diagnostic, "Passwords and data cross the network in plaintext.");
     } else if (is_plain || (state->report->unguarded_ports & 1) != 0) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "Anyone who can reach %s can read and change all keys",
-                                    member_label(state));
-        WHY(diagnostic, "Its client port is open to other hosts, without %s and without authentication.",
-            is_plain ? "TLS" : "client certificates");
+        diagnostic = add_symptom(out, &open, state, 0, "Anyone who can reach %s can read and change all keys",
+                                 member_label(state));
+        WHY(diagnostic,
+            "The client port is open to other hosts, without client certificates and without "
+            "authentication.%s",
+            is_kubernetes(cluster) ? " With the Helm chart, set auth.enabled instead of running this command." : "");
         COMMAND(diagnostic, "coracle auth enable");
     }
 }
 
 static void check_secret(const struct member_state *state, struct diagnostics *out)
 {
+    static const struct symptom differs = {DIAGNOSTIC_WARNING, "The cluster secret configured on ",
+                                           .after = " differs from the cluster's"};
     if (state->report->has_other_secret == 0) return;
-    struct diagnostic *diagnostic = add_diagnostic(
-        out, DIAGNOSTIC_WARNING, "The cluster secret configured on %s differs from the cluster's", member_label(state));
+    struct diagnostic *diagnostic =
+        add_symptom(out, &differs, state, 0, "%s%s%s", differs.before, member_label(state), differs.after);
     WHY(diagnostic,
-        "If it loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you are "
-        "rotating the secret, restart the other members with the new one, too.");
+        "If such a member loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you "
+        "are rotating the secret, restart the other members with the new one, too.");
 }
 
 static void check_clock(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
+    static const struct symptom differs = {DIAGNOSTIC_WARNING, "The clocks of ", " differ from this node's clock",
+                                           .unit = "s"};
     uint64_t there_ms = state->report->clock_ms, here_ms = (uint64_t)cluster->now_ms;
     bool is_ahead = there_ms > here_ms;
     uint64_t difference_ms = is_ahead ? there_ms - here_ms : here_ms - there_ms;
     if (difference_ms < CLOCK_DIFFERENCE_MS + (is_ahead ? 0 : cluster->report_interval_ms)) return;
+
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_WARNING, "The clock of %s is %" PRIu64 " s %s this node's clock",
-                       member_label(state), difference_ms / 1000, is_ahead ? "ahead of" : "behind");
-    WHY(diagnostic, "Certificates, auth tokens and log timestamps depend on synchronized clocks.");
-    COMMAND(diagnostic, "timedatectl status");
+        add_symptom(out, &differs, state, difference_ms / 1000, "The clock of %s is %" PRIu64 " s %s this node's clock",
+                    member_label(state), difference_ms / 1000, is_ahead ? "ahead of" : "behind");
+    WHY(diagnostic, "Certificates, auth tokens and log timestamps depend on synchronized clocks.%s",
+        is_kubernetes(cluster) ? " A pod has the clock of its Kubernetes node." : "");
+    COMMAND(diagnostic, is_systemd(cluster) ? "timedatectl status" : "date -u");
+    if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pods -o wide");
 }
 
 /* ---- cluster-wide rules ---- */
@@ -327,6 +567,41 @@ static void check_versions(const struct cluster_state *cluster, struct diagnosti
     }
 }
 
+/* Returns the ordinal of the pod `name` in the StatefulSet of the pod `sibling`, or -1. It has one digit. */
+static int pod_ordinal(const char *name, const char *sibling)
+{
+    size_t size = strlen(sibling);
+    if (size < 3 || sibling[size - 2] != '-' || strlen(name) != size || memcmp(name, sibling, size - 1) != 0) return -1;
+    return name[size - 1] >= '0' && name[size - 1] <= '9' ? name[size - 1] - '0' : -1;
+}
+
+/* `kubectl scale` deletes a StatefulSet's last pods, and leaves their members. A pod can't see the number of replicas,
+   so this looks like any other outage of the last pod. The command is harmless in that case. */
+static void check_scale_down(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    const struct member_state *last = NULL;
+    int last_ordinal = 0;
+    for (uint32_t i = 0; i < cluster->member_count && is_kubernetes(cluster); i++) {
+        const struct member_state *state = &cluster->members[i];
+        int ordinal = has_plain_name(state) ? pod_ordinal(state->member->node_id, cluster->node_id) : -1;
+        /* A member and its successor have the same name. */
+        if (ordinal < last_ordinal || (ordinal == last_ordinal && !state->is_reachable)) continue;
+        last = state;
+        last_ordinal = ordinal;
+    }
+    if (last == NULL || last->is_reachable) return;
+
+    struct diagnostic *diagnostic = add_diagnostic(out, cluster->has_leader ? DIAGNOSTIC_WARNING : DIAGNOSTIC_BAD,
+                                                   "The StatefulSet may have fewer pods than the cluster has members");
+    WHY(diagnostic,
+        "Scaling a StatefulSet down removes no member. If that happened, scaling up again heals the cluster, "
+        "and no data is lost. Keep the volumes. To shrink it afterwards, lower the Helm chart's "
+        "replicaCount, or first run `coracle k8s scale`.");
+    const char *name = last->member->node_id;
+    suggest_kubectl(cluster, diagnostic, "scale statefulset %.*s --replicas=%d", (int)strlen(name) - 2, name,
+                    last_ordinal + 1);
+}
+
 static void check_size(const struct cluster_state *cluster, struct diagnostics *out)
 {
     unsigned voters = 0;
@@ -334,25 +609,29 @@ static void check_size(const struct cluster_state *cluster, struct diagnostics *
     if (voters >= 3) return;
     struct diagnostic *diagnostic =
         add_diagnostic(out, DIAGNOSTIC_NOTE, "The cluster can't tolerate the failure of a member");
-    WHY(diagnostic, "A cluster of three voters tolerates one failure. Add members on other hosts.");
-    COMMAND(diagnostic, "coracle member add");
+    WHY(diagnostic, "A cluster of three voters tolerates one failure. %s",
+        is_kubernetes(cluster) ? "With the Helm chart, set replicaCount to 3." : "Add members on other hosts.");
+    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle member add");
+}
+
+static bool are_voters_on_one_host(const struct member_state *a, const struct member_state *b)
+{
+    return a != b && a->report != NULL && b->report != NULL && a->report->machine != 0 &&
+           a->report->machine == b->report->machine && state_is_voter(a) && state_is_voter(b);
 }
 
 /* Two voters on one host fail together. */
-static void check_shared_hosts(const struct cluster_state *cluster, struct diagnostics *out)
+static void check_shared_host(const struct cluster_state *cluster, const struct member_state *state,
+                              struct diagnostics *out)
 {
+    static const struct symptom shares = {DIAGNOSTIC_NOTE, "", .after = " share a host with another voter"};
     for (uint32_t i = 0; i < cluster->member_count; i++) {
-        const struct member_state *a = &cluster->members[i];
-        for (uint32_t j = 0; j < i; j++) {
-            const struct member_state *b = &cluster->members[j];
-            bool same = a->report != NULL && b->report != NULL && a->report->machine != 0 &&
-                        a->report->machine == b->report->machine && state_is_voter(a) && state_is_voter(b);
-            if (!same) continue;
-            struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s and %s run on the same host",
-                                                           member_label(b), member_label(a));
-            WHY(diagnostic, "A failure of that host takes down both. That is fine for testing.");
-            return;
-        }
+        if (!are_voters_on_one_host(state, &cluster->members[i])) continue;
+        struct diagnostic *diagnostic =
+            add_symptom(out, &shares, state, 0, "%s shares a host with another voter", member_label(state));
+        WHY(diagnostic, "A failure of that host takes down several voters. That is fine for testing.");
+        if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pods -o wide");
+        return;
     }
 }
 
@@ -361,7 +640,8 @@ static void check_shared_hosts(const struct cluster_state *cluster, struct diagn
 #define FORGET_ADVICE "If this archive is no longer in use, run `coracle archive forget` with its name."
 #define FUTURE_ADVICE "This member's clock is wrong, or the clock of the member that recorded the time was."
 
-static void check_archive(const struct archive_status *archive, struct diagnostics *out)
+static void check_archive(const struct cluster_state *cluster, const struct archive_status *archive,
+                          struct diagnostics *out)
 {
     const struct archive_record *record = archive->record;
     const char *target = record->target;
@@ -388,7 +668,11 @@ static void check_archive(const struct archive_status *archive, struct diagnosti
                                     age_s, target);
     }
 
-    if (diagnostic->level != DIAGNOSTIC_NOTE) COMMAND(diagnostic, "journalctl -u coracle-archive");
+    if (diagnostic->level != DIAGNOSTIC_NOTE) {
+        if (is_systemd(cluster)) COMMAND(diagnostic, "journalctl -u coracle-archive");
+        if (is_kubernetes(cluster))
+            suggest_kubectl(cluster, diagnostic, "logs -l app.kubernetes.io/component=archiver");
+    }
     if (archive->problem[0] != '\0') {
         WHY(diagnostic, "The archiver reports: \"%s\". %s", archive->problem,
             archive->is_silent ? "No archiver is writing to the archive now. " FORGET_ADVICE
@@ -428,13 +712,14 @@ static void check_drill(const struct archive_status *archive, struct diagnostics
 }
 
 /* Each archive and the last backup are checked separately, so that a healthy one never hides a broken one. */
-static void check_backups(const struct backup_status *backups, struct diagnostics *out)
+static void check_backups(const struct cluster_state *cluster, struct diagnostics *out)
 {
+    const struct backup_status *backups = &cluster->backups;
     const struct backup_registry *registry = backups->registry;
     bool has_good_archive = false;
     for (uint32_t i = 0; i < registry->count; i++) {
         const struct archive_status *archive = &backups->archives[i];
-        if (archive->record->state != ARCHIVE_ONLY_DRILLED) check_archive(archive, out);
+        if (archive->record->state != ARCHIVE_ONLY_DRILLED) check_archive(cluster, archive, out);
         if (archive->record->drill_s != 0) check_drill(archive, out);
         has_good_archive |= archive->record->state == ARCHIVE_SAFE && !archive->is_behind;
     }
@@ -451,7 +736,8 @@ static void check_backups(const struct backup_status *backups, struct diagnostic
     if (registry->backup_s == 0) {
         if (has_good_archive) return;
         diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "This cluster has never been backed up");
-        WHY(diagnostic, "Schedule a nightly backup, and test restoring it.");
+        WHY(diagnostic, "Schedule a nightly backup, and test restoring it.%s",
+            is_kubernetes(cluster) ? " With the Helm chart, set archive.enabled." : "");
     } else if (backups->backup_age_s == BACKUP_AGE_UNKNOWN) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is dated in the future");
         WHY(diagnostic, FUTURE_ADVICE " Take a new backup.");
@@ -463,7 +749,8 @@ static void check_backups(const struct backup_status *backups, struct diagnostic
     } else {
         return;
     }
-    COMMAND(diagnostic, "coracle backup today.snap");
+    /* A pod has no place for a backup. */
+    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle backup today.snap");
 }
 
 /* ---- rules for prefixes ---- */
@@ -539,6 +826,20 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 
 /* ---- the summary ---- */
 
+static void add_lost_quorum(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "The quorum is lost");
+    if (is_kubernetes(cluster)) { /* the steps that `coracle recover` prints are for hosts */
+        WHY(diagnostic, "Bring the missing pods back with their volumes, and nothing is lost. If the volumes are gone "
+                        "for good, read 'Upgrades and failures' in KUBERNETES.md.");
+        suggest_kubectl(cluster, diagnostic, "get pods,pvc");
+        return;
+    }
+    WHY(diagnostic, "Restart the missing members with their data, and nothing is lost. If they are gone for good, this "
+                    "command shows how to recover. It changes nothing by itself.");
+    COMMAND(diagnostic, "coracle recover");
+}
+
 /* Names the unreachable voters in the summary. If a voter has lost its data, the cluster waits for every unreachable
    voter, because that voter can't recover until all are back (replog/raft/raft.h, 'Recovering'). */
 static void summarize_missing_voters(const struct cluster_state *cluster, unsigned missing, struct diagnostics *out)
@@ -599,10 +900,7 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         out->level = DIAGNOSTIC_BAD;
         if (serving < quorum) {
             unsigned missing = quorum - serving;
-            struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "The quorum is lost");
-            WHY(diagnostic, "Restart the missing members with their data, and nothing is lost. If they are gone for "
-                            "good, this command shows how to recover. It changes nothing by itself.");
-            COMMAND(diagnostic, "coracle recover");
+            add_lost_quorum(cluster, out);
             text_format(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
                         serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
@@ -611,7 +909,6 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         }
         return;
     }
-    out->level = out->count == 0 ? DIAGNOSTIC_NOTE : out->items[0].level;
     const char *rejected = cluster->is_over_quota || cluster->is_corrupt ? " Writes are rejected." : "";
     unsigned spare = serving - quorum;
     if (witnesses > 0) {
@@ -630,17 +927,26 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
 
 void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostics *out)
 {
-    *out = (struct diagnostics){.count = 0};
+    out->level = DIAGNOSTIC_NOTE;
+    out->count = 0;
+
+    /* Within a level, the diagnostics keep this order. So whatever endangers the quorum is checked first. */
+    diagnostics_summarize(cluster, out);
     check_alarms(cluster, out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_reachability(cluster, &cluster->members[i], out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_progress(&cluster->members[i], out);
+
     for (uint32_t i = 0; i < cluster->member_count; i++) {
         const struct member_state *state = &cluster->members[i];
-        check_reachability(state, out);
+        check_role(state, out);
         if (state->report == NULL) continue;
-        check_disk(state, out);
-        check_audit(cluster, state, out);
+        check_disk(cluster, state, out);
+        check_audit_losses(cluster, state, out);
+        check_audit_level(cluster, state, out);
         check_memory(state, out);
-        check_limits(state, out);
-        diagnostics_check_certificate(state, out);
+        check_store_limits(state, out);
+        check_process_limits(cluster, state, out);
+        diagnostics_check_certificate(cluster, state, out);
         check_access(cluster, state, out);
         check_secret(state, out);
         check_clock(cluster, state, out);
@@ -650,9 +956,11 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     check_admission(cluster, out);
     check_versions(cluster, out);
     check_size(cluster, out);
-    check_shared_hosts(cluster, out);
-    check_backups(&cluster->backups, out);
-    diagnostics_summarize(cluster, out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_shared_host(cluster, &cluster->members[i], out);
+    check_backups(cluster, out);
+
+    if (out->count > 0 && out->items[0].level > out->level) out->level = out->items[0].level;
+    if (is_kubernetes(cluster)) move_commands_into_pod(cluster, out);
 }
 
 const char *diagnostic_level_name(enum diagnostic_level level)

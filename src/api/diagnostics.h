@@ -2,12 +2,16 @@
  * diagnostics.h - the rules that diagnose a cluster. Each diagnostic says what is wrong, what that means, and which
  * command helps. The console and `coracle doctor` show the list that the REST API returns.
  *
+ * A problem that several members have is one diagnostic, which names them all. Commands fit the platform of the member
+ * that evaluates the rules.
+ *
  * The rules are stateless. Their inputs are the members' reports (member_report.h), this member's view of its peers,
  * the backup status (backup_status.h), and the use of prefixes (kv/prefix_quota.h).
  */
 #ifndef CORACLE_API_DIAGNOSTICS_H
 #define CORACLE_API_DIAGNOSTICS_H
 
+#include "api/api.h"
 #include "api/backup_status.h"
 #include "api/member_report.h"
 #include "kv/prefix_quota.h"
@@ -19,11 +23,22 @@ enum diagnostic_level {
     DIAGNOSTIC_BAD,     /* requests fail, or data is at risk */
 };
 
+/* Holds the longest names of all members, each with a number. */
+#define DIAGNOSTIC_WHAT_BYTES (160 + MEMBERS_MAX * (NODE_ID_BYTES_MAX + 48))
+
 struct diagnostic {
     enum diagnostic_level level;
-    char what[160];    /* a sentence without the final period */
-    char why[480];     /* what it means, and what to do */
-    char command[160]; /* the command that helps; "" if there is none */
+    char what[DIAGNOSTIC_WHAT_BYTES]; /* a sentence without the final period */
+    char why[480];                    /* what it means, and what to do */
+    char command[512];                /* the command that helps; "" if there is none */
+
+    /* The members that have the problem, worst first; none if it concerns the cluster. */
+    uint32_t member_count;
+    struct affected_member {
+        const struct member_state *state; /* points into the struct cluster_state */
+        uint64_t value;                   /* the measure of the problem, if it has one */
+    } members[MEMBERS_MAX];
+    const struct symptom *symptom; /* private: identifies the problem */
 };
 
 #define DIAGNOSTICS_MAX 64u
@@ -48,6 +63,8 @@ struct member_state {
 struct cluster_state {
     struct member_state members[MEMBERS_MAX];
     uint32_t member_count;
+    const char *node_id; /* this member's name */
+    struct platform platform;
     bool has_leader;
     bool is_over_quota, is_corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
     bool has_authentication;

@@ -46,6 +46,7 @@ struct context {
     const struct config *config;
     struct server_config server_config;
     struct lifecycle lifecycle;
+    struct platform platform;
 
     struct logger *logger;
     struct os_loop *loop;
@@ -279,6 +280,27 @@ static void warn_about_missing_tls(struct context *context)
     }
 }
 
+static struct platform detect_platform(const struct config *config)
+{
+    struct platform platform = {.kind = PLATFORM_UNKNOWN};
+    char host_name[NODE_ID_BYTES_MAX + 1] = "";
+    gethostname(host_name, sizeof host_name - 1);
+
+    if (config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S) {
+        platform.kind = PLATFORM_KUBERNETES;
+        join_k8s_read_namespace(config_text(config, SETTING_CLUSTER_CONFIG_PATH), platform.k8s_namespace,
+                                sizeof platform.k8s_namespace);
+    } else if (getenv(PARTITION_FILE_VARIABLE) != NULL) {
+        platform.kind = PLATFORM_LOCAL_CLUSTER;
+    } else if (getenv("KUBERNETES_SERVICE_HOST") != NULL &&
+               strcmp(host_name, config_text(config, SETTING_NODE_ID)) == 0) {
+        platform.kind = PLATFORM_KUBERNETES; /* a pod's host name is the pod's name */
+    } else if (os_is_systemd_service()) {
+        platform.kind = PLATFORM_SYSTEMD;
+    }
+    return platform;
+}
+
 static void context_refresh_host(void *user, struct api_host *host)
 {
     const struct context *context = user;
@@ -298,6 +320,7 @@ static void context_refresh_host(void *user, struct api_host *host)
     host->open_files = usage.open_files;
     host->thread_headroom = usage.threads_left == OS_NO_LIMIT ? 0 : usage.threads_left + 1;
     host->machine = usage.machine;
+    host->platform = context->platform;
     if (context->disk_queue != NULL) host->disk_space = os_disk_queue_space(context->disk_queue);
     host->cpu_seconds = (double)usage.cpu_time / (double)TIME_NS_PER_S;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) host->open_files_max = files.rlim_cur;
@@ -632,6 +655,7 @@ struct context *context_new(const struct config *config, const struct configurat
 {
     struct context *context = mem_alloc_zero(sizeof *context);
     context->config = config;
+    context->platform = detect_platform(config);
     context->lifecycle =
         (struct lifecycle){.components = components, .component_count = ARRAY_COUNT(components), .user = context};
     context_server_config(config, cluster, listen, version, &context->server_config);

@@ -209,3 +209,15 @@ bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struc
     mem_free(name_space_path);
     return good;
 }
+
+void join_k8s_read_namespace(const char *path, char *out, size_t size)
+{
+    struct buffer text = {0}, problems = {0};
+    char *file = downward_api_path(path, "k8s-ns");
+    const char *name = settings_file_read(SETTINGS_FILE_CLUSTER, file, &text, &problems) ? buffer_string(&text) : "";
+    snprintf(out, size, "%.*s", (int)strcspn(name, "\r\n"), name);
+    if (!is_rfc1123_name(out)) out[0] = '\0';
+    mem_free(file);
+    buffer_free(&problems);
+    buffer_free(&text);
+}

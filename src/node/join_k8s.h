@@ -27,6 +27,9 @@ bool join_k8s_parse(struct bytes labels, struct bytes name_space, uint16_t rpc_p
 bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struct configuration *out,
                    struct buffer *problems);
 
+/* Reads the pod's namespace. `path` is as for join_k8s_read. Writes "" if the file is missing or invalid. */
+void join_k8s_read_namespace(const char *path, char *out, size_t size);
+
 /* Fills in the name and URLs of the pod `name`, derived from those of pod 0. */
 void join_k8s_describe_pod(const struct configured_member *first, const char *name, struct configured_member *out);
 /* Lists the pods 0 to MEMBERS_MAX - 1: all pods of the StatefulSet that could become members. */

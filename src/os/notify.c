@@ -7,6 +7,16 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+bool os_is_systemd_service(void)
+{
+    if (getenv("NOTIFY_SOCKET") != NULL) return true;
+
+    /* A shell in a desktop's terminal may inherit these variables, so they count only for the service's main process.
+       systemd sets SYSTEMD_EXEC_PID since version 248. */
+    const char *pid = getenv("SYSTEMD_EXEC_PID");
+    return pid != NULL ? strtol(pid, NULL, 10) == getpid() : getenv("INVOCATION_ID") != NULL && getppid() == 1;
+}
+
 void os_notify(const char *state)
 {
     const char *path = getenv("NOTIFY_SOCKET");

@@ -396,7 +396,7 @@ class Node:
 
 def clean_environment():
     """Returns an environment without the caller's settings for nodes and for S3."""
-    names = ("NODE_ID", "CLUSTER_CONFIG_PATH", "RUNNING_IN_K8S_ENV")
+    names = ("NODE_ID", "CLUSTER_CONFIG_PATH", "RUNNING_IN_K8S_ENV", "NOTIFY_SOCKET")
     return {
         name: value
         for name, value in os.environ.items()

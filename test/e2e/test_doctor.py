@@ -1,5 +1,7 @@
 """Tests `coracle doctor`: its diagnostics, and that a bug report contains no keys, values or secrets."""
 
+import contextlib
+import http.client
 import json
 import pathlib
 import tarfile
@@ -49,6 +51,46 @@ class DoctorTest(test_cli.CommandLine):
         alone.kill()
         self.run_failing(4, "Start a node, or try others with --endpoints.", "doctor")
         self.run_failing(2, "require --bundle", "doctor", "--log=/dev/null")
+
+    def test_commands_fit_the_platform(self):
+        """Two of three members are down. The other one is started in several ways."""
+        cluster = self.cluster(3).start()
+        cluster.wait_until_writable()
+        node = cluster.nodes[0]
+        for each in cluster.nodes:
+            each.kill()
+
+        def unreachable():
+            result = e2e.coracle("doctor", "--json", f"--endpoints={node.endpoint()}")
+            return [item for item in json.loads(result.stdout or "{}").get("findings", []) if "unreachable" in item["what"]]
+
+        for environment, command in (
+            ({"NOTIFY_SOCKET": str(self.directory() / "notify")}, "systemctl status coracle"),
+            ({"CORACLE_CUT_FILE": str(self.directory() / "cut")}, "coracle cluster start"),
+            ({"INVOCATION_ID": "inherited", "SYSTEMD_EXEC_PID": "1"}, "coracle status"),
+        ):
+            node.environment = environment
+            node.start()
+            (found,) = e2e.wait_until(unreachable, "a diagnostic")
+            self.assertEqual((sorted(found["members"]), found["command"]), (["node-2", "node-3"], command))
+            node.kill()
+
+    def test_commands_in_a_pod(self):
+        directory = self.directory()
+        (directory / "labels").write_text('raft-cluster/id="db"\nraft-cluster/size="1"\nraft-cluster/svcName="localhost"\n')
+        (directory / "k8s-ns").write_text("shop")
+        api, rpc = e2e.free_ports(2)
+        flags = ["--join-mode=k8s", f"--cluster-config-path={directory}", f"--api-port={api}", f"--rpc-port={rpc}"]
+        node = e2e.Node("db-0", directory / "node", ("127.0.0.1", api), ("127.0.0.1", rpc), flags)
+        self.addCleanup(node.end)
+        node.start()
+        e2e.wait_until_writable(node)
+        output = e2e.coracle("doctor", f"--endpoints={node.endpoint()}").stdout
+        self.assertIn("$ kubectl -n shop exec db-0 -- coracle auth enable\n", output)
+        # `kubectl port-forward` connects to the pod's loopback address, and the browser names its own port.
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", api, timeout=e2e.WAIT_S)) as forwarded:
+            forwarded.request("GET", "/console/", headers={"Host": "localhost:8080"})
+            self.assertEqual(forwarded.getresponse().status, 200)
 
     def test_admission_by_address(self):
         """Admission by address is a warning only if other hosts can reach the peer port."""

@@ -268,7 +268,7 @@ class MachinesTest(e2e.TestCase):
 
         site.start("node-4")
         diagnostics = json.loads(site.coracle("doctor", "--json", name="node-4").stdout)["findings"]
-        self.assertIn("coracle recover", [diagnostic["command"] for diagnostic in diagnostics])
+        self.assertIn("coracle recover", [diagnostic.get("command") for diagnostic in diagnostics])
         queried = json.loads(site.recover("node-1", gone, "--json"))
         self.assertEqual([row["answers"] for row in queried["members"]], [False, False, False, True, False])
         for field in ("last_term", "last_index"):

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/utsname.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "api/usage_report.h"
 #include "base/mem.h"
@@ -16,6 +17,7 @@
 #include "cli/cli.h"
 #include "cli/cluster/doctor.h"
 #include "cli/cluster/node_view.h"
+#include "cli/run/local_cluster.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
 #include "node/config.h"
@@ -298,6 +300,17 @@ static const json_t *query_diagnostics(struct session *session, const struct rem
     return first;
 }
 
+/* No node can say what it runs on, so this looks at the host of the command. */
+static const char *advice_without_nodes(void)
+{
+    if (access(local_cluster_default_directory(), F_OK) == 0) return "`coracle cluster up` starts the local cluster.\n";
+    if (getenv("KUBERNETES_SERVICE_HOST") != NULL)
+        return "`kubectl get pods` shows whether the pods are running, and `kubectl logs POD` shows why not.\n";
+    if (access("/run/systemd/system", F_OK) != 0) return "";
+    return "On a node's host, `systemctl status coracle` shows whether it is running, and `journalctl -u coracle`\n"
+           "shows why not.\n";
+}
+
 static int diagnose(struct call_run *run)
 {
     struct session *session = run->session;
@@ -307,10 +320,11 @@ static int diagnose(struct call_run *run)
     if (response == NULL) {
         exit_code = remote_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
-            fputs("Start a node, or try others with --endpoints. On a node's host, `systemctl status coracle` shows "
-                  "whether\nit is running, and `journalctl -u coracle` shows why not. If the password was changed "
-                  "recently, a node\nwithout a quorum might still expect the old one; see `coracle recover`.\n",
-                  stderr);
+            fprintf(
+                stderr,
+                "Start a node, or try others with --endpoints. If the password was changed recently, a node without\n"
+                "a quorum might still expect the old one; see `coracle recover`.\n%s",
+                advice_without_nodes());
         }
     } else {
         exit_code = strcmp(json_get_text(response, "level"), "note") == 0 ? CLI_OK : CLI_FAILED;

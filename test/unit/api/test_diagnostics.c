@@ -25,7 +25,8 @@ struct scene {
 static struct scene *scene_new(uint32_t count)
 {
     static struct scene scene;
-    scene = (struct scene){.cluster = {.member_count = count, .has_leader = true, .now_ms = NOW_MS}};
+    scene =
+        (struct scene){.cluster = {.member_count = count, .node_id = "node-1", .has_leader = true, .now_ms = NOW_MS}};
     scene.backups.backup_s = NOW_MS / 1000 - 60;
     backup_status_compute(&scene.backups, NULL, 0, NOW_MS * TIME_NS_PER_MS, &scene.cluster.backups);
     for (uint32_t i = 0; i < count; i++) {
@@ -64,11 +65,12 @@ static void test_a_witness(void **state)
     scene->reports[0].is_recovering = 1;
     assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for node-2.", DIAGNOSTIC_BAD,
                       "The quorum is lost");
-    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is recovering and doesn't vote");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-2 is unreachable");
+    assert_string_equal(scene->diagnostics.items[2].what, "node-1 is recovering and doesn't vote");
     lose(scene, 0);
     assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for 1 of these: node-1, node-2.",
                       DIAGNOSTIC_BAD, "The quorum is lost");
-    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is unreachable");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 and node-2 are unreachable");
 }
 
 static void test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it(void **state)
@@ -94,7 +96,7 @@ static void test_messages(void **state)
     assert_diagnostic(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
                       "The quorum is lost");
     assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
-    assert_string_equal(scene->diagnostics.items[1].what, "node-2 is unreachable");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-2 and node-3 are unreachable");
     scene = scene_new(5);
     lose(scene, 0);
     assert_diagnostic(scene, "4 of 5 members serve. The cluster can lose 1 more.", DIAGNOSTIC_WARNING,
@@ -121,7 +123,7 @@ static void test_one_problem_each(void **state)
         CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind this node's clock"),
         CASE(clock_ms, UINT64_C(1) << 63, WARNING,
              "The clock of node-2 is 9223370236854775 s ahead of this node's clock"),
-        CASE(machine, 1, NOTE, "node-1 and node-2 run on the same host"),
+        CASE(machine, 1, NOTE, "node-1 and node-2 share a host with another voter"),
         CASE(log_sync_us, 150000, WARNING, "The disk of node-2 is slow: an fsync takes 150 ms"),
         CASE(certificate_days, 10, WARNING, "A certificate of node-2 expires in 9 days"),
         CASE(certificate_days, 1, BAD, "A certificate of node-2 has expired, or expires within a day"),
@@ -183,20 +185,134 @@ static void test_limits(void **state)
                       "The members run different versions: 0.4.0 and 0.5.0");
 }
 
-/* The most severe diagnostics come first. If there are too many, the least severe are omitted. */
+static void test_a_problem_appears_once_with_its_worst_member_first(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(4);
+    const struct diagnostic *items = scene->diagnostics.items;
+    for (uint32_t i = 0; i < 3; i++) scene->reports[i].log_sync_us = (uint64_t[]){200000, 100000, 900000}[i];
+    scene->reports[1].certificate_days = 20;
+    scene->reports[2].certificate_days = 1;
+    scene->reports[3].certificate_days = 4;
+
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_int_equal(scene->diagnostics.count, 3);
+    assert_string_equal(items[0].what, "A certificate of node-3 has expired, or expires within a day");
+    assert_string_equal(items[1].what, "The disks of node-3 (900 ms per fsync), node-1 (200 ms per fsync) and node-2 "
+                                       "(100 ms per fsync) are slow");
+    assert_string_equal(items[2].what, "Certificates of node-4 (3 d) and node-2 (19 d) expire soon");
+    assert_string_equal(items[2].command, "coracle cert node node-4 --renew");
+
+    /* Members that are equally affected are ordered by name. */
+    scene = scene_new(5);
+    scene->members[0].node_id[5] = '9';
+    lose(scene, 0);
+    lose(scene, 1);
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_string_equal(items[0].what, "node-2 and node-9 are unreachable");
+}
+
+/* All members have all warnings, except for the last one, which is down. */
+static struct scene *scene_with_many_problems(void)
+{
+    struct scene *scene = scene_new(MEMBERS_MAX);
+    scene->backups.backup_s = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        scene->reports[i] = (struct member_report){.machine = 1,
+                                                   .disk_needed_bytes = 1,
+                                                   .log_sync_us = 1000000,
+                                                   .exposed_ports = 1,
+                                                   .early_compactions = 1,
+                                                   .audit_lines_missing = 1,
+                                                   .audit_gap_count = 1,
+                                                   .open_files = 99,
+                                                   .open_files_max = 100,
+                                                   .thread_headroom = 2,
+                                                   .certificate_days = 5,
+                                                   .has_other_secret = 1};
+        scene->cluster.members[i].entries_behind = UINT64_MAX - 1;
+    }
+    lose(scene, MEMBERS_MAX - 1);
+    return scene;
+}
+
 static void test_order(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_with_many_problems();
+    const struct diagnostic *items = scene->diagnostics.items;
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_string_equal(items[0].what, "node-10 is unreachable");
+    assert_int_equal(scene->diagnostics.count, 15);
+    for (uint32_t i = 1; i < scene->diagnostics.count; i++) assert_true(items[i - 1].level >= items[i].level);
+    for (uint32_t i = 1; i < 14; i++) assert_int_equal(items[i].member_count, MEMBERS_MAX - 1);
+
+    scene->reports[0].is_disk_full = 1;
+    for (uint32_t i = 4; i < MEMBERS_MAX; i++) lose(scene, i);
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_string_equal(items[0].what, "The quorum is lost");
+    assert_string_equal(items[1].what, "The disk of node-1 is full");
+    assert_string_equal(items[2].what, "node-5, node-6, node-7, node-8, node-9 and node-10 are unreachable");
+}
+
+static void test_the_longest_names_all_appear(void **state)
 {
     (void)state;
     struct scene *scene = scene_new(MEMBERS_MAX);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        scene->reports[i] = (struct member_report){
-            .machine = 1, .is_disk_full = 1, .log_sync_us = 1000000, .exposed_ports = 1, .early_compactions = 1};
-        scene->cluster.members[i].entries_behind = 20000;
+        memset(scene->members[i].node_id, (int)('a' + i), NODE_ID_BYTES_MAX);
+        scene->reports[i].log_sync_us = UINT64_MAX;
     }
     diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
-    assert_true(scene->diagnostics.count > MEMBERS_MAX && scene->diagnostics.count <= DIAGNOSTICS_MAX);
-    for (uint32_t i = 1; i < scene->diagnostics.count; i++) {
-        assert_true(scene->diagnostics.items[i - 1].level >= scene->diagnostics.items[i].level);
+    assert_non_null(strstr(scene->diagnostics.items[0].what, "jjj (18446744073709551 ms per fsync) are slow"));
+}
+
+static void test_commands_fit_the_platform(void **state)
+{
+    (void)state;
+    static const struct {
+        struct platform platform;
+        const char *one_is_down, *two_are_down, *quorum_is_lost;
+    } cases[] = {
+        {{PLATFORM_UNKNOWN, ""}, "coracle status", "coracle status", "coracle recover"},
+        {{PLATFORM_SYSTEMD, ""}, "systemctl status coracle", "systemctl status coracle", "coracle recover"},
+        {{PLATFORM_LOCAL_CLUSTER, ""}, "coracle cluster start node-3", "coracle cluster start", "coracle recover"},
+        {{PLATFORM_KUBERNETES, ""},
+         "kubectl describe pod node-3",
+         "kubectl describe pod node-2",
+         "kubectl get pods,pvc"},
+        {{PLATFORM_KUBERNETES, "shop"},
+         "kubectl -n shop describe pod node-3",
+         "kubectl -n shop describe pod node-2",
+         "kubectl -n shop get pods,pvc"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct scene *scene = scene_new(3);
+        scene->cluster.platform = cases[i].platform;
+        lose(scene, 2);
+        diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+        assert_string_equal(scene->diagnostics.items[0].command, cases[i].one_is_down);
+        lose(scene, 1);
+        diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+        assert_string_equal(scene->diagnostics.items[0].command, cases[i].quorum_is_lost);
+        assert_string_equal(scene->diagnostics.items[1].command, cases[i].two_are_down);
+    }
+}
+
+static void test_no_command_is_for_another_platform(void **state)
+{
+    (void)state;
+    for (enum platform_kind kind = PLATFORM_UNKNOWN; kind <= PLATFORM_LOCAL_CLUSTER; kind++) {
+        struct scene *scene = scene_with_many_problems();
+        scene->cluster.platform.kind = kind;
+        diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+        for (uint32_t i = 0; i < scene->diagnostics.count; i++) {
+            const char *command = scene->diagnostics.items[i].command;
+            if (command[0] == '\0') continue;
+            bool is_kubectl = strncmp(command, "kubectl ", strlen("kubectl ")) == 0;
+            assert_int_equal(is_kubectl, kind == PLATFORM_KUBERNETES);
+            if (!is_kubectl && kind != PLATFORM_SYSTEMD) assert_null(strstr(command, "ctl "));
+        }
     }
 }
 
@@ -234,7 +350,11 @@ int main(void)
         cmocka_unit_test(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it),
         cmocka_unit_test(test_one_problem_each),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_a_problem_appears_once_with_its_worst_member_first),
         cmocka_unit_test(test_order),
+        cmocka_unit_test(test_the_longest_names_all_appear),
+        cmocka_unit_test(test_commands_fit_the_platform),
+        cmocka_unit_test(test_no_command_is_for_another_platform),
         cmocka_unit_test(test_reports),
         cmocka_unit_test(test_a_witness),
         cmocka_unit_test(test_an_invalid_name_is_in_no_command),

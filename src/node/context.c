@@ -656,6 +656,7 @@ struct context *context_new(const struct config *config, const struct configurat
     struct context *context = mem_alloc_zero(sizeof *context);
     context->config = config;
     context->platform = detect_platform(config);
+    os_ignore_sighup_as_service();
     context->lifecycle =
         (struct lifecycle){.components = components, .component_count = ARRAY_COUNT(components), .user = context};
     context_server_config(config, cluster, listen, version, &context->server_config);

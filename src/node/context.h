@@ -5,8 +5,8 @@
  * The components start in dependency order (lifecycle.h): resource limits, event loop and signals, disk, disk queue,
  * network, server. They stop in reverse order.
  *
- * SIGTERM, SIGINT and SIGHUP shut the node down gracefully, which includes transferring leadership. A second SIGTERM or
- * SIGINT makes the process exit immediately.
+ * SIGTERM and SIGINT shut the node down gracefully, which includes transferring leadership. A second one makes the
+ * process exit immediately. SIGHUP shuts down a node that runs in a terminal; a service ignores it.
  */
 #ifndef CORACLE_NODE_CONTEXT_H
 #define CORACLE_NODE_CONTEXT_H

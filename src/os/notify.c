@@ -1,5 +1,7 @@
 #include "os/notify.h"
 
+#include <fcntl.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +17,15 @@ bool os_is_systemd_service(void)
        systemd sets SYSTEMD_EXEC_PID since version 248. */
     const char *pid = getenv("SYSTEMD_EXEC_PID");
     return pid != NULL ? strtol(pid, NULL, 10) == getpid() : getenv("INVOCATION_ID") != NULL && getppid() == 1;
+}
+
+void os_ignore_sighup_as_service(void)
+{
+    /* Only systemd identifies itself. But no service manager or container runtime provides a controlling terminal,
+       unless it is asked to. */
+    int terminal = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (terminal < 0 || os_is_systemd_service()) signal(SIGHUP, SIG_IGN);
+    if (terminal >= 0) close(terminal);
 }
 
 void os_notify(const char *state)

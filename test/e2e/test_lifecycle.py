@@ -9,6 +9,7 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -181,18 +182,39 @@ class StoppingTest(e2e.TestCase):
         leader.process.terminate()
         self.assertIn(leader.wait(), (0, 1))
 
+    def start_in_session(self, node, terminal):
+        """Starts the node as the leader of a new session, whose controlling terminal is this file, if it is a terminal."""
+        script = "import os, sys; os.setsid(); os.set_inheritable(os.open(sys.argv[1], os.O_RDWR), True); os.execv(sys.argv[2], sys.argv[2:])"
+        node.prefix = [sys.executable, "-c", script, terminal]
+        node.start()
+        e2e.wait_until_writable(node)
+
     def test_a_terminal_that_closes(self):
-        cluster = self.cluster(1)
-        node = cluster.nodes[0]
+        node = self.cluster(1).nodes[0]
         self.addCleanup(signal.signal, signal.SIGHUP, signal.getsignal(signal.SIGHUP))
         for action, reasons in ((signal.SIG_IGN, {"15"}), (signal.SIG_DFL, {"15", "1"})):  # with nohup, and without
             signal.signal(signal.SIGHUP, action)
-            cluster.start()
-            cluster.wait_until_writable()
-            for _ in range(2):
-                node.process.send_signal(signal.SIGHUP)
+            master, terminal = os.openpty()
+            self.addCleanup(os.close, terminal)
+            self.start_in_session(node, os.ttyname(terminal))
+            node.process.send_signal(signal.SIGHUP)  # as the shell does, besides the kernel
+            os.close(master)
             self.assertEqual(node.stop() if action == signal.SIG_IGN else node.wait(), 0)
             self.assertEqual(set(re.findall("stopping signal=([0-9]+)", node.log())), reasons)
+
+    def test_a_service_ignores_sighup(self):
+        node = self.cluster(1).nodes[0]
+        self.addCleanup(signal.signal, signal.SIGHUP, signal.signal(signal.SIGHUP, signal.SIG_DFL))
+        master, terminal = os.openpty()
+        self.addCleanup(os.close, master)
+        self.addCleanup(os.close, terminal)
+        for path, environment in ((os.devnull, {}), (os.ttyname(terminal), {"NOTIFY_SOCKET": str(self.directory() / "notify")})):
+            node.environment = environment
+            self.start_in_session(node, path)
+            node.process.send_signal(signal.SIGHUP)
+            e2e.wait_until_writable(node)
+            self.assertEqual(node.stop(), 0)
+            self.assertEqual(set(re.findall("stopping signal=([0-9]+)", node.log())), {"15"})
 
     def test_requests_in_flight_get_responses(self):
         cluster = self.cluster(1).start()

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "kv/kv.h"
 #include "kv/lessor.h"
+#include "os/notify.h"
 #include "os/thread.h"
 #include "session/session.h"
 #include "store/store_leases.h"
@@ -889,6 +890,7 @@ static bool open_targets(const struct archiver_service_options *options, struct 
 void archiver_service_run(const struct archiver_service_options *options, struct archiver_outcome *out)
 {
     *out = (struct archiver_outcome){0};
+    os_ignore_sighup_as_service();
     struct archiver_service *service = mem_alloc(sizeof *service);
     *service = (struct archiver_service){
         .port = {.read_clocks = service_read_clocks,

@@ -29,7 +29,7 @@ struct archiver_outcome {
     char text[ERROR_TEXT_BYTES]; /* the error message */
 };
 
-/* Runs until SIGINT, SIGTERM or SIGHUP arrives, or until a permanent error. */
+/* Runs until SIGINT or SIGTERM arrives, its terminal closes, or a permanent error occurs. */
 void archiver_service_run(const struct archiver_service_options *options, struct archiver_outcome *out);
 
 #endif

@@ -53,8 +53,9 @@ enum api_wait api_root(struct api_call *call, const struct http1_request *reques
     struct bytes accept = http1_request_header(request, "accept");
     bool is_browser = accept.size > 0 && memmem(accept.data, accept.size, "text/html", strlen("text/html")) != NULL;
     if (!call->api->host->has_console || !is_browser) return api_fail(call, ERR_NO_ROUTE, NULL);
-    struct http_response response = {
-        .status = 302, .content_type = API_TEXT, .location = CONSOLE_PATH, .no_store = true};
+    /* The reference is relative, so that it stays below the sub-path of a reverse proxy. It resolves to the same page
+       from "/" and from "/console". */
+    struct http_response response = {.status = 302, .content_type = API_TEXT, .location = "console/", .no_store = true};
     return api_reply(call, &response, bytes_of(NULL, 0));
 }
 

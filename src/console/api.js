@@ -1,6 +1,10 @@
 // Calls the public API of the node that served this page.
 
-const SESSION = "coracle-session";
+/** The path below which the node is reached: "/", or the sub-path of a reverse proxy, such as "/coracle/". */
+export const ROOT = new URL("..", import.meta.url).pathname;
+
+// Other sub-paths of this origin may lead to other clusters, which must not get this one's token.
+const SESSION = `coracle-session:${ROOT}`;
 let session = JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
 
 /** A request that failed. `status` is the HTTP status, or 0 if the node didn't respond. */
@@ -26,7 +30,7 @@ async function send(path, options = {}) {
   if (session) headers.Authorization = `Bearer ${session.token}`;
   let response;
   try {
-    response = await fetch(path, { cache: "no-store", ...options, headers });
+    response = await fetch(ROOT + path.slice(1), { cache: "no-store", ...options, headers });
   } catch (error) {
     if (error.name === "AbortError") throw error;
     throw new Problem(0, "unreachable", "this node isn't responding");

@@ -1,6 +1,6 @@
 // The page "Cluster": health, diagnostics, the members, and charts of metrics that this page samples itself.
 
-import { get, getText } from "./api.js";
+import { ROOT, get, getText } from "./api.js";
 import { bytes, duration, h, milliseconds, number, row } from "./dom.js";
 
 const STATE_MS = 1000;
@@ -93,6 +93,14 @@ function consoleOf(member) {
   return `${member.api_tls ? "https" : "http"}://${member.api_address.split(",")[0]}/console/`;
 }
 
+/** Returns false behind a proxy or a forwarded port, where the browser probably can't reach the members' addresses. */
+function reachesMembers(cluster) {
+  const self = cluster.members.find((member) => member.member_id === cluster.member_id);
+  const [, host, port] = /^(.*):(\d+)$/.exec(self?.api_address.split(",")[0] ?? "") ?? [];
+  const isLoopback = (name) => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(name);
+  return ROOT === "/" && location.port === port && isLoopback(location.hostname) === isLoopback(host);
+}
+
 function diagnosticView({ level, what, why, command }) {
   return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
 }
@@ -105,7 +113,7 @@ function memberRow(member, cluster) {
     [
       member.node_id || "not started yet",
       ["role", role],
-      ["mono wide", self || member.witness ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
+      ["mono wide", self || member.witness || !reachesMembers(cluster) ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
       ["n", dash(member.round_trip_us, (us) => milliseconds(us / 1e6))],
       ["n", dash(member.entries_behind, number)],
       ["n wide", dash(member.log_sync_us || null, (us) => milliseconds(us / 1e6))],
@@ -164,7 +172,7 @@ export async function show(page, _, signal) {
     } catch (error) {
       if (signal.aborted) return;
       say(error.status === 0 ? `${last?.node_id ?? "This node"} isn't responding.` : `The cluster's state can't be shown: ${error.message}.`, "bad");
-      const others = last?.members.filter((member) => member.member_id !== last.member_id && !member.witness) ?? [];
+      const others = last?.members.filter((member) => member.member_id !== last.member_id && !member.witness && reachesMembers(last)) ?? [];
       const links = others.flatMap((member) => [" ", h("a", { href: consoleOf(member) }, member.node_id)]);
       under.replaceChildren(...(error.status === 0 && links.length > 0 ? ["Retrying every second. The console is also available on:", ...links] : []));
     }

@@ -4,8 +4,12 @@
 # needs: chromium chromium-driver libnss3-tools openssl
 
 import base64
+import contextlib
 import json
 import pathlib
+import select
+import socket
+import socketserver
 import tempfile
 import threading
 import time
@@ -24,6 +28,31 @@ def setUpModule():
 
 def encode(data):
     return base64.b64encode(data).decode()
+
+
+class SubPathProxy(socketserver.ThreadingTCPServer):
+    """Serves a node below `prefix`, on a port of its own. `outside` has the requests for other paths."""
+
+    daemon_threads = True
+
+    def __init__(self, node, prefix):
+        self.node, self.prefix, self.outside = node, prefix.encode(), []
+        self.port = e2e.free_ports(1)[0]
+        super().__init__(("127.0.0.1", self.port), None)
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def finish_request(self, browser, _):
+        with contextlib.suppress(OSError), socket.create_connection((self.node.api_host, self.node.api_port)) as node:
+            head = b""
+            while b"\r\n" not in head and (data := browser.recv(65536)):
+                head += data
+            method, _, rest = head.partition(b" ")
+            if not rest.startswith(self.prefix):
+                self.outside += rest.split()[:1]
+                return
+            node.sendall(method + b" /" + rest.removeprefix(self.prefix).replace(b"\r\n", b"\r\nConnection: close\r\n", 1))
+            while data := (source := select.select([browser, node], [], [])[0][0]).recv(65536):
+                (node if source is browser else browser).sendall(data)
 
 
 class Console(e2e.TestCase):
@@ -134,6 +163,36 @@ class Cluster(Console):
         leader.kill()
         next_leader = cluster.wait_for_leader(among=cluster.running())
         self.browser.wait_for(f"{next_leader.name} leads")
+
+
+class Proxied(Console):
+    def proxy(self, node, prefix):
+        proxy = SubPathProxy(node, prefix)
+        self.addCleanup(proxy.server_close)
+        self.addCleanup(proxy.shutdown)
+        return proxy
+
+    def test_below_a_sub_path(self):
+        node = self.begin(1).nodes[0]
+        self.put(node, "app/color", "blue")
+        proxy = self.proxy(node, "/tools/coracle/")
+        root = f"http://localhost:{proxy.port}/tools/coracle/"
+        for path in ("", "console"):
+            self.browser.open(root + path)
+            self.browser.wait_for("The only member serves.", "h1")
+            self.assertEqual(self.browser.run("return location.pathname"), "/tools/coracle/console/")
+        self.browser.open(root + "console/#/keys/app/?key=app/color")
+        self.browser.wait_for("blue")
+        self.browser.open(root + "console/#/live")
+        e2e.wait_until(lambda: self.put(node, "app/live", "green") and "green" in self.browser.text(), "a change")
+        self.assertEqual(set(proxy.outside) - {b"/favicon.ico"}, set())
+
+    def test_a_forwarded_port_leads_to_no_other_member(self):
+        node = self.begin(2).nodes[0]
+        for port, links in ((node.api_port, 1), (self.proxy(node, "/").port, 0)):
+            self.browser.open(f"http://localhost:{port}/console/")
+            self.browser.wait_for("node-2", "table")
+            e2e.wait_until(lambda n=links: self.browser.run("return document.querySelectorAll('table a').length") == n, f"{links} links")
 
 
 class Keys(Console):

@@ -79,6 +79,7 @@ if unit_tests
             'snapshot',
             'stale_disk',
             'tls',
+            'trusted_proxies',
             'upgrade',
             'upgrade_from_0_4',
             'usage',

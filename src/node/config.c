@@ -53,6 +53,14 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Comma-separated list of Host headers to accept in HTTP requests without TLS; * accepts all. By "
         "default, a loopback listener accepts localhost, IP addresses and the node's own names, and other "
         "listeners accept all."},
+    [SETTING_TRUSTED_PROXIES] = {
+        "trusted_proxies", "trusted-proxies", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "Comma-separated list of the IP addresses or CIDR ranges of reverse proxies. For their requests, the "
+        "audit log and the budgets use the client that the proxy names. List no address that a client can have."},
+    [SETTING_TRUSTED_PROXY_HEADER] = {
+        "trusted_proxy_header", "trusted-proxy-header", NULL, NULL, SETTING_IS_CHOICE, "x-forwarded-for", 0, 0,
+        "x-forwarded-for|forwarded",
+        "The header to which the trusted proxies append their client's address. The other one is ignored."},
     [SETTING_CLUSTER_MODE] = {
         "cluster_mode", "join-mode", NULL, NULL, SETTING_IS_CHOICE, "static", 0, 0, "static|cluster-file|k8s",
         "How to discover the initial members: from a JSON file (static, or its alias cluster-file), or from "

@@ -14,6 +14,7 @@
 #include "node/tls_config.h"
 #include "replog/files/disk_tools.h"
 #include "server/server_config.h"
+#include "server/trusted_proxies.h"
 
 /* An election timeout must span several heartbeat intervals. Otherwise every delayed heartbeat would start an
    election. */
@@ -325,6 +326,17 @@ static void validate_retention(struct config *config, struct buffer *problems)
                                : "give hours as a number, or a duration such as 30m or 1h30m, of at most ten years");
 }
 
+static void validate_trusted_proxies(struct config *config, struct buffer *problems)
+{
+    struct setting_value *value = &config->values[SETTING_TRUSTED_PROXIES];
+    struct trusted_proxies proxies;
+    const char *wrong = value->text != NULL && value->valid ? trusted_proxies_parse(value->text, &proxies) : NULL;
+    if (wrong == NULL) return;
+    value->valid = false;
+    config_problem(config, problems, SETTING_TRUSTED_PROXIES, wrong,
+                   "give a list such as 10.0.0.7,10.1.0.0/16,fd00::/8");
+}
+
 static bool both_valid(const struct config *config, enum setting_id a, enum setting_id b)
 {
     return config->values[a].valid && config->values[b].valid;
@@ -476,6 +488,7 @@ bool config_load(struct config *config, int argument_count, char **arguments, ch
     derive_api_timeouts(config);
     validate_node_id(config, problems);
     validate_retention(config, problems);
+    validate_trusted_proxies(config, problems);
     validate_related_settings(config, problems);
     resolve_paths(config, environment);
     record_given_settings(config);

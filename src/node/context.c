@@ -82,6 +82,10 @@ void context_server_config(const struct config *config, const struct configurati
     out->listen = listen->clients;
     out->listen_checks = listen->metrics;
     out->host_whitelist = config_text(config, SETTING_HOST_WHITELIST);
+    const char *proxies = config_text(config, SETTING_TRUSTED_PROXIES);
+    if (proxies != NULL) CHECK(trusted_proxies_parse(proxies, &out->trusted_proxies) == NULL);
+    /* The cast is valid because enum proxy_header has the same order as the setting's choices. */
+    out->trusted_proxies.header = (enum proxy_header)config_number(config, SETTING_TRUSTED_PROXY_HEADER);
     out->encrypts_members = tls_config_is_enabled(config, TLS_PEER_PORT);
     out->certificates_name_users = config_number(config, SETTING_CLIENT_CERT_AUTH) != 0;
     out->member.only_nodes_connect = tls_config_identifies_nodes(config);

@@ -414,17 +414,18 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow)
 {
     const struct kv *kv = authenticator->api->kv;
-    uint64_t owner = caller->user != 0 ? caller->user : flow->origin;
+    uint64_t owner = caller_owner(caller);
     if (flow->owner == owner || kv == NULL) return;
     if (users_identify(kv_users(kv), caller) == ERR_OK) flow->owner = owner;
 }
 
 void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
-                                   const char *common_name, struct flow *flow)
+                                   const char *common_name, uint64_t origin, struct flow *flow)
 {
     struct caller caller;
     struct awaited_request awaited_request;
     if (flow->owner != 0 || api_is_check(head->path)) return;
     if (!authenticator_identify_http(authenticator, head, common_name, NULL, &caller, &awaited_request)) return;
+    caller.origin = origin;
     authenticator_set_owner(authenticator, &caller, flow);
 }

@@ -201,7 +201,6 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
         request->wait != API_HASH_PASSWORD && request->wait != API_CHECK_PASSWORD && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
-    own.caller.origin = pending->flow->origin;
     own.caller.audit = NULL; /* the request might outlive the client call, which owns the audit record */
     if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);

@@ -97,6 +97,7 @@ struct client_connection {
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
+    bool is_trusted_proxy;              /* each request may name another client */
     char *address;                      /* remote address, for the audit log; NULL if auditing is off */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
     uint8_t first_bytes;
@@ -182,21 +183,51 @@ static inline const char *connection_common_name(const struct client_connection 
     return has_name ? net_common_name(clients->ports->net, client->stream) : NULL;
 }
 
-/* Describes the client for the audit log. The result is borrowed from the client and from `authorization`. */
+/* Returns the client that the headers of a request name. Only a trusted proxy can name one. */
+static inline struct forwarded_client connection_forwarded_client(const struct client_connection *client,
+                                                                  const struct http1_header *headers, size_t count)
+{
+    if (!client->is_trusted_proxy) return (struct forwarded_client){0};
+    return trusted_proxies_find_client(&client->clients->config->trusted_proxies, headers, count);
+}
+
+/* Returns the host that a request comes from, as in struct caller. */
+static inline uint64_t connection_origin(const struct client_connection *client,
+                                         const struct forwarded_client *forwarded)
+{
+    return forwarded->address[0] != '\0' ? forwarded->origin | CALLER_ORIGIN_BIT : client->flow.origin;
+}
+
+/* Describes a request's client for the audit log. The result is borrowed from the arguments. */
 static inline struct audit_client connection_for_audit(const struct client_connection *client,
+                                                       const struct forwarded_client *forwarded,
                                                        struct bytes authorization)
 {
-    const char *name = client->dead ? NULL : net_common_name(client->clients->ports->net, client->stream);
-    return (struct audit_client){client->address, name, credentials_of(authorization)};
+    bool is_forwarded = forwarded->address[0] != '\0';
+    return (struct audit_client){
+        .address = is_forwarded ? forwarded->address : client->address,
+        .proxy = is_forwarded ? client->address : NULL,
+        .common_name = client->dead ? NULL : net_common_name(client->clients->ports->net, client->stream),
+        .credentials = credentials_of(authorization),
+    };
 }
 
 /* Writes an audit line for a request that was rejected before it could be parsed. */
-static inline void connection_audit_unreadable(const struct client_connection *client, enum error error)
+static inline void connection_audit_unreadable(const struct client_connection *client,
+                                               const struct forwarded_client *forwarded, enum error error)
 {
     struct audit *audit = client->clients->api->audit;
     if (audit == NULL || client->only_checks) return;
-    struct audit_client from = connection_for_audit(client, bytes_of(NULL, 0));
-    audit_unreadable(audit, &from, client->flow.origin, error);
+    struct audit_client from = connection_for_audit(client, forwarded, bytes_of(NULL, 0));
+    audit_unreadable(audit, &from, connection_origin(client, forwarded), error);
+}
+
+/* Sets the connection's owner from the headers of a request whose body is still arriving. */
+static inline void connection_set_owner_early(struct client_connection *client, const struct http1_request *head)
+{
+    struct forwarded_client forwarded = connection_forwarded_client(client, head->headers, head->header_count);
+    authenticator_set_owner_early(client->clients->authenticator, head, connection_common_name(client),
+                                  connection_origin(client, &forwarded), &client->flow);
 }
 
 /* Returns true if an HTTP/1.1 request is in progress, so that its response isn't complete yet. */

@@ -178,7 +178,7 @@ static void http1_on_result(struct pending *pending, const struct kv_result *res
 
 void connection_http1_reject(struct client_connection *client, enum error error)
 {
-    connection_audit_unreadable(client, error);
+    connection_audit_unreadable(client, &(struct forwarded_client){0}, error);
     api_reject(&client->http1->call.api, error, &client->out);
     client->closing = true;
     connection_mark_dirty(client);
@@ -190,8 +190,7 @@ static void http1_on_partial_request(struct client_connection *client)
     struct client_http1 *http1 = client->http1;
     struct http1_request head;
     if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
-        authenticator_set_owner_early(client->clients->authenticator, &head, connection_common_name(client),
-                                      &client->flow);
+        connection_set_owner_early(client, &head);
         /* If the request's headers identified the client, mark the connection dirty, so that the next flush calls
            connection_update_owner. */
         if (client->flow.owner != 0) connection_mark_dirty(client);

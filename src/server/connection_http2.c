@@ -56,6 +56,7 @@ struct http2_call {
     struct buffer token;            /* the auth token, kept until the call is authenticated */
     bool waits_for_node;
     bool identifying;
+    struct forwarded_client forwarded;
     struct caller caller;
     bool needs_leader;
     bool proposed; /* the call has proposed a command, so it is a write */
@@ -456,9 +457,9 @@ static void update_call_owner(const struct http2_call *call)
 static void begin_audit(struct http2_call *call, struct bytes token)
 {
     struct audit *audit = call->client->clients->api->audit;
-    call->caller.origin = call->client->flow.origin;
+    call->caller.origin = connection_origin(call->client, &call->forwarded);
     if (audit == NULL || etcd_is_check(call->method)) return;
-    struct audit_client from = connection_for_audit(call->client, token);
+    struct audit_client from = connection_for_audit(call->client, &call->forwarded, token);
     audit_begin_grpc(audit, &from, call->method->path, &call->caller);
 }
 
@@ -472,6 +473,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     call->identifying = !authenticator_identify(client->clients->authenticator, &credentials,
                                                 connection_common_name(client), result, &call->caller, &request);
     if (call->identifying) {
+        request.caller.origin = connection_origin(client, &call->forwarded);
         call_submit_request(call, &request, token.size);
         return false;
     }
@@ -547,10 +549,11 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     call->http = http;
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
     call->needs_leader = request->has_leader;
+    call->forwarded = connection_forwarded_client(client, request->http->headers, request->http->header_count);
     call->method = etcd_method_of(request->path);
     http2_stream_set_user(http, call);
     if (call->method == NULL) {
-        connection_audit_unreadable(client, ERR_NO_ROUTE);
+        connection_audit_unreadable(client, &call->forwarded, ERR_NO_ROUTE);
         struct buffer text = {0};
         etcd_describe_unknown(request->path, &text);
         finish_grpc_call(call, GRPC_UNIMPLEMENTED, buffer_bytes(&text));
@@ -719,8 +722,7 @@ static const struct http_call_functions plain_functions = {.out = http2_on_out,
 
 static void http2_on_http_head(void *user, const struct http1_request *head)
 {
-    struct client_connection *client = user;
-    authenticator_set_owner_early(client->clients->authenticator, head, connection_common_name(client), &client->flow);
+    connection_set_owner_early(user, head);
 }
 
 static void http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
@@ -743,7 +745,7 @@ static void http2_on_http_request(void *user, struct http2_stream *stream, const
 
 static void http2_on_rejected(void *user, enum error error)
 {
-    connection_audit_unreadable(user, error);
+    connection_audit_unreadable(user, &(struct forwarded_client){0}, error);
 }
 
 static const struct grpc_handler handler = {.call = http2_on_call,

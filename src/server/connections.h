@@ -13,7 +13,8 @@
  * Fairness. All connections together are limited by connections_max and connection_memory_max. At either limit one
  * connection is evicted, chosen so that a greedy client can't harm others. For this, each connection has an owner: the
  * authenticated user, or the client's host if authentication is off. A connection has no owner, and is called a guest,
- * until the headers of its first request with valid credentials arrive. Health checks don't count.
+ * until the headers of its first request with valid credentials arrive. Health checks don't count. A connection
+ * that a proxy shares among its clients belongs to the owner of its latest request.
  *
  *      count    A new connection evicts the least recently used guest. Owned connections may use 15/16 of
  *               the limit. Above that, the owner with the most connections loses one, preferably an idle one.

@@ -42,7 +42,9 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     struct client_connection *client = call->client;
     struct connections *clients = client->clients;
     struct caller *caller = &call->api.awaited_request.caller;
-    struct awaited_request awaited_request = {.wait = API_DONE};
+    struct forwarded_client forwarded = connection_forwarded_client(client, request->headers, request->header_count);
+    uint64_t origin = connection_origin(client, &forwarded);
+    struct awaited_request awaited_request = {.wait = API_DONE, .caller.origin = origin};
     bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client), result,
                                                 caller, &awaited_request);
     if (!is_known) {
@@ -52,10 +54,11 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         }
         *caller = (struct caller){.problem = ERR_OVERLOADED};
     }
+    caller->origin = origin;
     if (!api_is_check(request->path)) authenticator_set_owner(clients->authenticator, caller, &client->flow);
-    caller->origin = client->flow.origin;
     if (clients->api->audit != NULL && is_audited(request)) {
-        struct audit_client from = connection_for_audit(client, http1_request_header(request, "authorization"));
+        struct audit_client from =
+            connection_for_audit(client, &forwarded, http1_request_header(request, "authorization"));
         audit_begin_http(clients->api->audit, &from, request, caller);
     }
     struct buffer *out = call->functions->out(call);

@@ -12,4 +12,5 @@ server_sources = files(
     'server.c',
     'server_config.c',
     'snapshot_download.c',
+    'trusted_proxies.c',
 )

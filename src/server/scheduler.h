@@ -40,7 +40,7 @@ struct flow {
     TAILQ_ENTRY(flow) in_queue;
     STAILQ_HEAD(, postponed_result) postponed;
     uint64_t recent_work; /* work caused in the current second; reset by the periodic sweep of connections */
-    uint64_t origin;      /* identifies the client's host; see struct caller */
+    uint64_t origin;      /* the host at the other end, which may be a proxy; see struct caller */
     /* The user or client host that this connection and its memory are charged to (caller_owner). 0 until the connection
        is authenticated (see "guest" in connections.h). */
     uint64_t owner;

@@ -10,6 +10,7 @@
 #include "base/audit_sink.h"
 #include "port/crypto.h"
 #include "replog/member_config.h"
+#include "server/trusted_proxies.h"
 
 /* File descriptors that client connections can't use, reserved for files, peer connections and the event loop. */
 #define OTHER_FILES_COUNT 128u
@@ -48,6 +49,7 @@ struct server_config {
     /* If not NULL, the node serves no data while authentication is off, and enables it with this password for root.
        Borrowed. A witness ignores it. */
     const char *root_password;
+    struct trusted_proxies trusted_proxies;
 };
 
 /* Sets every default that doesn't depend on the node. */

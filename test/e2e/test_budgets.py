@@ -40,9 +40,9 @@ class Streams:
         self.next = 1
         self.received = b""
 
-    def send(self, path, body=None, kind="application/json", count=1):
+    def send(self, path, body=None, kind="application/json", count=1, headers=None):
         """Sends the same request `count` times. Without a body, the streams stay open."""
-        fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind}
+        fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind, **(headers or {})}
         if self.token is not None:
             fields["authorization"] = self.token
         head = b"".join(field(name, value) for name, value in fields.items())

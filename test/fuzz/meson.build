@@ -32,6 +32,7 @@ fuzz_targets = {
     'texts': [simulator_dep],
     'txn_format': [kv_dep],
     'transcode': [codec_dep],
+    'trusted_proxies': [server_dep],
 }
 
 # Debian 12 has no llhttp library, only a package with its sources, which ./dev unpacks (tools/setup.sh).

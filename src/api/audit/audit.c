@@ -292,6 +292,7 @@ static struct audit_call *audit_call_new(struct audit *audit, const struct audit
     if (call->is_anonymous) append_claimed_user(&call->who, &client->credentials);
     if (client->common_name != NULL) append_word(&call->who, "certificate", client->common_name);
     append_word(&call->who, "address", client->address);
+    if (client->proxy != NULL) append_word(&call->who, "proxy", client->proxy);
     return call;
 }
 

@@ -58,6 +58,7 @@ void audit_append_writers(const struct audit *audit, store_revision from, store_
 /* Where a client call comes from. All fields are borrowed. */
 struct audit_client {
     const char *address;
+    const char *proxy;       /* the trusted proxy that has reported `address`; NULL for a direct connection */
     const char *common_name; /* from the client's certificate; NULL if there is none */
     struct credentials credentials;
 };

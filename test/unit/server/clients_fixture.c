@@ -164,6 +164,8 @@ static enum error on_submit(void *user, uint64_t number, const struct awaited_re
 {
     struct clients_fixture *fixture = user;
     CHECK(fixture->request_count < CLIENTS_REQUESTS_MAX);
+    CHECK(request->caller.origin & CALLER_ORIGIN_BIT); /* or the request would escape its client's budgets */
+    if (fixture->observe != NULL) fixture->observe(request);
     fixture->requests[fixture->request_count].request = number;
     fixture->requests[fixture->request_count].deadline = request->deadline;
     fixture->requests[fixture->request_count++].command = request->command;
@@ -202,6 +204,7 @@ void clients_open(struct clients_fixture *fixture, uint64_t memory_max)
     watch_memory();
     fixture_open(&fixture->node);
     fixture->now = 1000 * TIME_NS_PER_S;
+    fixture->peer_address = "client";
     fixture->config = (struct server_config){.listen = member_urls_of("host", 1),
                                              .member.election_timeout = TIME_NS_PER_S,
                                              .api_timeout = 7 * TIME_NS_PER_S,
@@ -236,7 +239,7 @@ struct client_socket *clients_connect(struct clients_fixture *fixture)
     CHECK(fixture->socket_count < CLIENTS_SOCKETS_MAX && fixture->listener != NULL);
     struct client_socket *socket = &fixture->sockets[fixture->socket_count++];
     *socket = (struct client_socket){.fixture = fixture, .window_bytes = SIZE_MAX, .open = true};
-    fixture->listener->accepted(fixture->listener_user, (struct net_stream *)socket, "client");
+    fixture->listener->accepted(fixture->listener_user, (struct net_stream *)socket, fixture->peer_address);
     return socket;
 }
 

@@ -48,6 +48,10 @@ struct clients_fixture {
         struct entry *command; /* NULL if the request isn't a command, for example a read */
     } requests[CLIENTS_REQUESTS_MAX];
     uint32_t request_count;
+
+    const char *peer_address; /* of the next connections */
+    /* If not NULL, this is called with each request that the server submits. */
+    void (*observe)(const struct awaited_request *request);
 };
 
 /* `memory_max` is the setting connection_memory_max. */

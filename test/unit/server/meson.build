@@ -7,5 +7,6 @@ server_tests = [
     'permissions',
     'snapshot_download',
     'scheduler',
+    'trusted_proxies',
 ]
 test_support += files('clients_fixture.c')

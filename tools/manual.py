@@ -60,7 +60,7 @@ class Help:
             groups = self.sections.pop("COMMANDS", None) or [self.sections["DESCRIPTION"].pop()]
             lines = [line for group in groups for line in group if not line.startswith("  help ")]
             self.commands = dict(re.fullmatch(TERM, line).groups() for line in lines)
-        self.mentioned = re.findall(r"coracle ((?:[a-z-]+ ?)+)", text)
+        self.mentioned = re.findall(r"coracle ((?:[a-z0-9-]+ ?)+)", text)
 
     def add(self, section, lines):
         self.sections.setdefault(section, []).append(lines)
@@ -97,7 +97,7 @@ def prose(text):
 
 def usage(text):
     """Formats the command in bold, and placeholders in italics."""
-    command, rest = re.fullmatch(r"((?:[a-z-]+(?: |$))+)(.*)", text).groups()
+    command, rest = re.fullmatch(r"((?:[a-z0-9-]+(?: |$))+)(.*)", text).groups()
     parts = re.split(r"(--[a-z-]+|\b[A-Z][A-Z_]*\b)", rest)
     parts[1::2] = [bold(part) if part.startswith("-") else slanted(part) for part in parts[1::2]]
     parts[0::2] = [escape(part) for part in parts[0::2]]

@@ -68,6 +68,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "move-leader"},
     {.name = "hashkv"},
     {.name = "upgrade"},
+    {"k8s", k8s_command, "scale down or restore a StatefulSet, as the Helm chart does: scale, restore"},
     {"debug", debug_command, "dump a WAL segment, a snapshot or a state file as text"},
     {"etcdctl", etcdctl_command, "run etcdctl's commands, for existing scripts"},
     {"etcdutl", etcdutl_command, "run etcdutl's commands, for existing scripts"},

@@ -21,6 +21,7 @@ cli_sources = files(
     'cluster/alarm.c',
     'cluster/doctor.c',
     'cluster/hashkv.c',
+    'cluster/k8s.c',
     'cluster/member.c',
     'cluster/move_leader.c',
     'cluster/node_view.c',

@@ -21,6 +21,7 @@
 #include "node/join.h"
 #include "node/join_k8s.h"
 #include "node/lifecycle.h"
+#include "node/pod.h"
 #include "node/tls_config.h"
 #include "os/bcrypt.h"
 #include "os/crypto.h"
@@ -66,6 +67,10 @@ struct context {
     struct configuration pods; /* in join mode k8s, all pods that could become members */
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
+
+    struct pod *pod;              /* NULL unless the rules of pod.h apply */
+    struct os_ticker *pod_ticker; /* NULL once the node has a log */
+    bool pod_continues;
 
     bool stop_requested; /* SIGTERM or SIGINT was received */
     bool has_exited;
@@ -540,6 +545,7 @@ static void context_on_server_ready(void *user)
 {
     struct context *context = user;
     warn_if_unreachable(context);
+    if (context->pod != NULL) pod_on_ready(context->pod, context->logger);
     char *directory = path_directory(context->config->raft_state_file);
     os_disk_watch_for_copies(&context->bootstrap_disk, directory);
     mem_free(directory);
@@ -641,15 +647,71 @@ static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BY
     return error_format(text, ERR_INTERNAL, "it exited with code %d; see the log for the cause", context->exit_code);
 }
 
+/* ---- the pod (pod.h) ---- */
+
+/* Between two nodes of a pod, no loop handles the termination signals. They are blocked meanwhile, so none is lost. */
+static void mask_termination_signals(int how)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGHUP);
+    pthread_sigmask(how, &signals, NULL);
+}
+
+static enum error context_prepare_pod(void *user, char text[static ERROR_TEXT_BYTES])
+{
+    struct context *context = user;
+    if (context->pod == NULL) return ERR_OK;
+    return pod_prepare(context->pod, &context->server_config.member, context->logger, text);
+}
+
+static enum error context_stop_pod_polling(void *user, char text[static ERROR_TEXT_BYTES])
+{
+    (void)text;
+    struct context *context = user;
+    if (context->pod_ticker == NULL) return ERR_OK;
+    os_ticker_free(context->pod_ticker);
+    context->pod_ticker = NULL;
+    pod_cancel_probes(context->pod);
+    return ERR_OK;
+}
+
+static void context_poll_pod(void *user)
+{
+    struct context *context = user;
+    char unused[ERROR_TEXT_BYTES];
+    mask_termination_signals(SIG_UNBLOCK);
+    const struct member_ports ports = {
+        .net = context->member_net, .loop = os_loop_port(context->loop), .keys = &os_keys, .logger = context->logger};
+    if (server_replog(context->server) != NULL) {
+        context_stop_pod_polling(context, unused);
+    } else if (pod_poll(context->pod, &ports, &context->credentials.secret)) {
+        server_stop(context->server);
+    }
+}
+
+static enum error context_start_pod_polling(void *user, char text[static ERROR_TEXT_BYTES])
+{
+    (void)text;
+    struct context *context = user;
+    if (context->pod != NULL)
+        context->pod_ticker = os_ticker_new(context->loop, POD_POLL_INTERVAL_MS, context_poll_pod, context);
+    return ERR_OK;
+}
+
 /* ---- public functions ---- */
 
 static const struct lifecycle_component components[] = {
     {"limits", context_start_limits, NULL},
     {"event loop", context_start_loop, context_stop_loop},
+    {"pod", context_prepare_pod, NULL},
     {"disk", context_start_disk, NULL},
     {"disk queue", context_start_disk_queue, context_stop_disk_queue},
     {"network", context_start_net, context_stop_net},
     {"node", context_start_server, context_stop_server},
+    {"pod polling", context_start_pod_polling, context_stop_pod_polling},
 };
 _Static_assert(ARRAY_COUNT(components) <= LIFECYCLE_COMPONENTS_MAX,
                "a lifecycle_error must be able to hold every component");
@@ -668,6 +730,16 @@ struct context *context_new(const struct config *config, const struct configurat
     return context;
 }
 
+void context_set_pod(struct context *context, struct pod *pod)
+{
+    context->pod = pod;
+}
+
+bool context_pod_continues(const struct context *context)
+{
+    return context->pod_continues;
+}
+
 bool context_start(struct context *context, struct lifecycle_error *error)
 {
     uint32_t first = error->failure_count;
@@ -680,6 +752,10 @@ int context_run(struct context *context)
 {
     if (!context->has_exited) os_loop_run(context->loop);
     CHECK(context->has_exited);
+    if (context->pod != NULL && !context->stop_requested && context->exit_code == NODE_EXIT_OK) {
+        mask_termination_signals(SIG_BLOCK);
+        context->pod_continues = pod_continues(context->pod);
+    }
     return context->exit_code;
 }
 

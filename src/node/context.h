@@ -28,6 +28,13 @@ struct context;
 struct context *context_new(const struct config *config, const struct configuration *cluster,
                             const struct join_listen *listen, const char *version);
 
+/* Makes the node follow the rules of pod.h. Call it before context_start. `pod` is borrowed until context_destroy, and
+   may be NULL. */
+struct pod;
+void context_set_pod(struct context *context, struct pod *pod);
+/* Returns true if, after context_run, the process must run another node for the same pod. */
+bool context_pod_continues(const struct context *context);
+
 /* Recovers the data, and starts serving. Returns false if a component failed. In that case nothing is left running, and
    all failures are logged and added to `error`. */
 bool context_start(struct context *context, struct lifecycle_error *error);

@@ -268,6 +268,21 @@ static void choose_listen_host(const struct config *config, const struct configu
     }
 }
 
+/* Checks the settings that the rules of pod.h rely on. */
+static void check_pod_settings(const struct config *config, struct buffer *problems)
+{
+    static const enum setting_id paths[] = {SETTING_LOG_ENTRY_PATH, SETTING_LOG_METADATA_PATH, SETTING_RAFT_STATE_PATH,
+                                            SETTING_SNAPSHOT_PATH};
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        if (config->values[paths[i]].source == CONFIG_DEFAULT) continue;
+        config_problem(config, problems, paths[i], "can't be set in mode k8s with the file size", "give only data_dir");
+    }
+    if (config_text(config, SETTING_CLUSTER_SECRET_FILE) == NULL) {
+        config_problem(config, problems, SETTING_CLUSTER_SECRET_FILE, "is required in mode k8s with the file size",
+                       "give all pods the same secret");
+    }
+}
+
 /*
  * Reads the initial members from cluster_config_path, according to the join mode. Returns false if the list is
  * incomplete; *out still has the members whose names could be read. The cause is then in `problems`, added either here
@@ -282,6 +297,7 @@ static bool read_initial_members(const struct config *config, struct configurati
         return false;
     }
     if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S) return join_static_read(path, out, problems);
+    if (join_k8s_has_size(path)) check_pod_settings(config, problems);
     return join_k8s_read(path, (uint16_t)config_number(config, SETTING_RPC_PORT),
                          (uint16_t)config_number(config, SETTING_API_PORT), out, problems);
 }

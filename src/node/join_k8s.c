@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "node/config.h"
@@ -61,7 +62,7 @@ static void parse_label_line(struct bytes line, struct pod_labels *labels, struc
     }
 }
 
-static void parse_labels(struct bytes text, struct pod_labels *labels, struct buffer *problems)
+static void parse_labels(struct bytes text, bool needs_size, struct pod_labels *labels, struct buffer *problems)
 {
     const uint8_t *at = text.data;
     const uint8_t *end = text.data + text.size;
@@ -74,7 +75,7 @@ static void parse_labels(struct bytes text, struct pod_labels *labels, struct bu
         at = line_end < end ? line_end + 1 : end;
     }
     for (unsigned i = 0; i < LABEL_COUNT; i++) {
-        if (!labels->found[i]) {
+        if (!labels->found[i] && (i != LABEL_SIZE || needs_size)) {
             add_k8s_problem(problems, "labels", "missing label", label_names[i], "add it to the pod's labels");
         }
     }
@@ -92,9 +93,24 @@ static bool is_rfc1123_name(const char *name)
     return true;
 }
 
+/* Strips the line breaks at the end. */
+static struct bytes without_line_breaks(struct bytes text)
+{
+    while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) text.size--;
+    return text;
+}
+
+uint32_t join_k8s_parse_size(struct bytes text)
+{
+    text = without_line_breaks(text);
+    return text.size == 1 && text.data[0] >= '1' && text.data[0] <= '0' + VOTERS_MAX ? (uint32_t)(text.data[0] - '0')
+                                                                                     : 0;
+}
+
 static uint32_t parse_cluster_size(const char *text, struct buffer *problems)
 {
-    if (text[0] >= '1' && text[0] <= '0' + VOTERS_MAX && text[1] == '\0') return (uint32_t)(text[0] - '0');
+    uint32_t size = join_k8s_parse_size(bytes_of_string(text));
+    if (size != 0) return size;
     char remedy[64];
     snprintf(remedy, sizeof remedy, "give a number from 1 to %d", VOTERS_MAX);
     add_k8s_problem(problems, "labels", "raft-cluster/size isn't a valid cluster size", text, remedy);
@@ -104,7 +120,7 @@ static uint32_t parse_cluster_size(const char *text, struct buffer *problems)
 static void check_namespace(struct bytes text, struct buffer *problems)
 {
     char name[LABEL_BYTES_MAX + 1] = "";
-    while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) text.size--;
+    text = without_line_breaks(text);
     if (text.size <= LABEL_BYTES_MAX && text.size > 0) memcpy(name, text.data, text.size);
     if (!is_rfc1123_name(name)) {
         add_k8s_problem(problems, "k8s-ns", "isn't a valid namespace", name,
@@ -112,19 +128,18 @@ static void check_namespace(struct bytes text, struct buffer *problems)
     }
 }
 
-bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t rpc_port, uint16_t api_port,
-                    struct configuration *out, struct buffer *problems)
+bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint32_t size, uint16_t rpc_port,
+                    uint16_t api_port, struct configuration *out, struct buffer *problems)
 {
     struct pod_labels labels = {0};
     size_t problems_before = problems->size;
     *out = (struct configuration){0};
-    if (labels_text.data != NULL) parse_labels(labels_text, &labels, problems);
+    if (labels_text.data != NULL) parse_labels(labels_text, size == 0, &labels, problems);
     if (name_space.data != NULL) check_namespace(name_space, problems);
 
     const char *id = labels.values[LABEL_ID];
     const char *service = labels.values[LABEL_SERVICE];
-    uint32_t size = 0;
-    if (labels.readable[LABEL_SIZE]) size = parse_cluster_size(labels.values[LABEL_SIZE], problems);
+    if (size == 0 && labels.readable[LABEL_SIZE]) size = parse_cluster_size(labels.values[LABEL_SIZE], problems);
     bool named = is_rfc1123_name(id) && strlen(id) + 2 <= POD_NAME_BYTES_MAX;
     if (labels.readable[LABEL_ID] && !named) {
         add_k8s_problem(problems, "labels", "raft-cluster/id isn't valid in a DNS name", id,
@@ -189,6 +204,56 @@ static char *downward_api_path(const char *path, const char *name)
     return mem_format("%.*s%s%s", (int)size, path, size > 0 && path[size - 1] != '/' ? "/" : "", name);
 }
 
+/* Leaves `out` empty if the file can't be read. */
+static void read_optional_file(const char *path, const char *name, struct buffer *out)
+{
+    struct buffer problems = {0};
+    char *file = downward_api_path(path, name);
+    if (!settings_file_read(SETTINGS_FILE_CLUSTER, file, out, &problems)) buffer_clear(out);
+    mem_free(file);
+    buffer_free(&problems);
+}
+
+bool join_k8s_has_size(const char *path)
+{
+    char *file = downward_api_path(path, "size");
+    bool found = access(file, F_OK) == 0;
+    mem_free(file);
+    return found;
+}
+
+uint32_t join_k8s_read_size(const char *path)
+{
+    struct buffer text = {0};
+    read_optional_file(path, "size", &text);
+    uint32_t size = join_k8s_parse_size(buffer_bytes(&text));
+    buffer_free(&text);
+    return size;
+}
+
+void join_k8s_read_uid(const char *path, char out[static JOIN_K8S_UID_BYTES])
+{
+    struct buffer text = {0};
+    read_optional_file(path, "pod-uid", &text);
+    text.size = without_line_breaks(buffer_bytes(&text)).size;
+    snprintf(out, JOIN_K8S_UID_BYTES, "%s", text.size < JOIN_K8S_UID_BYTES ? buffer_string(&text) : "");
+    buffer_free(&text);
+}
+
+/* Checks the files `size` and `pod-uid`. Returns the size, or VOTERS_MAX if it is invalid. */
+static uint32_t check_size_and_uid(const char *path, struct buffer *problems)
+{
+    char uid[JOIN_K8S_UID_BYTES];
+    join_k8s_read_uid(path, uid);
+    if (uid[0] == '\0') {
+        add_k8s_problem(problems, "pod-uid", "is required with the file size", path,
+                        "expose metadata.uid in that file through the downward API");
+    }
+    uint32_t size = join_k8s_read_size(path);
+    if (size == 0) add_k8s_problem(problems, "size", "isn't a valid cluster size", path, "write a number from 1 to 7");
+    return size != 0 ? size : VOTERS_MAX;
+}
+
 bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struct configuration *out,
                    struct buffer *problems)
 {
@@ -199,10 +264,12 @@ bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struc
     struct bytes nothing = bytes_of(NULL, 0);
     bool labels_read = settings_file_read(SETTINGS_FILE_CLUSTER, labels_path, &labels, problems);
     bool name_space_read = settings_file_read(SETTINGS_FILE_CLUSTER, name_space_path, &name_space, problems);
-    bool good =
-        join_k8s_parse(labels_read ? downward_api_text(&labels) : nothing,
-                       name_space_read ? downward_api_text(&name_space) : nothing, rpc_port, api_port, out, problems);
-    good = good && labels_read && name_space_read;
+    size_t problems_before = problems->size;
+    uint32_t size = join_k8s_has_size(path) ? check_size_and_uid(path, problems) : 0;
+    join_k8s_parse(labels_read ? downward_api_text(&labels) : nothing,
+                   name_space_read ? downward_api_text(&name_space) : nothing, size, rpc_port, api_port, out, problems);
+    out->joins = size != 0;
+    bool good = problems->size == problems_before && labels_read && name_space_read;
     buffer_free(&labels);
     buffer_free(&name_space);
     mem_free(labels_path);

@@ -9,5 +9,6 @@ node_sources = files(
     'join_k8s.c',
     'lifecycle.c',
     'memory_budget.c',
+    'pod.c',
     'tls_config.c',
 )

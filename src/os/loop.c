@@ -199,6 +199,35 @@ void os_signal_free(struct os_signal *watcher)
     uv_close((uv_handle_t *)&watcher->handle, os_free_handle_data);
 }
 
+struct os_ticker {
+    uv_timer_t handle;
+    struct os_loop *loop;
+    void (*tick)(void *user);
+    void *user;
+};
+
+static void os_ticker_expired(uv_timer_t *handle)
+{
+    struct os_ticker *ticker = handle->data;
+    os_loop_note_event(ticker->loop);
+    uv_stop(handle->loop); /* libuv runs timers before it waits for I/O, and this iteration must not wait */
+    ticker->tick(ticker->user);
+}
+
+struct os_ticker *os_ticker_new(struct os_loop *loop, uint64_t interval_ms, void (*tick)(void *user), void *user)
+{
+    struct os_ticker *ticker = mem_alloc(sizeof *ticker);
+    *ticker = (struct os_ticker){.handle.data = ticker, .loop = loop, .tick = tick, .user = user};
+    CHECK(uv_timer_init(&loop->uv, &ticker->handle) == 0);
+    CHECK(uv_timer_start(&ticker->handle, os_ticker_expired, interval_ms, interval_ms) == 0);
+    return ticker;
+}
+
+void os_ticker_free(struct os_ticker *ticker)
+{
+    uv_close((uv_handle_t *)&ticker->handle, os_free_handle_data);
+}
+
 struct loop *os_loop_port(struct os_loop *loop)
 {
     return &loop->port;

@@ -58,6 +58,12 @@ struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*
                                 void *user);
 void os_signal_free(struct os_signal *watcher);
 
+/* Calls `tick` on the loop every `interval_ms`, independently of the handler's timer, until os_ticker_free. `tick` may
+   free the ticker. Free the ticker before the loop. */
+struct os_ticker;
+struct os_ticker *os_ticker_new(struct os_loop *loop, uint64_t interval_ms, void (*tick)(void *user), void *user);
+void os_ticker_free(struct os_ticker *ticker);
+
 /* For the other parts of src/os: */
 
 uv_loop_t *os_loop_uv(struct os_loop *loop);

@@ -527,7 +527,7 @@ void member_tick(struct member *member)
 {
     time_ns now = member_now(member);
     peers_tick(member->peers, now);
-    if (member->failed) return;
+    if (member->failed || member->config->stands_by) return;
     if (member->replog == NULL) {
         membership_log_bootstrap_status(&member->membership, now);
         member_try_bootstrap(member);
@@ -659,6 +659,12 @@ static enum error member_lock_directory(struct member *member, char text[static 
 enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES])
 {
     text[0] = 0;
+    if (member->config->stands_by) {
+        member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, NULL);
+        member->membership.report_at = TIME_NS_NEVER;
+        return ERR_OK;
+    }
+
     enum error error = member_lock_directory(member, text);
     if (error == ERR_OK) error = startup_recover_state(&member->startup, &member->state, text);
     if (error != ERR_OK) return error;
@@ -682,7 +688,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 
 enum error member_listen(struct member *member)
 {
-    return peers_start(member->peers);
+    return member->config->stands_by ? ERR_OK : peers_start(member->peers);
 }
 
 struct replog *member_replog(const struct member *member)

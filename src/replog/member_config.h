@@ -19,6 +19,8 @@ struct member_config {
        this list only provides additional addresses to try. */
     struct configuration members;
     bool may_join; /* request to join if the cluster was bootstrapped without this node */
+    /* Take no part in any cluster: open no file and no peer port, and never have a log. */
+    bool stands_by;
     /* Nodes that are admitted by name and peer URL although they aren't members yet, such as the pods of a StatefulSet.
        Must outlive the member; may be NULL. */
     const struct configuration *expected_nodes;

@@ -35,6 +35,7 @@ replog_sources = files(
     'peers/handshake_codec.c',
     'peers/peer_codec.c',
     'peers/peer_connections.c',
+    'peers/peer_probe.c',
     'peers/peer_proofs.c',
     'peers/peers.c',
     'proposals.c',

@@ -290,7 +290,7 @@ class OperationsTest(e2e.TestCase):
         self.text = (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text()
 
     def test_flags(self):
-        commands = re.findall(r"^  ([a-z-]+) +[a-z]", e2e.coracle("help", "--all").stdout, re.MULTILINE)
+        commands = re.findall(r"^  ([a-z][a-z0-9-]*) +[a-z]", e2e.coracle("help", "--all").stdout, re.MULTILINE)
         self.assertGreater(len(commands), 20)
         helped = "".join(e2e.coracle(command, "--help").stdout for command in commands)
         parts = {"archive": ["check"], "member": ["add", "remove"], "cert": ["init", "node", "show"], "user": ["add"]}

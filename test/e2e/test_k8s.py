@@ -1,16 +1,27 @@
 """Tests the join mode k8s. A directory has the files of the downward API, and names are published like those of a headless
 service. Each pod has its own network and its own hosts file."""
 
+import os
 import pathlib
 import re
 import shutil
+import signal
+import subprocess
 import time
 import unittest
+import uuid
 
 import cluster as e2e
+from archiver import Archiver, next_second
 
 ID, SERVICE, NAMESPACE = "coracle", "coracle-peers", "databases"
 HOSTS = "127.0.0.1 localhost\n::1 localhost\n"
+# The endpoints include pods that don't exist.
+HOOK_ENVIRONMENT = {
+    "CORACLE_ENDPOINTS": ",".join(f"{ID}-{i}.{SERVICE}:7777" for i in range(7)),
+    "CORACLE_USER": "root",
+    "CORACLE_PASSWORD": "root-password",
+}
 
 
 class Pods:
@@ -97,6 +108,138 @@ class Pods:
             return node.request("POST", "/v1/data", {"k": "are-you-there", "v": "yes"}).status == 200
         except e2e.Unavailable:
             return False
+
+
+class Release(Pods):
+    """The pods of a Helm release: they have the files `size` and `pod-uid`, a cluster secret, and authentication."""
+
+    def __init__(self, test, size, most):
+        super().__init__(test, size, most)
+        self.test = test
+        self.secret = self.directory / "secret"
+        self.secret.write_text("a cluster secret with enough characters")
+        (self.directory / "password").write_text("root-password")
+        self.written = []
+        for node in self.nodes:
+            node.user = "root:root-password"
+            node.flags += [f"--cluster-secret-file={self.secret}", f"--root-password-file={self.directory}/password", "--bcrypt-cost=4"]
+            if e2e.QUICK:  # don't wait until members have been connected for 5 s
+                node.flags.append("--strict-reconfig-check=false")
+            labels = node.directory / "podinfo/labels"
+            labels.write_text(re.sub(r"raft-cluster/size=.*\n", "", labels.read_text()))
+            (node.directory / "podinfo/pod-uid").write_text(str(uuid.uuid4()))
+        self.set_size(size)
+
+    def set_size(self, size, *pods):
+        """Updates the ConfigMap's file in these pods, or in all."""
+        self.size = size
+        for i in pods or range(len(self.nodes)):
+            new = self.nodes[i].directory / "podinfo/new"
+            new.write_text(f"{size}\n")
+            new.rename(new.with_name("size"))
+
+    def create(self, *pods):
+        """Starts new pods on the existing volumes."""
+        for i in pods:
+            (self.nodes[i].directory / "podinfo/pod-uid").write_text(str(uuid.uuid4()))
+            self.nodes[i].log_file.write_text("")
+            self.nodes[i].start()
+
+    def restart(self, i):
+        """Restarts the container of a pod, which keeps its UID."""
+        self.delete(i)
+        self.nodes[i].log_file.write_text("")
+        self.nodes[i].start()
+
+    def delete(self, *pods, volumes=False):
+        for i in pods:
+            if self.nodes[i].running():
+                self.nodes[i].kill()
+            self.nodes[i].assert_clean()
+            if volumes:
+                shutil.rmtree(self.nodes[i].data_dir)
+
+    def wait_for_log(self, i, text):
+        e2e.wait_until(lambda: self.nodes[i].assert_alive() or text in self.nodes[i].log(), f"pod {i} logs {text!r}")
+
+    def status(self, i, path):
+        self.nodes[i].assert_alive()
+        try:
+            return self.nodes[i].request("GET", path).status
+        except e2e.Unavailable:
+            return 0
+
+    def assert_live_and_not_ready(self, i):
+        e2e.wait_until(lambda: self.status(i, "/livez") == 200, f"pod {i} is live")
+        self.test.assertEqual(self.status(i, "/readyz"), 503)
+
+    def run(self, *arguments):
+        """Runs a client command as a hook does."""
+        return e2e.coracle(*arguments, environment=HOOK_ENVIRONMENT, prefix=self.network.prefix(0))
+
+    def succeeds(self, *arguments):
+        """Retries a client command, since there may be an election at any time."""
+        e2e.wait_until(lambda: self.run(*arguments).returncode == 0, f"{arguments} succeeds")
+
+    def spawn(self, *arguments):
+        """Starts a command in pod 0's network. Returns the process, and the file with its output."""
+        output = self.test.directory() / "output"
+        command = [*self.network.prefix(0), e2e.BINARY, *map(str, arguments)]
+        with open(output, "w") as file:
+            process = subprocess.Popen(command, stdout=file, stderr=file, env={**e2e.clean_environment(), **HOOK_ENVIRONMENT})
+        self.test.addCleanup(process.wait)
+        self.test.addCleanup(process.kill)
+        return process, output
+
+    def scale_hook(self, size):
+        result = self.run("k8s", "scale", size, f"--previous={self.size}", "--settle=0")
+        self.test.assertEqual(result.returncode, 0, result)
+
+    def wait_for_failed_hook(self, text, *arguments):
+        def fails():
+            result = self.run("k8s", "scale", *arguments, "--wait=1")
+            self.test.assertEqual(result.returncode, 4, result)
+            return text in result.stderr
+
+        e2e.wait_until(fails, f"the hook says {text!r}")
+
+    def wait_for_advice(self, replicas):
+        """Waits until pod 0 has no leader, and its doctor says what heals that."""
+        e2e.wait_until(lambda: not (self.nodes[0].cluster() or {"leader_id": "unknown"})["leader_id"], "pod 0 has no leader")
+        advice = f"kubectl -n {NAMESPACE} scale statefulset {ID} --replicas={replicas}\n"
+        e2e.wait_until(lambda: advice in self.run("doctor").stdout, "the doctor's advice")
+
+    def restore_command(self, i, *source):
+        node = self.nodes[i]
+        flags = [f"--id={node.name}", f"--data-dir={node.data_dir}", f"--cluster-secret-file={self.secret}"]
+        return ["k8s", "restore", *source, f"--cluster-config-path={node.directory}/podinfo", *flags]
+
+    def init_container(self, i, *source):
+        """Returns the command's output."""
+        result = e2e.coracle(*self.restore_command(i, *source), prefix=self.network.prefix(i))
+        self.test.assertEqual(result.returncode, 0, result)
+        return result.stdout
+
+    def check(self, count):
+        """Waits until the first `count` pods are ready and the only members. Each must have every key that earlier checks wrote.
+        Returns the cluster's ID."""
+        names = [f"{ID}-{i}" for i in range(count)]
+
+        def settled(i):
+            status = self.status(i, "/readyz") == 200 and self.nodes[i].cluster()
+            if not status or any(row["learner"] or row.get("joining") for row in status["members"]):
+                return None
+            return sorted(row["node_id"] for row in status["members"]) == names and status["cluster_id"]
+
+        cluster_ids = {e2e.wait_until(lambda: settled(i), f"pod {i} is ready, with {count} members") for i in range(count)}
+        self.test.assertEqual(len(cluster_ids), 1)
+        key = f"key-{len(self.written)}"
+        self.succeeds("put", key, "value")
+        self.written.append(key)
+        for i in range(count):
+            for key in self.written:
+                e2e.wait_until(lambda: self.status(i, f"/v1/data/{key}") == 200, f"pod {i} has {key}")
+        return cluster_ids.pop()
 
 
 class node_logs:
@@ -275,6 +418,216 @@ class K8sTest(e2e.TestCase):
         result = e2e.coracle("serve", "--id=c-1", "--join-mode=k8s", "--check", cwd=work_dir)
         self.assertEqual(result.returncode, 2, result)
         self.assertIn("cluster_config_path", result.stderr)
+
+
+@unittest.skipUnless(e2e.namespaces_work(), "there are no network namespaces")
+class ReleaseTest(e2e.TestCase):
+    """The rules of src/node/pod.h. The long version has seven pods, DNS records that lag by 30 s, and more sources to restore."""
+
+    MOST = 3 if e2e.QUICK else 7
+    DNS_LAG_S = 0 if e2e.QUICK else 30
+
+    def test_a_release_that_began_with_one_pod_never_bootstraps_again(self):
+        release = Release(self, 1, most=3)
+        release.create(0)
+        release.wait_for_log(0, "own DNS name")
+        release.assert_live_and_not_ready(0)
+        release.publish(0)
+        cluster_id = release.check(1)
+
+        # `kubectl scale` alone adds no member. The pods join once the ConfigMap has the new size.
+        release.publish(0, 1, 2)
+        release.create(1, 2)
+        release.wait_for_log(1, "size doesn't include this pod")
+        release.assert_live_and_not_ready(1)
+        release.set_size(3)
+        release.check(3)
+
+        # All pods are deleted at once, and pod 0 loses its volume. The others come back with new addresses, which DNS lacks.
+        release.delete(0, volumes=True)
+        release.delete(1, 2)
+        release.publish(0)
+        release.readdress(1)
+        release.readdress(2)
+        release.create(0, 1, 2)
+        release.wait_for_log(0, "no DNS record yet")
+        time.sleep(self.DNS_LAG_S)
+        release.assert_live_and_not_ready(0)
+        release.publish(0, 1, 2)
+        self.assertEqual(release.check(3), cluster_id)
+
+    def test_the_size_changes_in_both_directions(self):
+        most = self.MOST
+        others, last = range(1, most), most - 1
+        release = Release(self, most, most)
+        release.publish(*range(most))
+        release.create(*range(most))
+        cluster_id = release.check(most)
+
+        # After a plain `kubectl scale` down, the hook can do nothing, and the doctor says what helps.
+        release.delete(*others)
+        release.publish(0)
+        release.wait_for_advice(most)
+        release.scale_hook(most)
+        release.wait_for_failed_hook("scale the StatefulSet back up", 1, f"--previous={most}")
+        # Without a leader, pod 0 can't rule out members that it hasn't heard of.
+        release.wait_for_failed_hook("no leader", most, f"--previous={most + 1}")
+        release.publish(*range(most))
+        release.create(*others)
+        release.check(most)
+
+        # The last pod is down during the scale-down, and so doesn't learn of its removal. The others stand by, also after a crash.
+        release.delete(last)
+        release.scale_hook(1)
+        release.wait_for_log(1, "this pod was removed")
+        release.restart(1)
+        release.wait_for_log(1, "this pod was removed")
+        release.assert_live_and_not_ready(1)
+        release.check(1)
+        self.assertEqual(release.nodes[1].stop(), 0)
+        release.set_size(1)
+        release.delete(*others)
+
+        # A rollback brings the pods back on their old volumes. They keep their files until they find the cluster.
+        release.set_size(most)
+        release.delete(0)
+        release.create(*others)
+        release.wait_for_log(1, "no running member was found")
+        self.assertFalse((release.nodes[1].data_dir / "removed").exists())
+        release.create(0)
+        self.assertEqual(release.check(most), cluster_id)
+        for i in others:
+            self.assertTrue((release.nodes[i].data_dir / "removed/state").exists())
+
+        # An upgrade fails after its hook, so the removed pod is never deleted. It rejoins after the grace period.
+        release.nodes[last].log_file.write_text("")
+        release.scale_hook(last)
+        release.wait_for_log(last, "this pod was removed")
+        release.delete(last)
+        os.utime(release.nodes[last].data / "state", (0, 0))
+        release.restart(last)
+        self.assertEqual(release.check(most), cluster_id)
+
+    def test_a_pod_joins_during_a_scale_down(self):
+        release = Release(self, 2, most=2)
+        release.publish(0, 1)
+        release.create(0, 1)
+        cluster_id = release.check(2)
+
+        # The removed pod is replaced by one that rejoins. The hook still watches, and removes it again.
+        hook, _ = release.spawn("k8s", "scale", 1, "--previous=2", "--settle=3600", "--wait=3600")
+        release.wait_for_log(1, "this pod was removed")
+        hook.send_signal(signal.SIGSTOP)
+        release.delete(1)
+        release.create(1)
+        release.check(2)
+        hook.send_signal(signal.SIGCONT)
+        release.wait_for_log(1, "this pod was removed")
+        hook.kill()
+
+        # The size shrinks and grows again before the pod is deleted. It rejoins without waiting for the grace period.
+        release.set_size(1)
+        release.restart(1)
+        release.wait_for_log(1, "this pod was removed")
+        release.set_size(2)
+        release.check(2)
+
+        # If a pod joins after the hook has ended, its deletion costs the quorum. Scaling up heals that, even with the small size.
+        release.set_size(1)
+        release.delete(1)
+        release.wait_for_advice(2)
+        release.create(1)
+        release.check(2)
+        release.scale_hook(1)
+        self.assertEqual(release.check(1), cluster_id)
+
+    def save_sources(self, release):
+        """Returns the arguments that restore the release's current keys, for each kind of source."""
+        backup, snapshot, archive = (release.directory / name for name in ("backup", "etcd.db", "archive"))
+        release.succeeds("backup", backup)
+        if e2e.QUICK:
+            return [[backup]]
+        release.succeeds("backup", snapshot, "--format=etcd")
+        archiver = Archiver(self, archive, release.nodes[0].endpoint(), environment=HOOK_ENVIRONMENT).wait_for_base_backups(1)
+        timestamp = next_second()
+        next_second()
+        release.succeeds("del", release.written[0])
+        archiver.wait_until_safe().stop()
+        return [[backup], [snapshot, "--keep-revisions"], [archive, f"--at={timestamp}"]]
+
+    def test_a_release_is_restored_once(self):
+        release = Release(self, 1, most=3)
+        release.publish(0)
+        release.create(0)
+        cluster_ids = [release.check(1)]
+        sources = self.save_sources(release)
+        release.delete(0, volumes=True)
+
+        # Pod 0 waits for the other pods, which never open the source. Then it blocks on a FIFO, and is killed.
+        release.set_size(3)
+        release.publish(0, 1, 2)
+        fifo, marker = release.directory / "fifo", release.nodes[0].data / "snapshot/unfinished"
+        os.mkfifo(fifo)
+        init, output = release.spawn(*release.restore_command(0, fifo))
+        e2e.wait_until(lambda: "may have data" in output.read_text(), "pod 0 waits")
+        self.assertFalse(marker.exists())
+        for i in (1, 2):
+            release.init_container(i, "missing")
+            release.create(i)
+        e2e.wait_until(marker.exists, "the restore begins")
+        init.kill()
+        init.wait()
+
+        # After that, no empty cluster starts.
+        release.create(0)
+        release.nodes[0].exit_expected = True
+        self.assertEqual(release.nodes[0].wait(), 2)
+
+        for source in sources:
+            if len(cluster_ids) > 1:
+                release.delete(0, 1, 2, volumes=True)
+                release.create(1, 2)
+            # The second attempt finds what a kill just before the end leaves behind.
+            self.assertRegex(release.init_container(0, *source), "^restored")
+            marker.touch()
+            (release.nodes[0].data / "state").unlink()
+            self.assertRegex(release.init_container(0, *source), "^restored")
+            release.create(0)
+            del release.written[1:]
+            cluster_ids.append(release.check(3))
+        self.assertEqual(len(set(cluster_ids)), len(cluster_ids))
+
+        # Pod 0 doesn't restore again: not after a restart, not on an empty volume, and not on one with a partial restore.
+        release.delete(0)
+        self.assertRegex(release.init_container(0, fifo), "^nothing to restore")
+        release.delete(0, volumes=True)
+        self.assertRegex(release.init_container(0, fifo), "^nothing to restore")
+        marker.parent.mkdir(exist_ok=True)
+        marker.touch()
+        self.assertRegex(release.init_container(0, fifo), "^nothing to restore")
+        release.create(0)
+        self.assertEqual(release.check(3), cluster_ids[-1])
+
+        # A stale DNS record leads the hook from another StatefulSet's name to these pods.
+        release.hosts[0].write_text(release.hosts[0].read_text() + f"{release.addresses[1]} other-1.{SERVICE}\n")
+        release.wait_for_failed_hook("leads to another pod", 1, "--previous=3", f"--endpoints=other-1.{SERVICE}:7777")
+
+    def test_the_hook_without_any_member(self):
+        missing = self.directory() / "missing"
+        hook = ["k8s", "scale", "3", "--wait=1", f"--endpoints=unix://{missing}"]
+        for previous, code in (("$(UNSET)", 0), ("5", 4)):
+            result = e2e.coracle(*hook, f"--previous={previous}")
+            self.assertEqual(result.returncode, code, result)
+
+        # The hook's Secrets may not exist yet.
+        for variable in ("CORACLE_PASSWORD_FILE", "CORACLE_CACERT", "CORACLE_CERT"):
+            environment = {variable: str(missing), "CORACLE_ENDPOINTS": "https://127.0.0.1:1"}
+            if variable == "CORACLE_PASSWORD_FILE":
+                environment["CORACLE_USER"] = "root"
+            for previous, code in (("", 0), ("3", 0), ("5", 2)):
+                result = e2e.coracle("k8s", "scale", "3", f"--previous={previous}", environment=environment)
+                self.assertEqual(result.returncode, code, result)
+                self.assertIn(str(missing), result.stderr)
 
 
 if __name__ == "__main__":

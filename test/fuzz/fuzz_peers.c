@@ -1,12 +1,14 @@
 /*
  * fuzz_peers.c - sends any frames to a real `struct peers`, on two connections, while a member is connected on a third.
- * A peer without a credential must not reach the member, learn anything, or disturb the other connection.
+ * A peer without a credential must not reach the member, learn anything, or disturb the other connection. The same
+ * frames are also sent in response to a probe (peer_probe.h).
  *
  * The first byte has the flags below. The rest is a sequence of steps: a byte with the connection (bit 0) and the
  * action, a byte with a size, and that many bytes.
  */
 #include "base/check.h"
 #include "base/crc32c.h"
+#include "replog/peers/peer_probe.h"
 #include "test/sim/ports/sim_keys.h"
 #include "test/unit/replog/peer_fixture.h"
 
@@ -69,10 +71,45 @@ static void check_unauthenticated(const struct fake_peer *fake)
         CHECK(public_key_is_none(&message.authenticate.proofs[PROOF_OF_CLUSTER_SECRET].key));
 }
 
+static struct bytes read_content(struct reader *reader)
+{
+    uint8_t content_bytes = reader_u8(reader);
+    size_t left = reader_left(reader);
+    return reader_bytes(reader, content_bytes < left ? content_bytes : left);
+}
+
+/* A probe must believe no node without the secret. */
+static void respond_to_probe(struct reader reader, uint8_t flags)
+{
+    peer_fixture_init(&fixture, &sim_keys, false);
+    struct fake_script script = fake_script_of(fixture.other, &peer_fixture_unknown_key);
+    if (flags & HAS_SECRET) script.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
+    fake_listen(&fixture, NULL);
+    peer_fixture_start(&fixture);
+    struct peer_probe *probe =
+        peer_probe_start(&fixture.ports, &peer_fixture_secret, &fixture.config.members.items[HOST_OTHER]);
+    peer_fixture_settle(&fixture);
+    CHECK(fixture.fake_count == 1);
+
+    for (unsigned i = 0; i < STEPS_MAX && reader_left(&reader) >= 2 && peer_probe_poll(probe) == PEER_PROBE_PENDING;
+         i++) {
+        enum action action = (enum action)(reader_u8(&reader) / 2 % ACTION_COUNT);
+        struct fake_peer *fake = fixture.fakes[0];
+        act(&fake, &script, action, read_content(&reader));
+    }
+
+    enum peer_probe_result result = peer_probe_poll(probe);
+    CHECK((flags & HAS_SECRET) || result == PEER_PROBE_PENDING || result == PEER_PROBE_FAILED);
+    peer_probe_free(probe);
+    peer_fixture_free(&fixture);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader reader = reader_of(bytes_of(data, size));
     uint8_t flags = reader_u8(&reader);
+    respond_to_probe(reader, flags);
+
     peer_fixture_init(&fixture, &sim_keys, flags & NODE_DIALS);
     fixture.verdict = (enum handshake_state)(HANDSHAKE_ESTABLISHED - (flags >> VERDICT_SHIFT) % 4);
     struct fake_script script = fake_script_of(fixture.other, &peer_fixture_unknown_key);
@@ -91,9 +128,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
 
     for (unsigned i = 0; i < STEPS_MAX && reader_left(&reader) >= 2; i++) {
-        uint8_t step = reader_u8(&reader), content_bytes = reader_u8(&reader);
-        size_t left = reader_left(&reader);
-        struct bytes content = reader_bytes(&reader, content_bytes < left ? content_bytes : left);
+        uint8_t step = reader_u8(&reader);
+        struct bytes content = read_content(&reader);
         if (member != NULL) fake_send(member, &(struct handshake_message){.kind = HANDSHAKE_STATUS});
         act(&fakes[step % 2], &script, (enum action)(step / 2 % ACTION_COUNT), content);
     }

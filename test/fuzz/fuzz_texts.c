@@ -45,13 +45,14 @@ static void read_settings(struct bytes text, struct buffer *problems)
 static void read_members(struct bytes text, struct buffer *problems)
 {
     struct configuration cluster;
+    CHECK(join_k8s_parse_size(text) <= VOTERS_MAX);
     check_problems(join_static_parse(text, "members.json", &cluster, problems), problems);
     CHECK(cluster.count <= VOTERS_MAX);
-    check_problems(join_k8s_parse(text, bytes_of_string("default"), 1, 2, &cluster, problems), problems);
+    check_problems(join_k8s_parse(text, bytes_of_string("default"), 0, 1, 2, &cluster, problems), problems);
     CHECK(cluster.count <= VOTERS_MAX);
     check_problems(join_k8s_parse(bytes_of_string("raft-cluster/id=\"a\"\nraft-cluster/size=\"1\"\n"
                                                   "raft-cluster/svcName=\"s\"\n"),
-                                  text, 1, 2, &cluster, problems),
+                                  text, 0, 1, 2, &cluster, problems),
                    problems);
 }
 

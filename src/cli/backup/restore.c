@@ -1,5 +1,5 @@
 /*
- * restore.c - `coracle restore`: flags, help and output. The restore itself is in src/backup/restore.
+ * restore.c - `coracle restore` and `coracle k8s restore`: flags, help and output. The restore itself is in src/backup/restore.
  */
 #include "cli/commands.h"
 
@@ -10,11 +10,15 @@
 
 #include "backup/restore/restore.h"
 #include "backup/timestamp.h"
+#include "base/mem.h"
 #include "cli/backup/archive.h"
 #include "cli/cli.h"
 #include "cli/progress.h"
 #include "node/config.h"
 #include "node/join.h"
+#include "node/pod.h"
+#include "os/crypto.h"
+#include "os/log_output.h"
 
 static const char usage[] =
     "Usage: coracle restore FILE --id=NAME --data-dir=DIR [--cluster-config-path=PATH] [flags]\n\n"
@@ -49,6 +53,17 @@ static const char usage[] =
     "  coracle restore monday.snap --config-file=/etc/coracle/coracle.json\n"
     "  coracle restore s3://backups/coracle --at=14:02:17 --config-file=/etc/coracle/coracle.json\n"
     "  etcdctl snapshot save last.db && coracle restore last.db --keep-revisions --id=one --data-dir=one.coracle\n";
+
+static const char k8s_usage[] =
+    "Usage: coracle k8s restore SOURCE --id=POD --cluster-config-path=DIR --data-dir=DIR [flags]\n\n"
+    "Restores a new StatefulSet from SOURCE: an archive, a backup or etcd's snapshot. Run it in an init\n"
+    "container of every pod, with the node's ports and --cluster-secret-file, and with any flags of\n"
+    "`coracle restore`.\n\n"
+    "Only pod 0 restores, and only if no pod has data. It waits until it knows that. The other pods then\n"
+    "join it. In every other case, the command does nothing and succeeds. After a failure, no node starts\n"
+    "on the volume until a restore has completed.\n\n"
+    "Examples:\n"
+    "  coracle k8s restore s3://backups/coracle --at=14:02:17 --config-file=/etc/coracle/coracle.json\n";
 
 static int restore_from(const char *source, struct archive_state *archived, unsigned what, const struct config *config,
                         const struct configuration *cluster)
@@ -172,7 +187,35 @@ static void check_data_directory(const struct config *config, struct buffer *pro
                    "add it to the node's settings, or use --data-dir; the package's service uses /var/lib/coracle");
 }
 
-int restore_command(int argument_count, char **arguments)
+/* Returns true if this pod must restore, and then makes it the only member of `cluster`. Otherwise sets *exit_code. */
+static bool pod_must_restore(struct config *config, struct configuration *cluster, int *exit_code)
+{
+    struct pod *pod = pod_new(config, cluster);
+    if (pod == NULL) {
+        *exit_code = cli_fail(CLI_USAGE, "cluster_config_path: the file size is missing; mount it from a ConfigMap");
+        return false;
+    }
+    bool restores;
+    char text[ERROR_TEXT_BYTES];
+    struct logger *logger = os_logger_new(&(struct os_logger_options){.level = LOGGER_LEVEL_INFO, .fd = STDERR_FILENO});
+    enum error error = pod_await_restore(pod, logger, &restores, text);
+    os_logger_free(logger);
+    pod_free(pod);
+    *exit_code = error == ERR_OK ? CLI_OK : cli_fail(CLI_FAILED, "%s", text);
+    if (error == ERR_OK && !restores) puts("nothing to restore: only pod 0 restores, and only if no pod has data");
+    if (!restores) return false;
+
+    /* A random token gives the cluster a new ID. Old volumes of an earlier restore from the same source would
+       otherwise pass for members. */
+    char token[KEY_TEXT_BYTES];
+    os_key_generate_text(token);
+    config_set(config, SETTING_CLUSTER_TOKEN, token, CONFIG_DERIVED, "k8s restore");
+    cluster->count = 1;
+    cluster->joins = false;
+    return true;
+}
+
+static int run_restore(int argument_count, char **arguments, bool in_pod)
 {
     struct config config;
     struct configuration cluster;
@@ -203,7 +246,7 @@ int restore_command(int argument_count, char **arguments)
         buffer_append_string(&problems, "FILE must be the first argument; usage: coracle restore FILE [flags]\n");
     } else if (!config.help) {
         join_resolve(&config, &cluster, listen_host, &problems);
-        if (cluster.joins) {
+        if (cluster.joins && !in_pod) {
             config_problem(
                 &config, &problems, SETTING_CLUSTER_CONFIG_PATH,
                 "must name this node and all other members of the new cluster",
@@ -216,15 +259,30 @@ int restore_command(int argument_count, char **arguments)
     int exit_code = CLI_USAGE;
     if (config.help) {
         exit_code = CLI_OK;
-        fputs(usage, stdout);
+        fputs(in_pod ? k8s_usage : usage, stdout);
     } else if (problems.size > 0) {
         cli_print_error(buffer_bytes(&problems));
-    } else if (is_archive) {
-        exit_code = restore_archive(arguments[0], flags.key_file, point, what, &config, &cluster);
-    } else {
-        exit_code = restore_node(arguments[0], what, &config, &cluster);
+    } else if (!in_pod || pod_must_restore(&config, &cluster, &exit_code)) {
+        exit_code = is_archive ? restore_archive(arguments[0], flags.key_file, point, what, &config, &cluster)
+                               : restore_node(arguments[0], what, &config, &cluster);
     }
     buffer_free(&problems);
     config_free(&config);
+    return exit_code;
+}
+
+int restore_command(int argument_count, char **arguments)
+{
+    return run_restore(argument_count, arguments, false);
+}
+
+int k8s_restore_command(int argument_count, char **arguments)
+{
+    char mode[] = "--join-mode=k8s";
+    char **all = mem_alloc(((size_t)argument_count + 1) * sizeof *all);
+    memcpy(all, arguments, (size_t)argument_count * sizeof *all);
+    all[argument_count] = mode;
+    int exit_code = run_restore(argument_count + 1, all, true);
+    mem_free(all);
     return exit_code;
 }

@@ -11,6 +11,7 @@
 
 #include "base/release.h"
 #include "node/context.h"
+#include "node/pod.h"
 
 static const char usage[] =
     "Usage: coracle serve --id=NAME [flags]     (or: coracle --id=NAME [flags])\n\n"
@@ -48,17 +49,31 @@ static int print_config(const struct config *config)
     return NODE_EXIT_OK;
 }
 
-int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen)
+/* Sets *continues if the pod, which may be NULL, needs another node after this one. */
+static int serve_one_node(const struct config *config, const struct configuration *cluster,
+                          const struct join_listen *listen, struct pod *pod, bool *continues)
 {
     struct lifecycle_error error = {0};
     struct context *context = context_new(config, cluster, listen, version_string());
     int exit_code = NODE_EXIT_FAILED;
+    context_set_pod(context, pod);
     if (context_start(context, &error)) exit_code = context_run(context);
+    *continues = context_pod_continues(context);
     enum error code = lifecycle_error_code(&error);
     /* NODE_EXIT_CONFIG tells a service manager that a restart wouldn't help. */
     if (code == ERR_REMOVED || code == ERR_CONFIG) exit_code = NODE_EXIT_CONFIG;
     bool stopped = context_destroy(context, &error);
     return !stopped && exit_code == NODE_EXIT_OK ? NODE_EXIT_FAILED : exit_code;
+}
+
+int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen)
+{
+    struct pod *pod = pod_new(config, cluster);
+    int exit_code = NODE_EXIT_OK;
+    for (bool continues = true; continues && exit_code == NODE_EXIT_OK;)
+        exit_code = serve_one_node(config, cluster, listen, pod, &continues);
+    pod_free(pod);
+    return exit_code;
 }
 
 int serve_command(int argument_count, char **arguments)

@@ -22,7 +22,7 @@ import cluster as e2e  # noqa: E402
 
 def commands_in(text):
     """Returns the commands that a --help lists."""
-    return re.findall(r"^  ([a-z-]+)  +[a-z]", text.partition("Examples:")[0], re.MULTILINE)
+    return re.findall(r"^  ([a-z][a-z0-9-]*)  +[a-z]", text.partition("Examples:")[0], re.MULTILINE)
 
 
 class ManualTest(e2e.TestCase):

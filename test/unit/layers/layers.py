@@ -48,6 +48,8 @@ FACE = {
         "replog/cluster/configuration.h",
         "replog/cluster/join_token.h",
         "replog/files/disk_tools.h",
+        "replog/files/raft_state.h",
+        "replog/peers/peer_probe.h",
     },
 }
 

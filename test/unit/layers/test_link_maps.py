@@ -25,12 +25,13 @@ def linked_objects(text):
     return {match.groups() for match in MEMBER.finditer(text)}
 
 
-# Objects of shared directories that only commands use, and no node: `coracle backup` reads corrupt files.
-COMMANDS_ONLY = {("replog", "replog_log_wal_salvage.c.o")}
+# Objects of shared directories that no member uses: `coracle backup` reads corrupt files, and a pod probes the other pods before it
+# has a log (node/pod.h).
+OUTSIDE_MEMBERS = {("replog", "replog_log_wal_salvage.c.o"), ("replog", "replog_peers_peer_probe.c.o")}
 
 
 def shared_objects(text):
-    return {(directory, name) for directory, name in linked_objects(text) if directory in SHARED} - COMMANDS_ONLY
+    return {(directory, name) for directory, name in linked_objects(text) if directory in SHARED} - OUTSIDE_MEMBERS
 
 
 def runs_replicas(path):

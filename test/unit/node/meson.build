@@ -1,2 +1,2 @@
-node_tests = ['config', 'context', 'credentials', 'join', 'lifecycle', 'memory_budget']
+node_tests = ['config', 'context', 'credentials', 'join', 'lifecycle', 'memory_budget', 'pod']
 test_support += files('own_directory.c')

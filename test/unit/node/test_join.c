@@ -270,7 +270,7 @@ static void labels_name_the_pods(void **state)
     (void)state;
     struct configuration cluster;
     struct buffer problems = {0};
-    assert_true(join_k8s_parse(bytes_of_string(LABELS), bytes_of_string("prod"), 6666, 7777, &cluster, &problems));
+    assert_true(join_k8s_parse(bytes_of_string(LABELS), bytes_of_string("prod"), 0, 6666, 7777, &cluster, &problems));
     assert_int_equal(problems.size, 0);
     assert_int_equal(cluster.count, 3);
     assert_string_equal(cluster.items[0].node_id, "coracle-0");
@@ -283,7 +283,7 @@ static void labels_name_the_pods(void **state)
     assert_true(join_k8s_parse(
         bytes_of_string("raft-cluster/identity=\"no\"\r\nraft-cluster/id=\"x\"\r\nraft-cluster/size=\"1\"\r\n"
                         "raft-cluster/svcName=\"y.z\""),
-        bytes_of_string("prod\n"), 1, 2, &cluster, &problems));
+        bytes_of_string("prod\n"), 0, 1, 2, &cluster, &problems));
     assert_int_equal(cluster.count, 1);
     assert_string_equal(cluster.items[0].peer_urls.items[0].host, "x-0.y.z");
 }
@@ -325,14 +325,25 @@ static const struct {
      "most 61 lowercase letters, digits and '-'\n"},
 };
 
+static void the_size_is_one_digit(void **state)
+{
+    (void)state;
+    assert_int_equal(join_k8s_parse_size(bytes_of_string("1")), 1);
+    assert_int_equal(join_k8s_parse_size(bytes_of_string("7\r\n")), 7);
+    static const char *const invalid[] = {"", "\n", "0", "8", "13", " 3", "-1", "3\n3"};
+    for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
+        assert_int_equal(join_k8s_parse_size(bytes_of_string(invalid[i])), 0);
+    assert_int_equal(join_k8s_parse_size(bytes_of("3\0", 2)), 0);
+}
+
 static void bad_labels_are_explained(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(bad_labels); i++) {
         struct configuration cluster;
         struct buffer problems = {0};
-        assert_false(join_k8s_parse(bytes_of_string(bad_labels[i].labels), bytes_of_string(bad_labels[i].name_space), 1,
-                                    2, &cluster, &problems));
+        assert_false(join_k8s_parse(bytes_of_string(bad_labels[i].labels), bytes_of_string(bad_labels[i].name_space), 0,
+                                    1, 2, &cluster, &problems));
         assert_string_equal(text_of(&problems), bad_labels[i].problems);
         buffer_free(&problems);
     }
@@ -348,7 +359,7 @@ static void values_that_end_early_are_malformed(void **state)
         struct buffer problems = {0};
         snprintf(labels, sizeof labels, "raft-cluster/size=\"3\"\nraft-cluster/svcName=\"y\"\nraft-cluster/id=%s",
                  values[i]);
-        assert_false(join_k8s_parse(bytes_of_string(labels), bytes_of_string("prod"), 1, 2, &cluster, &problems));
+        assert_false(join_k8s_parse(bytes_of_string(labels), bytes_of_string("prod"), 0, 1, 2, &cluster, &problems));
         assert_non_null(strstr(text_of(&problems), "malformed label value (\"raft-cluster/id\")"));
         buffer_free(&problems);
     }
@@ -747,6 +758,7 @@ int main(void)
         cmocka_unit_test(a_cluster_file_that_is_no_json_is_named),
         cmocka_unit_test(a_missing_or_huge_file_is_named),
         cmocka_unit_test(labels_name_the_pods),
+        cmocka_unit_test(the_size_is_one_digit),
         cmocka_unit_test(bad_labels_are_explained),
         cmocka_unit_test(values_that_end_early_are_malformed),
         cmocka_unit_test(the_downward_directory_is_read),

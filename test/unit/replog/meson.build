@@ -27,6 +27,7 @@ replog_tests = [
     'peer_codec',
     'peer_connections',
     'peer_message',
+    'peer_probe',
     'peer_proofs',
     'raft_state',
     'raft_state_file',

@@ -1,0 +1,475 @@
+#include "node/pod.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "node/credentials.h"
+#include "node/data_dir.h"
+#include "node/join_k8s.h"
+#include "node/tls_config.h"
+#include "os/crypto.h"
+#include "os/disk.h"
+#include "os/net.h"
+#include "os/thread.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/raft_state.h"
+
+/* The pause between two rounds of probes. */
+#define PROBE_INTERVAL (500 * TIME_NS_PER_MS)
+/* How often an unchanged reason for waiting is logged. */
+#define REPORT_INTERVAL (30 * TIME_NS_PER_S)
+#define NFTW_OPEN_FILES_MAX 8
+
+struct pod {
+    const struct config *config;
+    struct configuration contacts; /* this pod and those below `size` */
+    struct configuration all;      /* by ordinal */
+    char uid[JOIN_K8S_UID_BYTES];
+    char *member_directory, *removed_directory, *uid_file;
+    struct os_disk disk;
+
+    struct pod_facts facts;
+    enum pod_action action; /* of the running node */
+    bool has_changed;       /* pod_poll has stopped the running node */
+
+    bool owns_volume;    /* uid_file names this pod */
+    time_t removed_at_s; /* Unix time; only for POD_VOLUME_REMOVED */
+    bool saw_shrink;     /* `size` has excluded this pod since its removal */
+
+    struct peer_probe *probes[VOTERS_MAX]; /* all NULL between rounds */
+    time_ns probe_at;
+    struct pod_decision reported;
+    time_ns report_at;
+};
+
+/* ---- the decision ---- */
+
+static bool has_found_member(const struct pod_facts *facts)
+{
+    for (uint32_t i = 0; i < VOTERS_MAX; i++) {
+        if (facts->pods[i] == PEER_PROBE_IN_CLUSTER && i != facts->ordinal) return true;
+    }
+    return false;
+}
+
+/* Returns why the pod `ordinal` keeps pod 0 from bootstrapping, or NULL if it doesn't. The rules are in pod.h. */
+static const char *bootstrap_obstacle(const struct pod_facts *facts, uint32_t ordinal)
+{
+    enum peer_probe_result result = facts->pods[ordinal];
+    if (result == PEER_PROBE_EMPTY) return NULL;
+    if (ordinal == 0) {
+        /* Nothing listens yet while the init container runs. */
+        return result == PEER_PROBE_NOT_LISTENING ? NULL : "this pod's own DNS name doesn't lead to it yet";
+    }
+    if (result == PEER_PROBE_NO_ADDRESS)
+        return ordinal >= facts->size ? NULL : "that pod has no DNS record yet, and may have data";
+    return "that pod doesn't respond, and may have data; its log says why";
+}
+
+struct pod_decision pod_decide(const struct pod_facts *facts)
+{
+    if (facts->volume == POD_VOLUME_MEMBER || facts->volume == POD_VOLUME_PARTIAL)
+        return (struct pod_decision){.action = POD_RESUME};
+
+    bool is_removed = facts->volume == POD_VOLUME_REMOVED;
+    const char *reason = NULL;
+    if (is_removed && facts->awaits_deletion) {
+        reason = "this pod was removed from the cluster; scale the StatefulSet down, or delete the pod to rejoin";
+    } else if (facts->ordinal >= facts->size) {
+        reason = "the cluster's size doesn't include this pod; raise replicaCount, or the size in the ConfigMap";
+    } else if (is_removed && !has_found_member(facts)) {
+        reason = "the volume has a removed member's files, and no running member was found; if the cluster is gone "
+                 "for good, delete this pod and its volume claim";
+    }
+    if (reason != NULL) return (struct pod_decision){POD_STAND_BY, reason, facts->ordinal};
+    if (is_removed) return (struct pod_decision){.action = POD_SET_ASIDE};
+    if (facts->ordinal > 0 || has_found_member(facts)) return (struct pod_decision){.action = POD_JOIN};
+
+    for (uint32_t i = 0; i < VOTERS_MAX; i++) {
+        reason = bootstrap_obstacle(facts, i);
+        if (reason != NULL) return (struct pod_decision){POD_WAIT, reason, i};
+    }
+    return (struct pod_decision){.action = POD_BOOTSTRAP};
+}
+
+/* ---- the volume ---- */
+
+static void note_any_file(void *user, const char *name)
+{
+    (void)name;
+    *(bool *)user = true;
+}
+
+/* Returns false only if the directory is known to be empty or missing. */
+static bool may_have_files(struct disk *disk, const char *directory)
+{
+    bool found = false;
+    enum error error = disk_list(disk, directory, note_any_file, &found);
+    return found || (error != ERR_OK && error != ERR_NO_FILE);
+}
+
+static enum pod_volume inspect_volume(const struct config *config, struct disk *disk)
+{
+    char *marker = data_dir_failed_restore_marker(config);
+    bool is_partial = marker != NULL;
+    mem_free(marker);
+    if (is_partial) return POD_VOLUME_PARTIAL;
+
+    struct raft_state *state = mem_alloc_zero(sizeof *state);
+    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
+    size_t size = 0;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    enum error error = disk_read_file(disk, config->raft_state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
+    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), state, &generation, corruption);
+    bool is_removed = error == ERR_OK && state->removed;
+    bool is_new = error == ERR_OK ? state->cluster_id == 0 : error == ERR_NO_FILE || error == ERR_CORRUPT_FILE;
+    mem_free(file);
+    mem_free(state);
+
+    if (is_removed) return POD_VOLUME_REMOVED;
+    bool is_empty =
+        is_new && !may_have_files(disk, config->log_directory) && !may_have_files(disk, config->snapshot_directory);
+    return is_empty ? POD_VOLUME_EMPTY : POD_VOLUME_MEMBER;
+}
+
+static void pod_read_volume(struct pod *pod)
+{
+    pod->facts.volume = inspect_volume(pod->config, &pod->disk.port);
+
+    char owner[JOIN_K8S_UID_BYTES];
+    size_t size = 0;
+    pod->owns_volume = disk_read_file(&pod->disk.port, pod->uid_file, 0, owner, sizeof owner, &size) == ERR_OK &&
+                       bytes_equal(bytes_of(owner, size), bytes_of_string(pod->uid));
+
+    /* Nothing writes the Raft state after it has recorded the removal. */
+    struct stat about;
+    pod->removed_at_s = stat(pod->config->raft_state_file, &about) == 0 ? about.st_mtime : time(NULL);
+}
+
+static enum error pod_claim_volume(struct pod *pod)
+{
+    if (pod->owns_volume) return ERR_OK;
+    struct disk *disk = &pod->disk.port;
+    struct disk_file *file;
+    enum error error = disk_open(disk, pod->uid_file, DISK_WRITE | DISK_CREATE, &file);
+    if (error != ERR_OK) return error;
+    error = disk_write(disk, file, 0, pod->uid, strlen(pod->uid));
+    if (error == ERR_OK) error = disk_truncate(disk, file, strlen(pod->uid));
+    if (error == ERR_OK) error = disk_sync(disk, file);
+    disk_close(disk, file);
+    if (error == ERR_OK) error = disk_sync_parent(disk, pod->uid_file);
+    pod->owns_volume = error == ERR_OK;
+    return error;
+}
+
+static int remove_tree_entry(const char *path, const struct stat *about, int kind, struct FTW *position)
+{
+    (void)about;
+    (void)kind;
+    (void)position;
+    return remove(path);
+}
+
+/* Moves the member's directory away in one atomic step. */
+static enum error pod_set_aside(struct pod *pod, struct logger *logger)
+{
+    struct disk *disk = &pod->disk.port;
+    if (nftw(pod->removed_directory, remove_tree_entry, NFTW_OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0 &&
+        errno != ENOENT)
+        return error_format(disk->error_text, ERR_IO, "remove %s: %s", pod->removed_directory, strerror(errno));
+
+    enum error error = disk_rename(disk, pod->member_directory, pod->removed_directory);
+    if (error == ERR_OK) error = disk_sync_parent(disk, pod->member_directory);
+    if (error != ERR_OK) return error;
+    logger_warn(logger, "set the old files aside; joining as a new member", "directory=%s", pod->removed_directory);
+    pod->saw_shrink = false;
+    return ERR_OK;
+}
+
+/* Deletes what an earlier attempt to join has left on an empty volume. That attempt's member ID may have been removed
+   since, and a node that has begun to join doesn't bootstrap. */
+static enum error pod_forget_join(struct pod *pod)
+{
+    enum error error = disk_remove(&pod->disk.port, pod->config->raft_state_file);
+    return error == ERR_NO_FILE ? ERR_OK : error;
+}
+
+/* Keeps nodes and restores away from the volume. */
+static enum error pod_lock_volume(struct pod *pod, struct disk_lock **out)
+{
+    enum error error = disk_make_directory(&pod->disk.port, pod->member_directory);
+    return error == ERR_OK ? disk_lock(&pod->disk.port, pod->config->lock_file, out) : error;
+}
+
+/* ---- gathering the facts ---- */
+
+static const char *pod_info_path(const struct config *config)
+{
+    return config_text(config, SETTING_CLUSTER_CONFIG_PATH);
+}
+
+struct pod *pod_new(const struct config *config, const struct configuration *cluster)
+{
+    if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S || !join_k8s_has_size(pod_info_path(config)))
+        return NULL;
+
+    struct pod *pod = mem_alloc_zero(sizeof *pod);
+    pod->config = config;
+    pod->contacts = *cluster;
+    join_k8s_list_pods(&cluster->items[0], &pod->all);
+    const struct configured_member *self = configuration_find_name(&pod->all, config_text(config, SETTING_NODE_ID));
+    pod->facts.ordinal = self != NULL ? (uint32_t)(self - pod->all.items) : MEMBERS_MAX;
+    pod->facts.size = VOTERS_MAX; /* the strictest assumption for a bootstrap, until the file is read */
+    join_k8s_read_uid(pod_info_path(config), pod->uid);
+
+    const char *data = config_text(config, SETTING_DATA_DIR);
+    pod->member_directory = config_data_directory(data);
+    pod->removed_directory = path_join(data, "removed");
+    pod->uid_file = path_join(data, "pod-uid");
+    os_disk_init(&pod->disk);
+    return pod;
+}
+
+void pod_free(struct pod *pod)
+{
+    if (pod == NULL) return;
+    os_disk_destroy(&pod->disk);
+    mem_free(pod->member_directory);
+    mem_free(pod->removed_directory);
+    mem_free(pod->uid_file);
+    mem_free(pod);
+}
+
+static struct pod_decision pod_decide_now(struct pod *pod)
+{
+    struct pod_facts *facts = &pod->facts;
+    uint32_t size = join_k8s_read_size(pod_info_path(pod->config));
+    if (size != 0) facts->size = size;
+
+    bool was_removed = facts->volume == POD_VOLUME_REMOVED && pod->owns_volume;
+    bool is_excluded = facts->ordinal >= facts->size;
+    pod->saw_shrink |= was_removed && is_excluded;
+    bool is_overdue = time(NULL) >= pod->removed_at_s + POD_REMOVAL_GRACE_S;
+    facts->awaits_deletion = was_removed && (is_excluded || !(pod->saw_shrink || is_overdue));
+    return pod_decide(facts);
+}
+
+void pod_cancel_probes(struct pod *pod)
+{
+    for (uint32_t i = 0; i < VOTERS_MAX; i++) {
+        peer_probe_free(pod->probes[i]);
+        pod->probes[i] = NULL;
+    }
+}
+
+static void pod_forget_probes(struct pod *pod)
+{
+    for (uint32_t i = 0; i < VOTERS_MAX; i++) pod->facts.pods[i] = PEER_PROBE_PENDING;
+}
+
+/* Updates facts.pods, which never mixes two rounds. Returns true when a round has just ended. */
+static bool pod_advance_probes(struct pod *pod, const struct member_ports *ports, const struct private_key *secret)
+{
+    if (pod->probes[0] == NULL) {
+        pod_forget_probes(pod);
+        if (loop_now(ports->loop) < pod->probe_at) return false;
+        for (uint32_t i = 0; i < VOTERS_MAX; i++) pod->probes[i] = peer_probe_start(ports, secret, &pod->all.items[i]);
+    }
+
+    bool has_ended = true;
+    for (uint32_t i = 0; i < VOTERS_MAX; i++) {
+        pod->facts.pods[i] = peer_probe_poll(pod->probes[i]);
+        has_ended &= pod->facts.pods[i] != PEER_PROBE_PENDING;
+    }
+    if (!has_ended) return false;
+    pod_cancel_probes(pod);
+    pod->probe_at = loop_now(ports->loop) + PROBE_INTERVAL;
+    return true;
+}
+
+static void pod_report(struct pod *pod, struct pod_decision decision, const struct member_ports *ports)
+{
+    time_ns now = loop_now(ports->loop);
+    bool is_new = decision.reason != pod->reported.reason || decision.ordinal != pod->reported.ordinal;
+    if (decision.reason == NULL || (!is_new && now < pod->report_at)) return;
+    pod->reported = decision;
+    pod->report_at = now + REPORT_INTERVAL;
+
+    if (decision.action == POD_STAND_BY) {
+        logger_warn(ports->logger, "standing by", "reason=\"%s\"", decision.reason);
+    } else {
+        logger_info(ports->logger, "waiting to find out whether a cluster exists", "pod=%s reason=\"%s\"",
+                    pod->all.items[decision.ordinal].node_id, decision.reason);
+    }
+}
+
+static struct pod_decision pod_observe(struct pod *pod, const struct member_ports *ports,
+                                       const struct private_key *secret)
+{
+    const struct pod_facts *facts = &pod->facts;
+    bool needs_probes = facts->volume == POD_VOLUME_REMOVED ? !facts->awaits_deletion
+                                                            : facts->volume == POD_VOLUME_EMPTY && facts->ordinal == 0;
+    if (!needs_probes) pod_cancel_probes(pod);
+    bool is_settled = !needs_probes || pod_advance_probes(pod, ports, secret);
+    struct pod_decision decision = pod_decide_now(pod);
+    if (is_settled) pod_report(pod, decision, ports);
+    return decision;
+}
+
+/* ---- running a node ---- */
+
+/* The caller holds the lock. */
+static enum error pod_prepare_volume(struct pod *pod, struct logger *logger)
+{
+    /* Read the volume again, since the last node may have joined after the probes ended. */
+    pod_read_volume(pod);
+    pod->action = pod_decide_now(pod).action;
+    if (pod->action == POD_SET_ASIDE) {
+        enum error error = pod_set_aside(pod, logger);
+        if (error != ERR_OK) return error;
+        pod_read_volume(pod);
+        pod->action = pod_decide_now(pod).action;
+    }
+    pod_forget_probes(pod);
+    if (pod->facts.volume != POD_VOLUME_EMPTY) return ERR_OK;
+
+    enum error error = pod_forget_join(pod);
+    return error == ERR_OK ? pod_claim_volume(pod) : error;
+}
+
+enum error pod_prepare(struct pod *pod, struct member_config *member, struct logger *logger,
+                       char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = &pod->disk.port;
+    struct disk_lock *lock;
+    enum error error = pod_lock_volume(pod, &lock);
+    if (error == ERR_OK) {
+        error = pod_prepare_volume(pod, logger);
+        disk_unlock(disk, lock);
+    }
+    if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
+
+    pod->has_changed = false;
+    member->stands_by = pod->action == POD_STAND_BY;
+    member->members = pod->contacts;
+    if (pod->action == POD_BOOTSTRAP) {
+        logger_info(logger, "no pod has data; bootstrapping a new cluster", "size=%u", pod->facts.size);
+        member->members.count = 1;
+        member->members.joins = false;
+    }
+    return ERR_OK;
+}
+
+bool pod_poll(struct pod *pod, const struct member_ports *ports, const struct private_key *secret)
+{
+    if (pod->has_changed) return false;
+    enum pod_action action = pod_observe(pod, ports, secret).action;
+    /* Nodes for POD_WAIT and POD_JOIN are the same. */
+    pod->has_changed =
+        action == POD_BOOTSTRAP || action == POD_SET_ASIDE || (action == POD_STAND_BY) != (pod->action == POD_STAND_BY);
+    return pod->has_changed;
+}
+
+void pod_on_ready(struct pod *pod, struct logger *logger)
+{
+    if (pod_claim_volume(pod) == ERR_OK) return;
+    logger_warn(logger, "can't record this pod's UID; if its member is removed, the pod will rejoin", "cause=\"%s\"",
+                pod->disk.port.error_text);
+}
+
+bool pod_continues(struct pod *pod)
+{
+    if (pod->has_changed) return true;
+    return pod->action != POD_STAND_BY && inspect_volume(pod->config, &pod->disk.port) == POD_VOLUME_REMOVED;
+}
+
+/* ---- restoring ---- */
+
+struct restore_wait {
+    struct pod *pod;
+    struct member_ports ports;
+    struct node_credentials credentials;
+};
+
+static void restore_wait_poll(void *user)
+{
+    struct restore_wait *wait = user;
+    wait->pod->action = pod_observe(wait->pod, &wait->ports, &wait->credentials.secret).action;
+    if (wait->pod->action != POD_WAIT) loop_stop(wait->ports.loop);
+}
+
+/* A container's first process ignores the signals for which it has no handler. */
+static void restore_wait_on_signal(void *user, int signal_number)
+{
+    (void)user;
+    _exit(128 + signal_number);
+}
+
+/* Probes the pods until pod->action is POD_JOIN or POD_BOOTSTRAP. */
+static enum error pod_probe_until_decided(struct pod *pod, struct logger *logger, char text[static ERROR_TEXT_BYTES])
+{
+    struct restore_wait wait = {.pod = pod};
+    enum error error = credentials_load(pod->config, &wait.credentials, text);
+    if (error != ERR_OK) return error;
+    struct os_tls *tls = tls_config_load(pod->config, TLS_PEER_PORT, false, logger, text);
+    if (tls == NULL) return ERR_CONFIG;
+
+    struct os_loop *loop = os_loop_new(restore_wait_on_signal, NULL);
+    if (os_thread_start_pool(os_loop_uv(loop))) {
+        struct os_net *net = os_net_new(loop, logger);
+        wait.ports = (struct member_ports){.net = os_net_secured_port(net, os_tls_security(tls)),
+                                           .loop = os_loop_port(loop),
+                                           .keys = &os_keys,
+                                           .logger = logger};
+        struct os_ticker *ticker = os_ticker_new(loop, POD_POLL_INTERVAL_MS, restore_wait_poll, &wait);
+        os_loop_run(loop);
+        os_ticker_free(ticker);
+        pod_cancel_probes(pod);
+        os_net_free(net);
+    } else {
+        error = error_format(text, ERR_OVERLOADED, OS_THREAD_START_FAILED);
+    }
+    os_tls_free(tls);
+    os_loop_free(loop);
+    return error;
+}
+
+/* The caller holds the lock. */
+static enum error pod_prepare_restore(struct pod *pod, struct logger *logger, char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = &pod->disk.port;
+    pod_read_volume(pod);
+    bool is_partial = pod->facts.volume == POD_VOLUME_PARTIAL;
+    if (!is_partial && pod->facts.volume != POD_VOLUME_EMPTY) return ERR_OK;
+
+    pod->facts.volume = POD_VOLUME_EMPTY;
+    enum error error = pod_probe_until_decided(pod, logger, text);
+    if (error != ERR_OK) return error;
+
+    if (pod->action == POD_BOOTSTRAP) {
+        error = pod_forget_join(pod);
+        if (error == ERR_OK) error = data_dir_begin_restore(pod->config, disk);
+    } else if (is_partial) {
+        error = pod_set_aside(pod, logger);
+    }
+    return error == ERR_OK ? ERR_OK : error_format(text, error, "%s", disk->error_text);
+}
+
+enum error pod_await_restore(struct pod *pod, struct logger *logger, bool *restores, char text[static ERROR_TEXT_BYTES])
+{
+    *restores = false;
+    if (pod->facts.ordinal != 0) return ERR_OK;
+
+    struct disk_lock *lock;
+    enum error error = pod_lock_volume(pod, &lock);
+    if (error != ERR_OK) return error_format(text, error, "%s", pod->disk.port.error_text);
+    error = pod_prepare_restore(pod, logger, text);
+    disk_unlock(&pod->disk.port, lock);
+    *restores = error == ERR_OK && pod->action == POD_BOOTSTRAP;
+    return error;
+}

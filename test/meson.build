@@ -86,7 +86,7 @@ if unit_tests
             'witness',
         ],
         'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
-        'packaging/install': ['dev', 'image', 'package', 'texts'],
+        'packaging/install': ['chart', 'dev', 'image', 'package', 'texts'],
         'packaging/fresh': ['debian12', 'debian13', 'dockerfile'],
         'chaos': ['judges', 'lossyfs', 'run'],
         'compat/clients': ['etcdctl', 'go', 'node', 'prometheus', 'python'],
@@ -111,6 +111,7 @@ if unit_tests
         'chaos/replays': [],
         'packaging/release': [],
         'packaging/fresh': [],
+        'packaging/install/chart': [],
         'packaging/install/dev': [],
         'packaging/install/image': [],
     }

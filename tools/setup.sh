@@ -3,6 +3,7 @@
 
 readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
+readonly HELM_VERSION=4.2.0
 readonly GO_VERSION=1.26.0 # etcd's modules require it
 
 # For systems without apt. Each row has Debian's package, Fedora's and Alpine's (- if we know of none), and a command that succeeds
@@ -117,19 +118,22 @@ check_without_apt() {
     )"
 }
 
-# need PACKAGE...: installs the missing packages, which have Debian's names. Three names aren't packages: `go` is a Go that is new
-# enough, `promtool` is unpacked but not installed, because its package starts a service, and `sanitizers` come with Debian's gcc.
+# need PACKAGE...: installs the missing packages, which have Debian's names. Four names aren't packages: `go` is a Go that is new
+# enough, `helm` isn't in Debian, `promtool` is unpacked but not installed, because its package starts a service, and `sanitizers`
+# come with Debian's gcc.
 need() {
     local package missing=()
     if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
         check_without_apt "$@"
         [[ " $* " != *" go "* ]] || need_go
+        [[ " $* " != *" helm "* ]] || need_helm
         return
     fi
     for package in "$@"; do
         case $package in
         sanitizers) ;;
         go) need_go ;;
+        helm) need_helm ;;
         promtool) unpack promtool prometheus ;;
         *) has "$package" || missing+=("${package#*:}") ;;
         esac
@@ -181,6 +185,23 @@ need_go() {
         rm -rf build/go-path
     fi
     export PATH=$directory/bin:$PATH
+}
+
+# Puts helm into PATH, unless it is there. With micromamba, it comes from conda-forge within seconds. Otherwise Go builds it.
+need_helm() {
+    local directory=$PWD/build/helm log=build/helm.log
+    ! command -v helm >/dev/null || return 0
+    if [ ! -x "$directory/bin/helm" ]; then
+        say "fetching helm"
+        mkdir -p build
+        if ! micromamba create --yes --prefix="$directory" --channel=conda-forge "kubernetes-helm=$HELM_VERSION" >"$log" 2>&1; then
+            need_go
+            say "building helm, which takes some minutes"
+            GOBIN=$directory/bin CGO_ENABLED=0 go install "helm.sh/helm/v4/cmd/helm@v$HELM_VERSION" >"$log" 2>&1 ||
+                die "could not build helm (see $log); install it by hand, and try again"
+        fi
+    fi
+    export PATH=$PATH:$directory/bin
 }
 
 # Installs ruff from PyPI into build/ruff, because Debian has no package of it.

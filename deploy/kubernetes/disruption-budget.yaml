@@ -1,12 +1,18 @@
-# Two of the three nodes must stay up while machines are drained or upgraded.
+# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
+# A quorum must stay up while machines are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: coracle
   labels:
-    app: coracle
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: coracle
+    app.kubernetes.io/name: coracle
+    app.kubernetes.io/version: 0.5.0
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
-      app: coracle
+      app.kubernetes.io/name: "coracle"
+      app.kubernetes.io/instance: "coracle"
+      app.kubernetes.io/component: member

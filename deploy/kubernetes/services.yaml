@@ -1,34 +1,50 @@
-# Two services: coracle-peers gives each pod a name by which the other nodes find it, and coracle is for clients.
+# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
+# Gives each pod a name, by which the other members find it.
 apiVersion: v1
 kind: Service
 metadata:
   name: coracle-peers
   labels:
-    app: coracle
+    app.kubernetes.io/component: peers
+    app.kubernetes.io/instance: coracle
+    app.kubernetes.io/name: coracle
+    app.kubernetes.io/version: 0.5.0
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready, since they become ready only after they have bootstrapped the cluster.
+  # Pods become ready only after they have found each other.
   publishNotReadyAddresses: true
   selector:
-    app: coracle
+    app.kubernetes.io/name: "coracle"
+    app.kubernetes.io/instance: "coracle"
+    app.kubernetes.io/component: member
   ports:
-    - name: rpc
-      port: 6666
-      targetPort: rpc
-    - name: api
-      port: 7777
-      targetPort: api
+    - name: client
+      port: 2379
+      targetPort: client
+    - name: peer
+      port: 2380
+      targetPort: peer
+    - name: metrics
+      port: 2381
+      targetPort: metrics
 ---
+# Sends clients to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: coracle
   labels:
-    app: coracle
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: coracle
+    app.kubernetes.io/name: coracle
+    app.kubernetes.io/version: 0.5.0
 spec:
+  type: ClusterIP
   selector:
-    app: coracle
+    app.kubernetes.io/name: "coracle"
+    app.kubernetes.io/instance: "coracle"
+    app.kubernetes.io/component: member
   ports:
-    - name: api
-      port: 7777
-      targetPort: api
+    - name: client
+      port: 2379
+      targetPort: client

@@ -1,136 +1,203 @@
+# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: coracle
   labels:
-    app: coracle
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: coracle
+    app.kubernetes.io/name: coracle
+    app.kubernetes.io/version: 0.5.0
 spec:
   serviceName: coracle-peers
   replicas: 3
-  # All pods must start at the same time, since a node is ready only when a quorum runs.
+  # All pods must start at the same time, since a member is ready only when a quorum runs.
   # Upgrades still replace one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
   selector:
     matchLabels:
-      app: coracle
+      app.kubernetes.io/component: member
+      app.kubernetes.io/instance: coracle
+      app.kubernetes.io/name: coracle
   template:
     metadata:
       labels:
-        app: coracle
-        # The nodes read these labels (docs/OPERATIONS.md): the name of this StatefulSet, its replicas, the headless service.
+        app.kubernetes.io/component: member
+        app.kubernetes.io/instance: coracle
+        app.kubernetes.io/name: coracle
         raft-cluster/id: coracle
-        raft-cluster/size: "3"
         raft-cluster/svcName: coracle-peers
+      annotations:
+        kubectl.kubernetes.io/default-container: coracle
     spec:
+      serviceAccountName: coracle
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
         seccompProfile:
           type: RuntimeDefault
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
-                  app: coracle
+                  app.kubernetes.io/component: member
+                  app.kubernetes.io/instance: coracle
+                  app.kubernetes.io/name: coracle
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: member
+              app.kubernetes.io/instance: coracle
+              app.kubernetes.io/name: coracle
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: coracle
-          image: coracle:0.5.0
+          image: "localhost/coracle:0.5.0"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           args:
             - serve
+            - --id=$(POD_NAME)
             - --join-mode=k8s
             - --cluster-config-path=/etc/podinfo
-            - --cluster-secret-file=/etc/coracle/secret
+            - --cluster-secret-file=/etc/coracle/cluster-secret
             - --data-dir=/var/lib/coracle/data
-            - --api-port=7777
-            - --rpc-port=6666
+            - --api-port=2379
+            - --rpc-port=2380
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            - --log-level=info
             - --log-format=json
+            - --root-password-file=/etc/coracle/root-password
           env:
-            - name: NODE_ID
+            - name: POD_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            # With these, `kubectl exec` runs commands as root.
+            - name: CORACLE_ENDPOINTS
+              value: http://127.0.0.1:2379
+            - name: CORACLE_USER
+              value: root
+            - name: CORACLE_PASSWORD_FILE
+              value: /etc/coracle/root-password
+            # etcdctl has its own variables, and can't read a password from a file.
+            - name: ROOT_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  name: "coracle"
+                  key: "root-password"
+            - name: ETCDCTL_USER
+              value: root:$(ROOT_PASSWORD)
+            - name: ETCDCTL_ENDPOINTS
+              value: $(CORACLE_ENDPOINTS)
           ports:
-            - name: api
-              containerPort: 7777
-            - name: rpc
-              containerPort: 6666
-          # A node responds only after it has loaded its data. This may take up to an hour.
+            - name: client
+              containerPort: 2379
+            - name: peer
+              containerPort: 2380
+            - name: metrics
+              containerPort: 2381
+          # A member responds only after it has loaded its data. This may take up to an hour.
           startupProbe:
             httpGet:
               path: /livez
-              port: api
-            periodSeconds: 5
+              port: metrics
+            periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 720
-          # A node without a quorum, or with a full disk, still passes this probe, because a restart wouldn't help.
+            failureThreshold: 1800
+          # A member without a quorum, or with a full disk, still passes this probe, because a restart wouldn't help.
           livenessProbe:
             httpGet:
               path: /livez
-              port: api
+              port: metrics
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /readyz
-              port: api
-            periodSeconds: 5
+              port: metrics
+            periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 2
+            failureThreshold: 3
           resources:
-            requests:
-              cpu: 250m
-              memory: 512Mi
             limits:
-              # All keys and values are in memory: see "Sizing" in docs/OPERATIONS.md.
               memory: 2Gi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+            requests:
+              cpu: 100m
+              memory: 512Mi
           volumeMounts:
             - name: data
               mountPath: /var/lib/coracle
             - name: podinfo
               mountPath: /etc/podinfo
               readOnly: true
-            - name: secret
+            - name: secrets
               mountPath: /etc/coracle
               readOnly: true
       volumes:
-        # kubectl create secret generic coracle --from-literal=secret="$(openssl rand -hex 32)"
-        - name: secret
-          secret:
-            secretName: coracle
-            defaultMode: 0400
         - name: podinfo
-          downwardAPI:
-            items:
-              - path: labels
-                fieldRef:
-                  fieldPath: metadata.labels
-              - path: k8s-ns
-                fieldRef:
-                  fieldPath: metadata.namespace
+          projected:
+            sources:
+              - downwardAPI:
+                  items:
+                    - path: labels
+                      fieldRef:
+                        fieldPath: metadata.labels
+                    - path: k8s-ns
+                      fieldRef:
+                        fieldPath: metadata.namespace
+                    - path: pod-uid
+                      fieldRef:
+                        fieldPath: metadata.uid
+              - configMap:
+                  name: coracle
+        # The files belong to root and to the group fsGroup.
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: "coracle"
+                  items:
+                    - key: "cluster-secret"
+                      path: cluster-secret
+              - secret:
+                  name: "coracle"
+                  items:
+                    - key: "root-password"
+                      path: root-password
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
-          app: coracle
+          app.kubernetes.io/component: member
+          app.kubernetes.io/instance: coracle
+          app.kubernetes.io/name: coracle
       spec:
-        # This uses the cluster's default storage class. Local SSDs are best, since each write waits for an fsync.
-        accessModes: [ReadWriteOnce]
+        accessModes: ["ReadWriteOnce"]
         resources:
           requests:
             storage: 10Gi

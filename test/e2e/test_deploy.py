@@ -1,4 +1,5 @@
-"""Tests that the files in deploy/ agree with the binary and with each other. No cluster is needed, because the files are only read."""
+"""Tests that the files in deploy/ agree with the binary and with each other. No cluster is needed, because the files are only read.
+test/packaging/install/test_chart.py tests those for Kubernetes."""
 
 # needs: python3-yaml
 
@@ -39,118 +40,6 @@ def flags_in(arguments):
 
 def constant(path, pattern):
     return re.findall(pattern, (e2e.REPOSITORY / path).read_text())
-
-
-class KubernetesTest(e2e.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        documents = [document for path in sorted((DEPLOY / "kubernetes").glob("*.yaml")) for document in read_yaml(path)]
-        cls.objects = {(document["kind"], document["metadata"]["name"]): document for document in documents}
-        assert len(cls.objects) == len(documents), "two objects have one name"
-        cls.set = cls.objects["StatefulSet", "coracle"]
-        cls.spec = cls.set["spec"]
-        cls.labels = cls.spec["template"]["metadata"]["labels"]
-        cls.pod = cls.spec["template"]["spec"]
-        (cls.container,) = cls.pod["containers"]
-        cls.flags = flags_in(cls.container["args"])
-
-    def test_these_objects_and_no_others(self):
-        expected = {
-            ("StatefulSet", "coracle"),
-            ("Service", "coracle-peers"),
-            ("Service", "coracle"),
-            ("PodDisruptionBudget", "coracle"),
-        }
-        self.assertEqual(set(self.objects), expected)
-
-    def test_flags_and_variables_are_known(self):
-        self.assertEqual(self.container["args"][0], "serve")
-        self.assertLessEqual(set(self.flags), flags_of_help())
-        self.assertEqual(self.flags["--join-mode"], "k8s")
-        (variable,) = self.container["env"]
-        self.assertEqual(variable["name"], "NODE_ID")
-        self.assertEqual(variable["valueFrom"], {"fieldRef": {"fieldPath": "metadata.name"}})
-
-    def test_labels_are_those_that_the_program_reads(self):
-        names = set(constant("src/node/join_k8s.c", r'"(raft-cluster/\w+)"'))
-        self.assertEqual(len(names), 3)
-        self.assertEqual({label for label in self.labels if label.startswith("raft-cluster/")}, names)
-        self.assertEqual(self.labels["raft-cluster/id"], self.set["metadata"]["name"])
-        self.assertEqual(self.labels["raft-cluster/size"], str(self.spec["replicas"]))
-        self.assertEqual(self.labels["raft-cluster/svcName"], self.spec["serviceName"])
-
-    def test_the_downward_api_provides_what_the_program_reads(self):
-        directory = self.flags["--cluster-config-path"]
-        (mount,) = [mount for mount in self.container["volumeMounts"] if mount["mountPath"] == directory]
-        (volume,) = [volume for volume in self.pod["volumes"] if volume["name"] == mount["name"]]
-        files = {item["path"]: item["fieldRef"]["fieldPath"] for item in volume["downwardAPI"]["items"]}
-        self.assertEqual(files, {"labels": "metadata.labels", "k8s-ns": "metadata.namespace"})
-        self.assertEqual(set(files), set(constant("src/node/join_k8s.c", r'downward_api_path\(path, "([^"]+)"\)')))
-
-    def test_the_secret_is_the_one_that_the_readme_creates(self):
-        file = pathlib.PurePath(self.flags["--cluster-secret-file"])
-        (mount,) = [mount for mount in self.container["volumeMounts"] if mount["mountPath"] == str(file.parent)]
-        (secret,) = [volume["secret"] for volume in self.pod["volumes"] if volume["name"] == mount["name"]]
-        self.assertEqual(secret["defaultMode"], 0o400)
-        self.assertIn(f"create secret generic {secret['secretName']} --from-literal={file.name}=", (DEPLOY / "README.md").read_text())
-
-    def test_the_program_accepts_every_pod(self):
-        with tempfile.TemporaryDirectory() as directory:
-            work_dir = pathlib.Path(directory)
-            (work_dir / "labels").write_text("\n".join(f'{key}="{value}"' for key, value in self.labels.items()))
-            (work_dir / "k8s-ns").write_text("default")
-            here = {"--cluster-config-path": directory, "--data-dir": f"{directory}/data"}
-            here["--cluster-secret-file"] = e2e.write_secret(work_dir / "secret")
-            arguments = [f"{flag}={here.get(flag, value)}" for flag, value in self.flags.items()]
-            name = self.set["metadata"]["name"]
-            scaled_up = self.spec["replicas"] + 1
-            for pod, code in [(f"{name}-{i}", 0) for i in range(scaled_up)] + [("other-0", 2), (f"{name}-x", 2)]:
-                result = e2e.coracle("serve", f"--id={pod}", *arguments, "--check", cwd=work_dir)
-                self.assertEqual(result.returncode, code, (pod, result))
-
-    def test_ports(self):
-        ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
-        self.assertEqual(ports, {"api": int(self.flags["--api-port"]), "rpc": int(self.flags["--rpc-port"])})
-        for name in ("coracle-peers", "coracle"):
-            for port in self.objects["Service", name]["spec"]["ports"]:
-                self.assertEqual(port["targetPort"], port["name"])
-                self.assertEqual(port["port"], ports[port["name"]])
-        for probe, path in (("startupProbe", "/livez"), ("livenessProbe", "/livez"), ("readinessProbe", "/readyz")):
-            self.assertEqual(self.container[probe]["httpGet"], {"path": path, "port": "api"})
-
-    def test_nodes_find_each_other_before_they_are_ready(self):
-        headless = self.objects["Service", self.spec["serviceName"]]["spec"]
-        self.assertEqual(headless["clusterIP"], "None")
-        self.assertIs(headless["publishNotReadyAddresses"], True)
-        self.assertEqual(self.spec["podManagementPolicy"], "Parallel")
-
-    def test_selectors_select_the_pods(self):
-        selectors = [
-            self.spec["selector"]["matchLabels"],
-            self.objects["PodDisruptionBudget", "coracle"]["spec"]["selector"]["matchLabels"],
-            self.objects["Service", "coracle"]["spec"]["selector"],
-            self.objects["Service", "coracle-peers"]["spec"]["selector"],
-        ]
-        rules = self.pod["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
-        selectors += [rule["labelSelector"]["matchLabels"] for rule in rules]
-        self.assertEqual([rule["topologyKey"] for rule in rules], ["kubernetes.io/hostname"])
-        for selector in selectors:
-            self.assertTrue(selector)
-            self.assertLessEqual(selector.items(), self.labels.items())
-
-    def test_a_quorum_stays(self):
-        allowed = self.objects["PodDisruptionBudget", "coracle"]["spec"]["maxUnavailable"]
-        self.assertEqual(allowed, 1)
-        self.assertGreater(self.spec["replicas"] - allowed, self.spec["replicas"] // 2)
-
-    def test_data_are_on_a_volume(self):
-        (claim,) = self.spec["volumeClaimTemplates"]
-        self.assertNotIn("storageClassName", claim["spec"])
-        self.assertEqual(claim["spec"]["accessModes"], ["ReadWriteOnce"])
-        (mount,) = [mount for mount in self.container["volumeMounts"] if mount["name"] == claim["metadata"]["name"]]
-        self.assertTrue(self.flags["--data-dir"].startswith(mount["mountPath"] + "/"))
-        self.assertGreaterEqual(self.pod["terminationGracePeriodSeconds"], 10)
 
 
 class ServiceTest(e2e.TestCase):

@@ -168,20 +168,20 @@ off, because switching it off needs the password.
 {{- end }}
 {{- end }}
 
-{{/* The variables that name those files. Takes (list $ PREFIX). */}}
+{{/* The variables that name those files. */}}
 {{- define "coracle.rootEnv" -}}
-{{- $tls := (first .).Values.tls -}}
-- name: {{ last . }}_USER
+{{- $tls := .Values.tls -}}
+- name: CORACLE_USER
   value: root
-- name: {{ last . }}_PASSWORD_FILE
+- name: CORACLE_PASSWORD_FILE
   value: /etc/coracle/root-password
 {{- if $tls.enabled }}
-- name: {{ last . }}_CACERT
+- name: CORACLE_CACERT
   value: /etc/coracle/ca.crt
 {{- if $tls.clientCertAuth }}
-- name: {{ last . }}_CERT
+- name: CORACLE_CERT
   value: /etc/coracle/tls.crt
-- name: {{ last . }}_KEY
+- name: CORACLE_KEY
   value: /etc/coracle/tls.key
 {{- end }}
 {{- end }}
@@ -196,7 +196,7 @@ off, because switching it off needs the password.
 {{- end -}}
 - name: CORACLE_ENDPOINTS
   value: {{ join "," $endpoints }}
-{{ include "coracle.rootEnv" (list . "CORACLE") }}
+{{ include "coracle.rootEnv" . }}
 {{- end }}
 
 {{/* ==== Access to an archive. These take .Values.archive or .Values.restore ==== */}}

@@ -153,29 +153,14 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # With these, `kubectl exec` runs coracle and etcdctl as root.
-            - name: ETCDCTL_ENDPOINTS
+            # With these, `kubectl exec` runs commands as root.
+            - name: CORACLE_ENDPOINTS
               {{- if .Values.tls.enabled }}
               value: https://$(POD_NAME).{{ include "coracle.podDomain" . }}:2379
               {{- else }}
               value: http://127.0.0.1:2379
               {{- end }}
             {{- include "coracle.rootEnv" . | nindent 12 }}
-            # etcdctl has its own variables, and can't read a password from a file.
-            - name: ROOT_PASSWORD
-              valueFrom:
-                secretKeyRef:
-                  {{- include "coracle.rootSecret" . | nindent 18 }}
-            - name: ETCDCTL_USER
-              value: root:$(ROOT_PASSWORD)
-            - name: ETCDCTL_ENDPOINTS
-              value: $(CORACLE_ENDPOINTS)
-            {{- if .Values.tls.enabled }}
-            {{- range .Values.tls.clientCertAuth | ternary (list "CACERT" "CERT" "KEY") (list "CACERT") }}
-            - name: ETCDCTL_{{ . }}
-              value: $(CORACLE_{{ . }})
-            {{- end }}
-            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

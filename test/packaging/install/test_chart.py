@@ -1,0 +1,563 @@
+#!/usr/bin/env python3
+"""Tests the Helm chart and the plain manifests by rendering them, and by giving the binary what its containers would get.
+test/compat/kubernetes/test_helm.py runs the chart on a cluster."""
+
+# needs: helm promtool python3-yaml
+
+import base64
+import functools
+import http.client
+import http.server
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import threading
+import unittest.mock
+
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(REPOSITORY / "test/e2e"), str(REPOSITORY / "tools")]
+
+import cluster as e2e  # noqa: E402
+import manifests  # noqa: E402
+from test_catching_up import encoded  # noqa: E402
+
+CHART = manifests.CHART
+PROMTOOL = shutil.which("promtool") or REPOSITORY / "build/promtool/usr/bin/promtool"
+# Debian's python3-yaml is for Debian's interpreter, which may not be the one that runs this test.
+PYTHONS = sys.executable, "/usr/bin/python3"
+YAML_PYTHON = next(python for python in PYTHONS if subprocess.run([python, "-c", "import yaml"], capture_output=True).returncode == 0)
+TO_JSON = "import json, sys, yaml; json.dump(list(yaml.load_all(sys.stdin, getattr(yaml, 'CSafeLoader', yaml.SafeLoader))), sys.stdout)"
+
+APP = {"name": "app", "permissions": [{"prefix": "/app/", "access": "readwrite"}]}
+S3 = {"endpoint": "https://s3.example.org", "region": "north", "existingSecret": "own-s3", "caSecret": "own-s3-ca"}
+OWN_SECRETS = {"auth": {"existingSecret": "own-root", "existingSecretKey": "pw"}, "clusterSecret": {"existingSecret": "own-cluster"}}
+MONITORING = {"serviceMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}, "dashboard": {"enabled": True}}
+
+# Between them, these take each branch of the templates. The names of objects that the user brings begin with "own".
+RELEASES = {
+    "default": {},
+    "open": {"auth": {"enabled": False}, "replicaCount": 1, "podAntiAffinity": "none", "podDisruptionBudget": {"enabled": False}},
+    "larger": {"replicaCount": 7},
+    "gitops": {
+        **OWN_SECRETS,
+        "users": [{**APP, "name": "App_1", "existingSecret": "own-app", "existingSecretKey": "pw"}],
+        "tls": {"enabled": True, "existingSecret": "own-tls", "clientCertAuth": True},
+        "archive": {"enabled": True, "url": "s3://b/new", "s3": S3, "keySecret": "own-key", "serviceAccount": {"annotations": {"role": "r"}}},
+        "restore": {"from": "s3://b/old", "s3": S3, "keySecret": "own-key", "time": "2026-12-24T14:02:00Z", "withoutUsers": True},
+        "networkPolicy": {"enabled": True, "clients": [], "metrics": []},
+        "serviceAccount": {"create": False, "name": "own-account"},
+        "podAntiAffinity": "hard",
+        "persistence": {"storageClass": "-"},
+        "image": {"digest": "sha256:" + "0" * 64},
+    },
+    "everything": {
+        "users": [APP, {**APP, "name": "other", "password": "given"}],
+        "quotas": [{"prefix": "/app/", "bytes": "2Gi", "keys": 10_000_000}],
+        "tls": {"enabled": True, "certManager": {"enabled": True}},
+        "archive": {"enabled": True, "extraArgs": ["--new-timeline=2"]},
+        "restore": {"from": "last.db", "existingClaim": "own-snapshot", "keepRevisions": True},
+        "networkPolicy": {"enabled": True},
+        "metrics": MONITORING,
+        "commonLabels": {"team": "a", "app.kubernetes.io/component": "member"},
+        "podLabels": {"raft-cluster/id": "wrong"},
+        "jobs": {"podAnnotations": {"sidecar.istio.io/inject": "false"}},
+        "imagePullSecrets": [{"name": "own-registry"}],
+        "nodeSelector": {"disk": "ssd"},
+        "dnsConfig": {"options": [{"name": "timeout", "value": "1"}]},
+        "trustedProxies": ["10.1.0.0/16", "fd00::7"],
+        "extraArgs": ["--auto-compaction-retention=1h"],
+    },
+}
+
+
+def parse_yaml(text):
+    output = subprocess.run([YAML_PYTHON, "-c", TO_JSON], input=text, stdout=subprocess.PIPE, text=True, check=True).stdout
+    return [document for document in json.loads(output) if document]
+
+
+def helm(*arguments, values):
+    return subprocess.run(["helm", *arguments, "--values=-"], input=json.dumps(values), capture_output=True, text=True)
+
+
+def render(values, *flags, name="coracle", namespace="shop"):
+    """Returns {(kind, name): object}."""
+    result = helm("template", name, CHART, f"--namespace={namespace}", *flags, values=values)
+    assert result.returncode == 0, result.stderr
+    documents = parse_yaml(result.stdout)
+    objects = {(document["kind"], document["metadata"]["name"]): document for document in documents}
+    assert len(objects) == len(documents), "two objects have one name"
+    return objects
+
+
+@functools.cache
+def release(name):
+    return render(RELEASES[name])
+
+
+def pods(objects):
+    """Returns {name of the workload: its pod}."""
+    kinds = "StatefulSet", "Deployment", "Job", "Pod"
+    return {name: found["spec"].get("template", found) for (kind, name), found in objects.items() if kind in kinds}
+
+
+def all_pods():
+    return [(release(name), workload, pod) for name in RELEASES for workload, pod in pods(release(name)).items()]
+
+
+def containers(pod):
+    return pod["spec"].get("initContainers", []) + pod["spec"]["containers"]
+
+
+def selected(objects, labels):
+    return {name for name, pod in pods(objects).items() if labels.items() <= pod["metadata"]["labels"].items()}
+
+
+def mounted_files(objects, pod, container):
+    """Returns {path: the source in a projected volume}."""
+    volumes, files = {volume["name"]: volume for volume in pod["spec"]["volumes"]}, {}
+    for mount in container["volumeMounts"]:
+        for source in volumes.get(mount["name"], {}).get("projected", {}).get("sources", []):
+            (settings,) = source.values()
+            paths = [item["path"] for item in settings["items"]] if "items" in settings else objects["ConfigMap", settings["name"]]["data"]
+            for path in paths:
+                assert f"{mount['mountPath']}/{path}" not in files, f"{path} has two sources"
+                files[f"{mount['mountPath']}/{path}"] = source
+    return files
+
+
+def hooks(objects, job):
+    return objects["Job", job]["metadata"]["annotations"]["helm.sh/hook"].split(",")
+
+
+def secrets(objects):
+    found = {name: secret["data"] for (kind, name), secret in objects.items() if kind == "Secret"}
+    return {(name, key): base64.b64decode(value).decode() for name, data in found.items() for key, value in data.items() if key != "username"}
+
+
+def examples():
+    """Returns the chart's values in docs/KUBERNETES.md."""
+    blocks = re.findall(r"```yaml\n# Coracle's values\n(.*?)```", (REPOSITORY / "docs/KUBERNETES.md").read_text(), re.S)
+    return parse_yaml("---\n".join(blocks))
+
+
+class FilesTest(e2e.TestCase):
+    def test_lint(self):
+        result = helm("lint", "--strict", CHART, values=RELEASES["everything"])
+        self.assertEqual(result.returncode, 0, result)
+
+    def test_generated_files_are_current(self):
+        expected = manifests.generated_files()
+        paths = {*expected, *REPOSITORY.glob("deploy/kubernetes/*")}
+        self.assertEqual([path for path in paths if not path.exists() or path.read_text() != expected.get(path)], [], "run ./dev manifests")
+
+    def test_the_plain_manifests_need_only_the_documented_secret(self):
+        text = "---\n".join(path.read_text() for path in REPOSITORY.glob("deploy/kubernetes/*"))
+        objects = {(found["kind"], found["metadata"]["name"]): found for found in parse_yaml(text)}
+        self.assertEqual({kind for kind, _ in objects}, {"ConfigMap", "PodDisruptionBudget", "Service", "ServiceAccount", "StatefulSet"})
+        self.assertNotRegex(text, r"placeholder|Helm|helm\.sh")
+        (pod,) = pods(objects).values()
+        sources = [source["secret"] for source in mounted_files(objects, pod, *containers(pod)).values() if "secret" in source]
+        (command,) = re.findall(r"kubectl create secret generic coracle (?:.*\\\n)*.*", (REPOSITORY / "docs/KUBERNETES.md").read_text())
+        documented = {("coracle", key) for key in re.findall(r"--from-literal=([a-z-]+)=", command)}
+        self.assertEqual({(source["name"], source["items"][0]["key"]) for source in sources}, documented)
+
+    def test_each_value_is_in_the_table(self):
+        documented = {name for name, _, _ in manifests.documented_values()}
+
+        def undocumented(name, value):
+            if name in documented:
+                return []
+            if not isinstance(value, dict) or not value:
+                return [name]
+            return [missing for key, inner in value.items() for missing in undocumented(f"{name}.{key}".lstrip("."), inner)]
+
+        self.assertEqual(undocumented("", *parse_yaml((CHART / "values.yaml").read_text())), [])
+
+    def test_the_examples_of_the_docs_are_accepted(self):
+        self.assertGreater(len(all_values := examples()), 4)
+        for values in all_values:
+            result = helm("template", CHART, values=values)
+            self.assertEqual(result.returncode, 0, (values, result.stderr))
+
+    def test_the_version_is_the_project_s(self):
+        (chart,) = parse_yaml((CHART / "Chart.yaml").read_text())
+        (version,) = re.findall(r"^    version: '(.*)',$", (REPOSITORY / "meson.build").read_text(), re.M)
+        self.assertEqual((chart["version"], chart["appVersion"]), (version, version))
+
+
+class ValuesTest(e2e.TestCase):
+    def test_mistakes_are_rejected(self):
+        for values, message in [
+            ({"replicaCount": 0}, "replicaCount"),
+            ({"replicaCount": 8}, "replicaCount"),
+            ({"auth": {"rbac": {"create": False}}}, "rbac"),  # Bitnami's
+            ({"auth": {"enabled": "false"}}, "enabled"),
+            ({"auth": {"rootPassword": "x" * 73}}, "rootPassword"),
+            ({"auth": {"rootPassword": "x", "existingSecret": "own"}}, "either auth.rootPassword or"),
+            ({"fullnameOverride": "mine", "auth": {"existingSecret": "mine"}}, "is this release's own"),
+            ({"users": [{**APP, "name": "root"}]}, "root is configured in"),
+            ({"users": [{**APP, "name": "../x"}]}, "name"),
+            ({"users": [{**APP, "name": "App_1"}]}, "give this user an existingSecret"),
+            ({"users": [APP, APP]}, "listed twice"),
+            ({"quotas": [{"prefix": "/a"}]}, "quotas"),
+            ({"tls": {"enabled": True}}, "needs either tls.existingSecret or"),
+            ({"tls": {"existingSecret": "own", "clientCertAuth": True}}, "needs tls.enabled"),
+            ({"archive": {"url": "/backup"}}, "url"),
+            ({"restore": {"from": "last.db"}}, "a path within restore.existingClaim"),
+            ({"restore": {"existingClaim": "own"}}, "would start empty"),
+            ({"metrics": {"prometheusRule": {"enabled": True}}}, "needs metrics.serviceMonitor.enabled"),
+            ({"fullnameOverride": "1st"}, "isn't a valid name"),
+        ]:
+            result = helm("template", CHART, values=values)
+            self.assertNotEqual(result.returncode, 0, values)
+            self.assertIn(message, result.stderr)
+
+    def test_the_longest_names_fit(self):
+        first, second = (render(RELEASES["everything"], name="r" * 52 + end, namespace="n" * 63) for end in "12")
+        self.assertEqual(set(first) & set(second), set())
+        for (kind, name), found in first.items():
+            self.assertLessEqual(len(name), {"StatefulSet": 52, "Service": 63, "Job": 63, "Pod": 63}.get(kind, 253), kind)
+            self.assertEqual(found["metadata"]["namespace"], "n" * 63)
+        for pod in pods(first).values():
+            self.assertLessEqual(max(map(len, pod["metadata"]["labels"].values())), 63)
+
+    def test_scaling_restarts_no_pod(self):
+        self.assertEqual(pods(release("default"))["coracle"], pods(release("larger"))["coracle"])
+        self.assertEqual(release("larger")["StatefulSet", "coracle"]["spec"]["replicas"], 7)
+        self.assertEqual(release("larger")["ConfigMap", "coracle"]["data"], {"size": "7"})
+        self.assertEqual(containers(pods(release("larger"))["coracle-scale"])[0]["args"][:3], ["k8s", "scale", "7"])
+
+    def test_other_values_change_no_immutable_field(self):
+        default, other = (release(name)["StatefulSet", "coracle"]["spec"] for name in ("default", "everything"))
+        self.assertEqual({**default, "template": None}, {**other, "template": None})
+
+    def test_users_and_quotas_are_declared(self):
+        def declared(name):
+            return json.loads(release(name)["ConfigMap", "coracle-provision"]["data"]["provision.json"])
+
+        self.assertEqual(declared("open"), {"auth": "off", "users": [], "quotas": []})
+        everything = declared("everything")
+        self.assertEqual(everything["users"][0], {**APP, "password_file": "/etc/coracle/users/app"})
+        self.assertEqual(json.dumps(everything["quotas"]), '[{"bytes": "2Gi", "keys": 10000000, "prefix": "/app/"}]')
+        self.assertEqual(hooks(release("everything"), "coracle-provision"), ["post-install", "post-upgrade", "post-rollback"])
+        self.assertEqual(hooks(release("default"), "coracle-provision"), ["post-upgrade", "post-rollback"])
+
+
+class PodsTest(e2e.TestCase):
+    def test_all_meet_the_restricted_standard(self):
+        for _, workload, pod in all_pods():
+            spec = pod["spec"]
+            self.assertIs(spec["automountServiceAccountToken"], False, workload)
+            self.assertIs(spec["securityContext"]["runAsNonRoot"], True)
+            self.assertEqual(spec["securityContext"]["seccompProfile"], {"type": "RuntimeDefault"})
+            for volume in spec["volumes"]:
+                self.assertLessEqual(set(volume), {"name", "projected", "emptyDir", "persistentVolumeClaim"})
+            for container in containers(pod):
+                expected = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}}
+                self.assertEqual(container["securityContext"], expected)
+
+    def test_each_named_file_is_mounted_and_has_a_source(self):
+        for objects, workload, pod in all_pods():
+            issued = {found["spec"]["secretName"] for (kind, _), found in objects.items() if kind == "Certificate"}
+            for container in containers(pod):
+                files = mounted_files(objects, pod, container)
+                text = json.dumps([container["args"], container["env"]])
+                if workload == "coracle-provision":
+                    text += objects["ConfigMap", workload]["data"]["provision.json"]
+                self.assertLessEqual(set(re.findall(r'/etc/coracle/[^"]+', text)), set(files), workload)
+                for source in (source["secret"] for source in files.values() if "secret" in source):
+                    if not source["name"].startswith("own") and source["name"] not in issued:
+                        self.assertIn((source["name"], source["items"][0]["key"]), secrets(objects))
+
+    def test_secret_files_are_private_and_updated(self):
+        for _, _, pod in all_pods():
+            self.assertEqual(pod["spec"]["securityContext"]["fsGroup"], 10001)
+            modes = {volume["projected"].get("defaultMode") for volume in pod["spec"]["volumes"] if '"secret"' in json.dumps(volume)}
+            self.assertEqual(modes, {0o440})
+            self.assertNotIn("subPath", json.dumps(pod))  # the kubelet doesn't update such a file
+
+    def test_only_members_are_behind_the_services_and_the_budget(self):
+        objects = release("everything")
+        self.assertEqual(len(pods(objects)), 5)
+        for name in "coracle", "coracle-peers":
+            self.assertEqual(selected(objects, objects["Service", name]["spec"]["selector"]), {"coracle"})
+        for kind, name in ("PodDisruptionBudget", "coracle"), ("StatefulSet", "coracle"), ("Deployment", "coracle-archiver"):
+            self.assertEqual(selected(objects, objects[kind, name]["spec"]["selector"]["matchLabels"]), {name})
+        self.assertEqual(objects["PodDisruptionBudget", "coracle"]["spec"]["maxUnavailable"], 1)
+
+    def test_members_find_each_other_before_they_are_ready(self):
+        objects = release("everything")
+        spec = objects["StatefulSet", "coracle"]["spec"]
+        headless = objects["Service", spec["serviceName"]]["spec"]
+        self.assertEqual((headless["clusterIP"], headless["publishNotReadyAddresses"], spec["podManagementPolicy"]), ("None", True, "Parallel"))
+        labels = spec["template"]["metadata"]["labels"]
+        self.assertEqual((labels["raft-cluster/id"], labels["raft-cluster/svcName"]), ("coracle", "coracle-peers.shop.svc"))
+
+    def test_members_share_a_machine_unless_that_is_forbidden(self):
+        self.assertNotRegex(json.dumps(pods(release("default"))), "requiredDuring|DoNotSchedule")
+        self.assertIn("requiredDuring", json.dumps(pods(release("gitops"))["coracle"]))
+
+    def test_the_network_policy_admits_the_release_and_nobody_else(self):
+        objects = release("gitops")
+        rules = objects["NetworkPolicy", "coracle"]["spec"]["ingress"]
+        admitted = {rule["ports"][0]["port"]: [selected(objects, peer["podSelector"]["matchLabels"]) for peer in rule["from"]] for rule in rules}
+        self.assertEqual(admitted, {2380: [{"coracle"}], 2379: [set(pods(objects))]})
+
+    def test_the_certificate_covers_all_endpoints(self):
+        objects = release("everything")
+        names = objects["Certificate", "coracle"]["spec"]["dnsNames"]
+        hosts = re.findall(r"https://([^:]+):2379", json.dumps(pods(objects)))
+        self.assertIn("coracle-6.coracle-peers.shop.svc", hosts)
+        self.assertEqual([host for host in hosts if "*." + host.partition(".")[2] not in names], [])
+        self.assertIn("coracle.shop.svc", names)
+
+    def test_the_scale_hook_starts_before_anything_else_exists(self):
+        pod = pods(release("everything"))["coracle-scale"]
+        self.assertNotIn("serviceAccountName", pod["spec"])
+        sources = mounted_files(release("everything"), pod, *containers(pod)).values()
+        self.assertEqual({source["secret"].get("optional") for source in sources}, {True})
+
+
+class Container:
+    """A rendered container's arguments, variables and files, in a directory instead of a pod. `own` has the user's Secrets, as
+    {(name, key): text}."""
+
+    def __init__(self, test, objects, workload, own=None):
+        pod, self.root = pods(objects)[workload], test.directory()
+        (container,) = pod["spec"]["containers"]
+        known = secrets(objects) | (own or {})
+        labels = "\n".join(f'{key}="{value}"' for key, value in pod["metadata"]["labels"].items())
+        downward = {"labels": labels, "k8s-ns": "shop", "pod-uid": "0b0e7a52-5f0c-4c7e-9d55-3f6f1c2a9e10"}
+        for path, source in mounted_files(objects, pod, container).items():
+            file = self.root / path.lstrip("/")
+            file.parent.mkdir(parents=True, exist_ok=True)
+            if "secret" in source:
+                file.write_text(known[source["secret"]["name"], source["secret"]["items"][0]["key"]])
+            else:
+                data = objects["ConfigMap", source["configMap"]["name"]]["data"] if "configMap" in source else downward
+                file.write_text(self.relocate(data[file.name]))
+            file.chmod(0o440)
+
+        self.environment = {}
+        for variable in container["env"]:
+            if secret := variable.get("valueFrom", {}).get("secretKeyRef"):
+                self.environment[variable["name"]] = known[secret["name"], secret["key"]]
+            else:
+                self.environment[variable["name"]] = self.expand(variable.get("value", "coracle-0"))
+        self.arguments = [self.expand(argument) for argument in container["args"]]
+
+    def relocate(self, text):
+        return re.sub(r"/etc/(coracle|podinfo)|/var/lib/coracle", lambda found: f"{self.root}{found[0]}", text)
+
+    def expand(self, text):
+        return re.sub(r"\$\((\w+)\)", lambda found: self.environment[found[1]], self.relocate(text))
+
+    def run(self, *arguments):
+        """Like `kubectl exec`. Returns the output."""
+        result = e2e.coracle(*arguments, environment=self.environment, cwd=self.root)
+        assert result.returncode == 0, result
+        return result.stdout
+
+
+class BinaryTest(e2e.TestCase):
+    def own_secrets(self):
+        """Returns the Secrets that the releases expect of the user or of cert-manager."""
+        directory = self.directory() / "certs"
+        e2e.run(e2e.BINARY, "cert", "init", "tls", f"--cert-dir={directory}")
+        tls = {(name, key): (directory / key).read_text() for name in ("own-tls", "coracle-tls") for key in ("ca.crt", "tls.crt", "tls.key")}
+        return {**tls, ("own-root", "pw"): "pass:word", ("own-cluster", "cluster-secret"): "s" * 32}
+
+    def start(self, member, *clients):
+        """Starts a single node with the member's settings for passwords and TLS, and points the containers at it."""
+        cluster = self.cluster(1, {"bcrypt-cost": 4, "api-timeout": 60000})
+        (node,) = cluster.nodes
+        node.flags += [flag for flag in member.arguments if re.match("--(root-password|cert|key|client-cert|trusted-ca)-", flag)]
+        node.environment = dict(member.environment)
+        cluster.start()
+        for container in member, *clients:
+            for name in {"CORACLE_ENDPOINTS", "ETCDCTL_ENDPOINTS"} & set(container.environment):
+                container.environment[name] = re.sub("//.*", f"//localhost:{node.api_port}", container.environment[name])
+        return node
+
+    def test_it_accepts_a_member_s_arguments(self):
+        own = self.own_secrets()
+        for name in "default", "open", "gitops", "everything":
+            member = Container(self, release(name), "coracle", own)
+            member.run(*member.arguments, "--check")
+            self.assertEqual(any(flag.startswith("--root-password-file=") for flag in member.arguments), name != "open")
+            self.assertEqual("--trusted-proxies=10.1.0.0/16,fd00::7" in member.arguments, name == "everything")
+
+    def test_commands_in_a_member_s_pod_run_as_root(self):
+        own = self.own_secrets()
+        for name in "open", "gitops":
+            member = Container(self, release(name), "coracle", own)
+            self.start(member)
+            e2e.wait_until(lambda member=member: e2e.coracle("put", "boat", "wicker", environment=member.environment).returncode == 0, "a write")
+            self.assertEqual(member.run("etcdctl", "--command-timeout=60s", "get", "boat"), "boat\nwicker\n")
+
+    def test_the_documented_user_may_do_what_apisix_does(self):
+        # These requests follow APISIX's `init_etcd` and lua-resty-etcd. They have no Content-Type, and no word before the token.
+        (values,) = [values for values in examples() if any(user["name"] == "apisix" for user in values.get("users", []))]
+        objects = render(values)
+        member, hook = (Container(self, objects, workload) for workload in ("coracle", "coracle-provision"))
+        node = self.start(member, hook)
+        hook.run(*hook.arguments)
+        headers = {"TE": "trailers", "Connection": "close, TE"}
+
+        def send(path, **body):
+            connection = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
+            connection.request("POST", f"/v3/{path}", json.dumps(body), headers)
+            return self.enterContext(connection.getresponse())
+
+        def post(path, status=200, **body):
+            response = send(path, **body)
+            text = response.read()
+            self.assertEqual(response.status, status, text)
+            return json.loads(text)
+
+        self.assertRegex(node.request("GET", "/version", headers=headers).json()["etcdcluster"], r"^3\.[4-9]\.\d+$")
+        password = secrets(objects)["coracle-user-apisix", "password"]
+        headers["Authorization"] = post("auth/authenticate", name="apisix", password=password)["token"]
+        post("kv/put", key=encoded("/apisix/routes/"), value=encoded("init_dir"))
+        post("kv/put", 403, key=encoded("/other"), value=encoded("{}"))
+
+        # A worker loads everything, and watches from there. It sends all fields of a range, with numbers for the enums.
+        fields = {"limit": 0, "revision": 0, "sort_order": 0, "sort_target": 0, "serializable": False, "keys_only": False, "count_only": False}
+        loaded = post("kv/range", key=encoded("/apisix"), range_end=encoded("/apisiy"), **fields)
+        self.assertEqual([item["key"] for item in loaded["kvs"]], [encoded("/apisix/routes/")])
+        watched = {"key": encoded("/apisix/"), "range_end": encoded("/apisix0"), "start_revision": int(loaded["header"]["revision"]) + 1}
+        lines = send("watch", create_request=watched)
+        self.assertIs(json.loads(lines.readline())["result"]["created"], True)
+
+        # The Admin API creates a route with a TTL, patches it, and deletes it.
+        route, lease = encoded("/apisix/routes/1"), post("lease/grant", TTL=3600, ID=0)["ID"]
+        created = post("kv/put", key=route, value=encoded("{}"), lease=lease, prev_kv=True)["header"]["revision"]
+        self.assertEqual(post("lease/keepalive", ID=lease)["result"]["ID"], lease)
+        unchanged = {"key": route, "target": "MOD", "result": "EQUAL", "mod_revision": created}
+        self.assertIs(post("kv/txn", compare=[unchanged], success=[{"requestPut": {"key": route, "value": encoded("[]")}}])["succeeded"], True)
+        self.assertEqual(post("kv/deleterange", key=route)["deleted"], "1")
+        events = []
+        while len(events) < 3:
+            events += json.loads(lines.readline())["result"]["events"]
+        self.assertEqual([(event.get("type"), event["kv"].get("value")) for event in events], [(None, encoded("{}")), (None, encoded("[]")), ("DELETE", None)])
+
+    def test_it_knows_the_other_commands_and_their_flags(self):
+        used = {}
+        for _, _, pod in all_pods():
+            for arguments in (container["args"] for container in containers(pod)):
+                command = tuple(arguments[: 2 if arguments[0] == "k8s" else 1])
+                used.setdefault(command, set()).update(re.findall(r"(?<!\S)--[a-z-]+", " ".join(arguments)))
+        common = e2e.coracle("connection").stdout
+        for command, flags in used.items():
+            result = e2e.coracle(*command, "--help")
+            self.assertEqual(result.returncode, 0, result)
+            known = result.stdout + common
+            if command == ("k8s", "restore"):
+                known += e2e.coracle("restore", "--help").stdout + e2e.coracle("serve", "--help").stdout
+            self.assertEqual(flags - set(re.findall(r"--[a-z-]+", known)), set(), command)
+
+
+class MonitoringTest(e2e.TestCase):
+    def test_alerts_fire_only_for_their_release(self):
+        objects, directory = release("everything"), self.directory()
+        job = objects["ServiceMonitor", "coracle"]["spec"]["endpoints"][0]["relabelings"][0]["replacement"]
+        (directory / "rules.json").write_text(json.dumps(objects["PrometheusRule", "coracle"]["spec"]))
+        series = [{"series": f'up{{job="{name}", instance="coracle-0"}}', "values": "0x10"} for name in (job, "coracle/other/coracle")]
+        firing = {"expr": 'count by (job, namespace) (ALERTS{alertstate="firing"})', "eval_time": "6m"}
+        firing["exp_samples"] = [{"labels": f'{{job="{job}", namespace="shop"}}', "value": 2}]  # a member, and the majority
+        test = {"interval": "1m", "input_series": series, "promql_expr_test": [firing]}
+        (directory / "test.json").write_text(json.dumps({"rule_files": ["rules.json"], "tests": [test]}))
+        e2e.run(PROMTOOL, "test", "rules", directory / "test.json")
+
+    def test_each_member_is_scraped_once(self):
+        objects = release("everything")
+        labels = objects["ServiceMonitor", "coracle"]["spec"]["selector"]["matchLabels"].items()
+        services = [name for (kind, name), found in objects.items() if kind == "Service" and labels <= found["metadata"]["labels"].items()]
+        self.assertEqual(services, ["coracle-peers"])
+
+    def test_the_dashboard_is_unchanged(self):
+        text = release("everything")["ConfigMap", "coracle-dashboard"]["data"]["coracle.json"]
+        self.assertEqual(json.loads(text), json.loads((REPOSITORY / "deploy/grafana/coracle.json").read_text()))
+
+
+class ApiServer(http.server.BaseHTTPRequestHandler):
+    """As much of Kubernetes' API as a dry run with `lookup` needs. It serves `server.pages`."""
+
+    def do_GET(self):
+        page = self.server.pages.get(self.path.partition("?")[0])
+        self.send_response(200 if page else 404)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(page or {"kind": "Status", "apiVersion": "v1", "code": 404, "reason": "NotFound"}).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+def api_pages(objects):
+    """Returns {path: response} for a cluster that has these objects, and knows all kinds that the chart renders."""
+
+    def base(found):
+        return f"/{'apis' if '/' in found['apiVersion'] else 'api'}/{found['apiVersion']}"
+
+    pages = {"/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"}, "/api": {"versions": ["v1"]}}
+    for kind, found in {kind: found for (kind, _), found in release("everything").items()}.items():
+        resources = pages.setdefault(base(found), {"groupVersion": found["apiVersion"], "resources": []})["resources"]
+        resources.append({"name": f"{kind.lower()}s", "kind": kind, "namespaced": True, "verbs": ["get"]})
+    versions = [page["groupVersion"] for path, page in pages.items() if path.startswith("/apis/")]
+    pages["/apis"] = {"groups": [{"name": version.partition("/")[0], "versions": [{"groupVersion": version, "version": "v1"}]} for version in versions]}
+    owner = {"meta.helm.sh/release-name": "coracle", "meta.helm.sh/release-namespace": "shop"}
+    for (kind, name), found in objects.items():
+        pages[f"{base(found)}/namespaces/shop/{kind.lower()}s/{name}"] = {**found, "metadata": {**found["metadata"], "annotations": owner}}
+    return pages
+
+
+class UpgradeTest(e2e.TestCase):
+    def cluster_with(self, objects):
+        """Returns helm's flags for a cluster that has these objects."""
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), ApiServer)
+        server.pages = api_pages(objects)
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        self.enterContext(unittest.mock.patch.dict(os.environ, KUBECACHEDIR=str(self.directory())))
+        return "--dry-run=server", "--disable-openapi-validation", "--kubeconfig=/dev/null", f"--kube-apiserver=http://127.0.0.1:{server.server_port}"
+
+    def test_an_install_on_kept_volumes_has_all_their_members(self):
+        kept = {key: found for key, found in release("default").items() if "helm.sh/resource-policy" in found["metadata"].get("annotations", {})}
+        claim = {("PersistentVolumeClaim", "data-coracle-2"): {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-coracle-2"}}}
+        flags = self.cluster_with(kept | claim)
+        self.assertEqual(secrets(render({}, *flags)), secrets(release("default")))
+        result = helm("template", "coracle", CHART, "--namespace=shop", *flags, values={"replicaCount": 1})
+        self.assertIn("data-coracle-2 belongs to a cluster of 3 members", result.stderr)
+        render({"replicaCount": 1}, "--is-upgrade", *flags)
+        render({"replicaCount": 1}, *self.cluster_with(kept))
+
+    def test_secrets_are_generated_once_and_kept(self):
+        before = secrets(release("everything"))
+        self.assertEqual(len({*before.values(), *secrets(release("default")).values()}), 6)
+        self.assertEqual(before["coracle-user-other", "password"], "given")
+        after = render({**RELEASES["everything"], "auth": {"enabled": False}}, "--is-upgrade", *self.cluster_with(release("everything")))
+        self.assertEqual(secrets(after), before)
+        for (kind, _), found in after.items():
+            if kind in ("Secret", "PersistentVolumeClaim"):
+                self.assertEqual(found["metadata"]["annotations"], {"helm.sh/resource-policy": "keep"})
+
+    def test_nothing_is_random_with_existing_secrets(self):
+        self.assertEqual(secrets(release("gitops")), {})
+        self.assertEqual(render(RELEASES["gitops"]), release("gitops"))
+
+    def test_switching_tls_doesn_t_shrink_the_cluster(self):
+        flags, tls = ("--is-upgrade", *self.cluster_with(release("default"))), {"tls": RELEASES["everything"]["tls"]}
+        self.assertEqual(hooks(render({"replicaCount": 1}, *flags), "coracle-scale"), ["pre-upgrade", "pre-rollback"])
+        self.assertEqual(hooks(render(tls, *flags), "coracle-scale"), ["pre-rollback"])
+        result = helm("template", "coracle", CHART, "--namespace=shop", *flags, values={**tls, "replicaCount": 1})
+        self.assertIn("make two upgrades", result.stderr)
+
+
+if __name__ == "__main__":
+    e2e.main()

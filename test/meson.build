@@ -92,7 +92,7 @@ if unit_tests
         'compat/clients': ['etcdctl', 'go', 'node', 'prometheus', 'python'],
         'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
         'compat/clients-built': ['java', 'kubernetes', 'rust'],
-        'compat/kubernetes': ['control_plane', 'kubeadm', 'quota'],
+        'compat/kubernetes': ['control_plane', 'helm', 'kubeadm', 'quota'],
         'packaging/release': ['arm64', 'packages', 'reproducible', 'static'],
     }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
@@ -130,6 +130,7 @@ if unit_tests
         'sim/archive': 'binary:test/sim/archive/coracle-archive-sim binary:test/sim/archive/coracle-archive-sim-planted',
         'sim/runner': 'simulator:coracle-sim binary:coracle-sim',
         'sim/sweeps': 'simulator:sim_sweeps',
+        'compat/kubernetes/helm': with_next_release,
         'e2e/endurance': with_next_release,
         'e2e/upgrade': with_next_release,
         'e2e/upgrade_from_0_4': with_next_release,
@@ -146,10 +147,10 @@ if unit_tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own
     # ports and directories.
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13', 'packaging/fresh/dockerfile']
-    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota']
+    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
-    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
+    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
     # The longest test would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
     # several tests would each do that at the same time.
     first = ['packaging/install/package', 'compat/etcd/beside']

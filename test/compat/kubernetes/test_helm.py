@@ -1,0 +1,465 @@
+#!/usr/bin/env python3
+"""Takes releases of the Helm chart through their life on a real Kubernetes, while a client writes through the Service. After each step,
+every member must have every acknowledged write, and no container may have crashed. README.md says how to repeat one step."""
+
+# needs: go helm containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables openssl python3-venv ca-certificates
+
+import datetime
+import gzip
+import hashlib
+import json
+import os
+import re
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from real_cluster import NODE_IP, TOOLS_IMAGE, RealCluster, api, e2e
+from releases import CLIENT_PORT, PREFIX, Namespace, Release, Writer, anonymous_reads, eventually
+
+sys.path.insert(0, str(e2e.REPOSITORY / "test/compat/s3"))
+
+import s3_servers  # noqa: E402
+
+S3_PORT = 7070
+APP = {"name": "app", "password": "the app's password", "permissions": [{"prefix": PREFIX, "access": "readwrite"}]}
+APP_USER = f"{APP['name']}:{APP['password']}"
+
+cluster = None
+images = {}  # the value `image`, by binary
+
+
+def setUpModule():
+    global cluster
+    s3_servers.server_program()  # Go needs the network, which the cluster doesn't have
+    cluster = RealCluster(os.environ.get("CORACLE_TEST_KUBERNETES", f"{tempfile.gettempdir()}/coracle-helm-{os.urandom(4).hex()}"))
+    if "CORACLE_TEST_KUBERNETES" not in os.environ:
+        unittest.addModuleCleanup(cluster.down)
+        cluster.up()
+    cluster.enter()
+    print("kube-proxy runs" if cluster.has_kube_proxy() else "this kernel can't run kube-proxy: the client picks the Service's endpoints", flush=True)
+
+    for binary in e2e.BINARY, e2e.BINARY_NEXT:
+        images[binary] = {"repository": "localhost/coracle", "tag": hashlib.sha256(Path(binary).read_bytes()).hexdigest()[:16]}
+        archive = cluster.directory / f"image-{os.getpid()}.tar"
+        e2e.run(e2e.REPOSITORY / "tools/image.sh", binary, archive)
+        cluster.import_image(archive, image_name(binary))
+    Writer.step_started = time.monotonic()
+
+
+def image_name(binary=e2e.BINARY):
+    return "{repository}:{tag}".format(**images[binary])
+
+
+def version(binary):
+    return e2e.run(binary, "--version").split()[1]
+
+
+def tls_secret(directory, name):
+    files = {"tls.crt": f"{name}.crt", "tls.key": f"{name}.key", "ca.crt": "ca.crt"}
+    return {key: (directory / file).read_text() for key, file in files.items()}
+
+
+class HelmTest(e2e.TestCase):
+    def failed(self):
+        result = self._outcome.result
+        return any(test is self for test, _ in [*result.failures, *result.errors]) or not self._outcome.success
+
+    def show_failure(self, namespace):
+        if self.failed():
+            print(namespace.describe(), flush=True)
+
+    def assert_etcdctl_reads(self, writer):
+        key, (value, _) = writer.acknowledged.copy().popitem()
+        get = "exec", "coracle-0", "--", "etcdctl", "get", key, "--print-value-only"
+        self.assertEqual(eventually(lambda: writer.release.namespace.kubectl(*get)).strip(), value)
+
+
+class LifeTest(HelmTest):
+    """One release with the default values, and one writer. Each step begins and ends with three healthy members."""
+
+    release = writer = None
+
+    def setUp(self):
+        self.addCleanup(self.discard_after_failure)
+        if LifeTest.release is None:
+            LifeTest.release = Release(Namespace(cluster), "coracle", image=images[e2e.BINARY])
+            with anonymous_reads(self.release) as LifeTest.anonymous_statuses:
+                self.release.install()
+                LifeTest.writer = Writer(self.release)
+                self.writer.verify("install")
+        self.namespace = self.release.namespace
+
+    def discard_after_failure(self):
+        if self.failed():
+            self.show_failure(self.release.namespace)
+            self.tearDownClass()
+
+    @classmethod
+    def tearDownClass(cls):
+        if cls.writer:
+            cls.writer.stop()
+        if cls.release:
+            cls.release.namespace.delete()
+        cls.release = cls.writer = None
+
+    def assert_all_pods_replaced(self, before):
+        self.assertFalse(set(before.values()) & set(self.release.pod_uids().values()))
+
+    def test_01_install_serves_no_data_without_credentials(self):
+        self.assertIn(401, self.anonymous_statuses)
+        self.assertLessEqual(set(self.anonymous_statuses), {401, 503})
+        status, response = api("POST", f"{self.namespace.path}/pods", {"metadata": {"name": "x"}, "spec": {"containers": [{"name": "x", "image": "x"}]}})
+        self.assertEqual(status, 403)
+        self.assertIn('violates PodSecurity "restricted', response["message"])
+
+    def test_02_helm_test(self):
+        self.assertRegex(self.release.helm("test"), r"Phase:\s+Succeeded")
+
+    def test_03_doctor_through_exec_and_console_through_port_forward(self):
+        def doctor_reports_once():
+            report = self.release.coracle("doctor").stdout
+            self.assertRegex(report, r"coracle-\d, coracle-\d and coracle-\d serve clients without TLS")
+            self.assertIn(f"kubectl -n {self.namespace.name} ", report)
+
+        eventually(doctor_reports_once)
+        self.assert_etcdctl_reads(self.writer)
+
+        command = ["kubectl", "port-forward", f"--namespace={self.namespace.name}", "service/coracle", f":{CLIENT_PORT}"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as forward:
+            try:
+                port = int(re.search(r"127\.0\.0\.1:(\d+)", forward.stdout.readline())[1])
+                with e2e.Client("localhost", port) as browser:
+                    page = browser.request("GET", "/console/")
+                    self.assertEqual(page.status, 200)
+                    script = re.search(r'<script[^>]* src="([^"]+)"', gzip.decompress(page.body).decode())[1]
+                    self.assertEqual(browser.request("GET", os.path.join("/console", script)).status, 200)
+                    browser.user = self.release.root
+                    headers = {"Origin": f"http://localhost:{port}", "Sec-Fetch-Site": "same-origin"}
+                    eventually(lambda: self.assertEqual(browser.request("POST", "/v1/data", {"k": "console", "v": "1"}, headers).status, 200))
+            finally:
+                forward.kill()
+
+    def test_04_a_pod_without_credentials_can_neither_read_nor_join(self):
+        key = min(self.writer.acknowledged.copy())
+        get = "coracle", "get", key, f"--endpoints={self.release.service_host()}:{CLIENT_PORT}", "--timeout=60000"
+        as_root = "--user=root", "--password-file=/files/password"
+        succeeded, output = self.namespace.run_pod("root", image_name(), *get, *as_root, files={"password": self.release.secret("root-password")})
+        self.assertEqual((succeeded, output.strip()), (True, self.writer.acknowledged[key][0]))
+        for name, flags in ("anonymous", ()), ("guesser", as_root):
+            succeeded, output = self.namespace.run_pod(name, image_name(), *get, *flags, files={"password": "root"})
+            self.assertFalse(succeeded, output)
+            self.assertRegex(output, "authentication|password")
+
+        serve = "coracle", "serve", "--data-dir=/data/data", f"--join={self.release.host(0)}:2380"
+        self.namespace.start_pod("no-secret", image_name(), *serve, "--id=intruder")
+        self.namespace.start_pod("wrong-secret", image_name(), *serve, "--id=coracle-2", "--cluster-secret-file=/files/secret", files={"secret": "x" * 32})
+        for name, rejection in ("no-secret", "the cluster rejected this node"), ("wrong-secret", "its cluster secret is different"):
+            eventually(lambda: self.assertIn(rejection, self.namespace.kubectl("logs", name)))
+        self.writer.verify("two attempts to join")
+        self.namespace.kubectl("delete", "pods", "no-secret", "wrong-secret")
+
+    def test_05_rolling_upgrade_and_rollback(self):
+        before = self.release.pod_uids()
+        self.release.upgrade(image=images[e2e.BINARY_NEXT])
+        self.assertEqual({view["version"] for view in self.writer.verify("rolling upgrade").values()}, {version(e2e.BINARY_NEXT)})
+        self.assert_all_pods_replaced(before)
+
+        self.release.helm("rollback", "--wait")
+        self.release.values["image"] = images[e2e.BINARY]
+        self.assertEqual({view["version"] for view in self.writer.verify("rollback").values()}, {version(e2e.BINARY)})
+
+    def test_06_all_pods_deleted_at_once(self):
+        for how, flags in ("deleted", ()), ("deleted by force", ("--force", "--grace-period=0")):
+            before = self.release.pod_uids()
+            self.namespace.kubectl("delete", "pods", *before, *flags)
+            self.writer.verify(f"all pods {how}")
+            self.assert_all_pods_replaced(before)
+
+    def test_07_each_volume_lost_in_turn(self):
+        for ordinal in range(3):
+            self.release.lose_volume(ordinal)
+            self.writer.verify(f"volume {ordinal} lost")
+
+    def test_08_replica_count_3_5_1_3(self):
+        first = self.release.pod_uids()["coracle-0"]
+        for count in 5, 1, 3:
+            if count == 3:  # the new pods get the volumes of removed members
+                self.namespace.get("persistentvolumeclaims/data-coracle-2")
+            self.release.upgrade(replicaCount=count)
+            self.writer.verify(f"replicaCount={count}")
+        self.assertEqual(self.release.pod_uids()["coracle-0"], first)
+
+    def test_09_eviction(self):
+        def evict(name):
+            eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+            return api("POST", f"{self.namespace.path}/pods/{name}/eviction", eviction)
+
+        views = self.release.settle()
+        leader = views["coracle-0"]["leader"]
+        self.namespace.kubectl("cordon", "node")
+        try:
+            eventually(lambda: self.assertEqual(evict(leader)[0], 201))
+            eventually(lambda: self.assertEqual(self.namespace.get(f"pods/{leader}")["status"]["phase"], "Pending"))
+            for other in set(views) - {leader}:
+                self.assertIn("disruption budget", evict(other)[1]["message"])
+            self.writer.wait_for_writes()
+        finally:
+            self.namespace.kubectl("uncordon", "node")
+        self.writer.verify("eviction")
+
+    def test_10_coredns_serves_records_from_the_release(self):
+        self.release.upgrade(users=[{"name": "dns", "permissions": [{"prefix": "/skydns/", "access": "read"}]}])
+        password = self.namespace.kubectl("get", "secret/coracle-user-dns", "--template={{.data.password | base64decode}}")
+        plugin = f"etcd {{\n endpoint http://{self.release.service_host()}:{CLIENT_PORT}\n credentials dns {password}\n }}"
+        files = {"Corefile": f"example.org:5353 {{\n errors\n {plugin}\n}}\n"}
+        self.namespace.start_pod("dns", TOOLS_IMAGE, "coredns", "-conf", "/files/Corefile", files=files)
+
+        def resolves_to(address):
+            self.release.request("POST", "/v1/data", {"k": "/skydns/org/example/boat", "v": json.dumps({"host": address})})
+            self.assertIn(address, self.namespace.kubectl("exec", "dns", "--", "nslookup", "-type=a", "boat.example.org.", "127.0.0.1:5353"))
+
+        eventually(lambda: resolves_to("192.0.2.1"))
+        self.namespace.kubectl("delete", "pods", *self.release.pods())
+        self.writer.verify("all pods deleted under CoreDNS")
+        eventually(lambda: resolves_to("192.0.2.2"))
+        with self.release.client(self.release.service_ip(), f"dns:{password}") as client:
+            eventually(lambda: self.assertEqual(client.get(f"{PREFIX}x").status, 403))
+        self.namespace.kubectl("delete", "pod/dns")
+
+    def test_11_kubectl_scale_down_and_up(self):
+        def doctor_advises_to_scale_up():
+            done = self.release.coracle("doctor")
+            self.assertRegex(done.stdout + done.stderr, r"kubectl .*scale statefulset coracle --replicas=3")
+
+        for count in 2, 1:
+            self.namespace.kubectl("scale", "statefulset/coracle", f"--replicas={count}")
+            eventually(lambda: self.assertEqual(len(self.release.pods()), count))
+            eventually(doctor_advises_to_scale_up)
+            if count == 2:
+                self.writer.wait_for_writes()
+        self.namespace.kubectl("scale", "statefulset/coracle", "--replicas=3")
+        self.writer.verify("kubectl scale to 2, 1 and 3")
+        eventually(lambda: self.assertRegex(self.release.coracle("doctor").stdout, r"(?s)\A(?!.*scale statefulset)."))
+
+        # Since Helm 4, kubectl now owns the field `replicas`.
+        flags = [] if e2e.run("helm", "version", "--short").startswith("v3.") else ["--force-conflicts"]
+        self.release.upgrade(*flags, replicaCount=2)
+        self.writer.verify("replicaCount=2 after kubectl scale")
+        self.release.upgrade(replicaCount=3)
+        self.writer.verify("replicaCount=3")
+
+    def test_12_uninstall_and_install_on_the_kept_volumes(self):
+        secret = self.release.secret("cluster-secret")
+        self.release.helm("uninstall", "--wait")
+        eventually(lambda: self.assertEqual(self.release.pods(), {}))
+        smaller = Release(self.namespace, "coracle", replicaCount=1)
+        self.assertRaisesRegex(AssertionError, "belongs to a cluster of 3 members", smaller.install)
+        self.release.install()
+        self.writer.verify("uninstall and install")
+        self.assertEqual((self.release.secret("cluster-secret"), f"root:{self.release.secret('root-password')}"), (secret, self.release.root))
+
+
+class OtherValuesTest(HelmTest):
+    """Each test has its own releases."""
+
+    def setUp(self):
+        self.namespace = Namespace(cluster)
+        self.addCleanup(self.namespace.delete)
+        self.addCleanup(self.show_failure, self.namespace)
+
+    def install(self, name="coracle", context=None, acknowledged=(), **values):
+        """Returns the release, and a writer that is the user `app`."""
+        release = Release(self.namespace, name, image=images[e2e.BINARY], users=[APP], **values)
+        release.tls = context
+        if "rootPassword" in values.get("auth", {}):
+            release.root = f"root:{values['auth']['rootPassword']}"
+        release.install()
+        return release, self.start_writer(release, f"install of {name}", acknowledged)
+
+    def start_writer(self, release, step, acknowledged=(), user=APP_USER):
+        writer = Writer(release, user, acknowledged)
+        self.addCleanup(writer.stop)
+        writer.verify(step)
+        return writer
+
+    def test_one_replica_grows_and_loses_the_first_volume(self):
+        release, writer = self.install(replicaCount=1)
+        release.upgrade(replicaCount=3)
+        writer.verify("replicaCount=3")
+        release.lose_volume(0)
+        writer.verify("volume 0 lost")
+
+        # Now pod 0 is empty and finds nobody, as at the first install.
+        self.namespace.kubectl("scale", "statefulset/coracle", "--replicas=0")
+        self.namespace.kubectl("delete", "persistentvolumeclaim/data-coracle-0")
+        eventually(lambda: self.assertEqual(release.pods(), {}))
+        self.namespace.kubectl("scale", "statefulset/coracle", "--replicas=1")
+        eventually(lambda: self.assertRegex(self.namespace.kubectl("logs", "coracle-0"), "waiting"))
+        self.namespace.kubectl("scale", "statefulset/coracle", "--replicas=3")
+        writer.verify("volume 0 lost while no other pod ran")
+
+    def test_plain_manifests(self):
+        release = Release(self.namespace, "coracle")
+        release.root = "root:by hand"
+        self.namespace.create("secrets", "coracle", stringData={"cluster-secret": os.urandom(32).hex(), "root-password": "by hand"})
+        manifests = "---\n".join(path.read_text() for path in sorted(e2e.REPOSITORY.glob("deploy/kubernetes/*.yaml")))
+        manifests = re.sub(r"(?m)(^ +image:) .*", rf"\1 {image_name()}", manifests)
+        self.namespace.kubectl("apply", "--filename=-", stdin=manifests)
+        writer = self.start_writer(release, "plain manifests", user=release.root)
+        release.lose_volume(0)
+        writer.verify("volume 0 lost")
+
+        done = release.coracle("k8s", "scale", "1")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.namespace.kubectl("apply", "--filename=-", stdin=manifests.replace("replicas: 3", "replicas: 1").replace('size: "3"', 'size: "1"'))
+        writer.verify("scaled to 1 by hand", replicas=1)
+
+    def test_switching_authentication_and_tls(self):
+        def anonymous_status():
+            with e2e.Client(release.service_ip(), CLIENT_PORT, 10) as client:
+                return client.request("GET", "/v1/data").status
+
+        release, writer = self.install(replicaCount=1)
+        for enabled, status in (False, 200), (True, 401):
+            release.upgrade(auth={"enabled": enabled})
+            writer.verify(f"auth.enabled={enabled}")
+            self.assertEqual(eventually(anonymous_status), status)
+        writer.stop()
+
+        directory = self.create_certificate()
+        release.upgrade(tls={"enabled": True, "existingSecret": "certificate", "clientCertAuth": True})
+        release.tls = self.tls_context(directory)
+        self.assertRaises(e2e.Unavailable, release.request, "GET", "/v1/data")
+        release.tls.load_cert_chain(directory / "old.crt", directory / "old.key")
+        self.assert_etcdctl_reads(self.start_writer(release, "TLS with client certificates", writer.acknowledged))
+        release.helm("test")
+
+    def create_certificate(self):
+        """Returns a directory with a CA and two certificates, `old` and `new`. The Secret `certificate` gets the old one."""
+        directory, domain = self.directory(), f"{self.namespace.name}.svc"
+        hosts = ",".join(f"{name}{suffix}" for name in (f"coracle.{domain}", f"*.coracle-peers.{domain}") for suffix in ("", ".cluster.local"))
+        e2e.run(e2e.BINARY, "cert", "init", f"old={hosts}", f"new={hosts}", f"--cert-dir={directory}")
+        self.namespace.create("secrets", "certificate", stringData=tls_secret(directory, "old"))
+        return directory
+
+    def tls_context(self, directory):
+        context = self.context(directory / "ca.crt")
+        context.check_hostname = False  # the test connects to IP addresses; the hooks check the names
+        return context
+
+    def test_rotated_certificate(self):
+        directory = self.create_certificate()
+        release, writer = self.install(context=self.tls_context(directory), tls={"enabled": True, "existingSecret": "certificate"})
+
+        def all_pods_present(name):
+            for pod in release.pods().values():
+                presented = ssl.get_server_certificate((pod["status"]["podIP"], CLIENT_PORT))
+                self.assertEqual(presented.split(), tls_secret(directory, name)["tls.crt"].split()[: len(presented.split())])
+
+        all_pods_present("old")
+        before = release.pod_uids()
+        self.namespace.kubectl("patch", "secret/certificate", f"--patch={json.dumps({'stringData': tls_secret(directory, 'new')})}")
+        self.namespace.kubectl("annotate", "pods", *before, "rotated=true")  # otherwise the kubelet takes a minute to notice
+        eventually(lambda: all_pods_present("new"))
+        writer.verify("rotated certificate")
+        self.assertEqual(release.pod_uids(), before)
+
+        self.assert_etcdctl_reads(writer)
+        release.helm("test")
+        release.upgrade(replicaCount=1)
+        writer.verify("replicaCount=1 with TLS")
+
+    def wait_until_archived(self, target, revision, *flags, environment=None):
+        def restores():
+            done = e2e.coracle("restore", target, f"--revision={revision}", "--id=x", f"--data-dir={self.directory()}", *flags, environment=environment)
+            self.assertEqual(done.returncode, 0, done.stderr)
+
+        eventually(restores)
+
+    def test_restore_from_a_volume(self):
+        auth = {"rootPassword": "root's password"}
+        old, writer = self.install("old-coracle", auth=auth, archive={"enabled": True})
+        self.namespace.kubectl("delete", "pods", "--selector=app.kubernetes.io/component=archiver")
+        writer.verify("archiver deleted")
+        writer.stop()
+        volume = self.namespace.get("persistentvolumeclaims/old-coracle-archive")["spec"]["volumeName"]
+        self.wait_until_archived(cluster.directory / "volumes" / volume / "archive", max(revision for _, revision in writer.acknowledged.values()))
+        old.helm("uninstall", "--wait")
+
+        restore = {"existingClaim": "old-coracle-archive", "from": "archive"}
+        release, writer = self.install(auth=auth, restore=restore, acknowledged=writer.acknowledged)
+        release.lose_volume(0)
+        writer.verify("volume 0 lost after the restore")
+        self.namespace.kubectl("delete", "pods", *release.pods())
+        writer.verify("all pods deleted after the restore")
+
+    def test_restore_from_s3_at_a_chosen_time(self):
+        server, key_file = s3_servers.Server(self, flags=[f"--port={NODE_IP}:{S3_PORT}"]), e2e.write_secret(self.directory() / "key")
+        credentials = {"AWS_ACCESS_KEY_ID": s3_servers.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3_servers.SECRET}
+        self.namespace.create("secrets", "s3", stringData=credentials)
+        self.namespace.create("secrets", "key", stringData={"key": key_file.read_text()})
+        url, auth = "s3://backups/coracle", {"rootPassword": "root's password"}
+        access = {"keySecret": "key", "s3": {"endpoint": f"http://{NODE_IP}:{S3_PORT}", "region": s3_servers.REGION, "existingSecret": "s3"}}
+        old, writer = self.install("old-coracle", auth=auth, archive={"enabled": True, "url": url, **access})
+
+        def put_and_archive(key):
+            revision = eventually(lambda: old.request("POST", "/v1/data", {"k": key, "v": "1"}))["revision"]
+            self.wait_until_archived(url, revision, f"--key-file={key_file}", environment=server.environment)
+
+        put_and_archive(f"{PREFIX}early")
+        before = writer.acknowledged.copy()
+        now = lambda: datetime.datetime.now(datetime.UTC)
+        chosen = now().replace(microsecond=0) + datetime.timedelta(seconds=2)
+        e2e.wait_until(lambda: now() > chosen + datetime.timedelta(seconds=2), "the chosen time")
+        put_and_archive(f"{PREFIX}late")
+
+        new, new_writer = self.install(auth=auth, restore={"from": url, "time": chosen.strftime("%Y-%m-%dT%H:%M:%SZ"), **access}, acknowledged=before)
+        found = eventually(lambda: new.read_all(new.service_ip()))
+        self.assertEqual((f"{PREFIX}early" in found, f"{PREFIX}late" in found), (True, False))
+        self.assertNotEqual(new.cluster_id, old.cluster_id)
+        writer.verify("a restore beside it")
+
+        # The new release really lacks the later writes. So this shows that the check of all steps can fail.
+        new_writer.acknowledged.update(writer.acknowledged.copy())
+        self.assertRaisesRegex(AssertionError, r"coracle-0 lacks \d+ of \d+ acknowledged writes", new_writer.verify, "a loss")
+
+    def test_move_from_etcd(self):
+        # These are the steps of docs/KUBERNETES.md, with the Job of that page.
+        listen = f"--listen-client-urls=http://0.0.0.0:{CLIENT_PORT}", f"--advertise-client-urls=http://etcd:{CLIENT_PORT}"
+        self.namespace.start_pod("old", TOOLS_IMAGE, "etcd", "--data-dir=/data/etcd", *listen)
+        self.namespace.kubectl("label", "pod/old", "app=etcd")
+        self.namespace.create("services", "etcd", spec={"clusterIP": "None", "selector": {"app": "etcd"}})
+        self.namespace.create("secrets", "etcd", stringData={"etcd-root-password": "from-etcd"})
+        shell = lambda script: self.namespace.kubectl("exec", "old", "--", "sh", "-ec", script)
+        eventually(lambda: shell(f"etcdctl --endpoints=etcd:{CLIENT_PORT} endpoint health"))
+        responses = shell(f"for i in $(seq 20); do etcdctl put {PREFIX}etcd-$i value-$i --write-out=json; done").splitlines()
+        written = {f"{PREFIX}etcd-{i}": (f"value-{i}", json.loads(response)["header"]["revision"]) for i, response in enumerate(responses, 1)}
+        self.assertEqual(len(written), 20)
+        shell("etcdctl user add root:from-etcd; etcdctl role add root; etcdctl user grant-role root root; etcdctl auth enable")
+
+        job = re.search(r"```yaml\n(apiVersion: v1\nkind: PersistentVolumeClaim\n.*?)```", (e2e.REPOSITORY / "docs/KUBERNETES.md").read_text(), re.S)[1]
+        self.namespace.kubectl("apply", "--filename=-", stdin=re.sub(r"image: .*", f"image: {image_name()}", job))
+        self.namespace.kubectl("wait", "--for=condition=complete", "job/etcd-snapshot", f"--timeout={e2e.WAIT_S * 3}s")
+
+        restore = {"from": "last.db", "existingClaim": "etcd-snapshot", "keepRevisions": True}
+        auth = {"existingSecret": "etcd", "existingSecretKey": "etcd-root-password"}
+        release = Release(self.namespace, "coracle", image=images[e2e.BINARY], replicaCount=1, restore=restore, auth=auth)
+        release.root = "root:from-etcd"
+        release.install()
+        done = release.coracle("compare", f"http://etcd:{CLIENT_PORT}")
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+        writer = self.start_writer(release, "move from etcd", written, release.root)
+        release.upgrade(restore={})
+        writer.verify("upgrade without `restore`")
+        release.upgrade(replicaCount=3)
+        writer.verify("replicaCount=3")
+
+
+if __name__ == "__main__":
+    e2e.main()

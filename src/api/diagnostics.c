@@ -934,6 +934,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     diagnostics_summarize(cluster, out);
     check_alarms(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_reachability(cluster, &cluster->members[i], out);
+    check_scale_down(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_progress(&cluster->members[i], out);
 
     for (uint32_t i = 0; i < cluster->member_count; i++) {

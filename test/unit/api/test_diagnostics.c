@@ -328,6 +328,42 @@ static void test_an_invalid_name_is_in_no_command(void **state)
     assert_string_equal(scene->diagnostics.items[1].command, "coracle member promote 0000000000000abc");
 }
 
+static const struct diagnostic *find_scale_advice(struct scene *scene)
+{
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    for (uint32_t i = 0; i < scene->diagnostics.count; i++) {
+        if (strstr(scene->diagnostics.items[i].command, " scale ") != NULL) return &scene->diagnostics.items[i];
+    }
+    return NULL;
+}
+
+static void test_a_stateful_set_that_was_scaled_down(void **state)
+{
+    (void)state;
+    static const char command[] = "kubectl -n shop scale statefulset node --replicas=5";
+    struct scene *scene = scene_new(5);
+    scene->cluster.platform = (struct platform){PLATFORM_KUBERNETES, "shop"};
+    snprintf(scene->members[4].node_id, sizeof scene->members[4].node_id, "node-0");
+    lose(scene, 1);
+    assert_null(find_scale_advice(scene));
+
+    lose(scene, 3); /* node-4 */
+    assert_string_equal(find_scale_advice(scene)->command, command);
+    assert_int_equal(find_scale_advice(scene)->level, DIAGNOSTIC_WARNING);
+    lose(scene, 2);
+    scene->cluster.has_leader = false;
+    assert_string_equal(find_scale_advice(scene)->command, command);
+    assert_int_equal(find_scale_advice(scene)->level, DIAGNOSTIC_BAD);
+
+    scene->cluster.platform.kind = PLATFORM_SYSTEMD;
+    assert_null(find_scale_advice(scene));
+
+    /* The last pod runs, as the successor of its old member. */
+    scene->cluster.platform.kind = PLATFORM_KUBERNETES;
+    snprintf(scene->members[0].node_id, sizeof scene->members[0].node_id, "node-4");
+    assert_null(find_scale_advice(scene));
+}
+
 static void test_reports(void **state)
 {
     (void)state;
@@ -355,6 +391,7 @@ int main(void)
         cmocka_unit_test(test_the_longest_names_all_appear),
         cmocka_unit_test(test_commands_fit_the_platform),
         cmocka_unit_test(test_no_command_is_for_another_platform),
+        cmocka_unit_test(test_a_stateful_set_that_was_scaled_down),
         cmocka_unit_test(test_reports),
         cmocka_unit_test(test_a_witness),
         cmocka_unit_test(test_an_invalid_name_is_in_no_command),

@@ -20,6 +20,7 @@
 #include "base/sort.h"
 #include "base/types.h"
 #include "cli/progress.h"
+#include "kv/users.h"
 
 /* At most this many differences are printed. */
 #define PRINTED_MAX 20u
@@ -396,6 +397,9 @@ static bool list_users_or_roles(struct comparison *comparison, struct compared_c
 /* Compares the roles of a user, or the permissions of a role, that exists in both clusters. */
 static bool compare_permissions(struct comparison *comparison, bool users, const char *name)
 {
+    /* The role root always has all permissions, but etcd 3.4 doesn't list them. */
+    if (!users && strcmp(name, USERS_ROOT) == 0) return true;
+
     struct buffer texts[2] = {{0}};
     bool good = true;
     for (unsigned i = 0; i < 2 && good; i++) {

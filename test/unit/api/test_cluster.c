@@ -178,6 +178,18 @@ static void test_follower_shows_the_view_of_the_leader(void **state)
     buffer_free(&encoded);
 }
 
+static void test_a_node_that_stands_by_defers_no_request(void **state)
+{
+    (void)state;
+    struct api without_log = {.host = &fixture.host};
+    assert_true(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
+
+    static const struct member_config config = {.stands_by = true};
+    fixture.host.member_config = &config;
+    assert_false(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
+    assert_int_equal(api_check_state(&without_log, API_NEEDS_CATCH_UP), ERR_NOT_READY);
+}
+
 static void test_disk_headroom(void **state)
 {
     (void)state;
@@ -285,6 +297,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_without_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_shows_the_view_of_the_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_node_that_stands_by_defers_no_request, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_headroom, setup, teardown),
         cmocka_unit_test_setup_teardown(test_compression_brings_snapshots_forward_and_needs_less_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_witness_needs_disk_for_compressed_snapshots, setup, teardown),

@@ -18,7 +18,7 @@ NOTICE = "# Generated from deploy/helm/coracle by `./dev manifests`. deploy/READ
 def manifests():
     """Returns {path: text}. The manifests name no namespace, have no trace of Helm, and expect the Secret `coracle` to exist."""
     values = "auth.existingSecret=coracle,clusterSecret.existingSecret=coracle"
-    command = ["helm", "template", "coracle", CHART, "--namespace=placeholder", "--no-hooks", f"--set={values}"]
+    command = ["helm", "template", "coracle", CHART, "--namespace=placeholder", "--kube-version=1.30.0", "--no-hooks", f"--set={values}"]
     text = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     text = re.sub(r'^ *(namespace: "placeholder"|helm\.sh/chart: .*|app\.kubernetes\.io/managed-by: Helm|)\n', "", text, flags=re.M)
     text = text.replace(".placeholder.svc", "").replace("  annotations:\n    helm.sh/resource-policy: keep\n", "")

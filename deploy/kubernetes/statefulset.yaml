@@ -140,6 +140,11 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          # The Service still sends clients to a deleted pod, until kube-proxy has noticed.
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 3
           resources:
             limits:
               memory: 2Gi

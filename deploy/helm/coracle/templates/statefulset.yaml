@@ -194,6 +194,13 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+          # The Service still sends clients to a deleted pod, until kube-proxy has noticed.
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 3
+          {{- end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:

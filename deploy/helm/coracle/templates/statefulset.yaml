@@ -161,6 +161,21 @@ spec:
               value: http://127.0.0.1:2379
               {{- end }}
             {{- include "coracle.rootEnv" . | nindent 12 }}
+            # etcdctl has its own variables, and can't read a password from a file.
+            - name: ROOT_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  {{- include "coracle.rootSecret" . | nindent 18 }}
+            - name: ETCDCTL_USER
+              value: root:$(ROOT_PASSWORD)
+            - name: ETCDCTL_ENDPOINTS
+              value: $(CORACLE_ENDPOINTS)
+            {{- if .Values.tls.enabled }}
+            {{- range .Values.tls.clientCertAuth | ternary (list "CACERT" "CERT" "KEY") (list "CACERT") }}
+            - name: ETCDCTL_{{ . }}
+              value: $(CORACLE_{{ . }})
+            {{- end }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

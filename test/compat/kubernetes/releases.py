@@ -193,8 +193,10 @@ class Release:
         for name, pod in pods.items():
             self.cluster_id = self.cluster_id or views[name]["cluster_id"]
             assert views[name]["cluster_id"] == self.cluster_id, f"{name} is in another cluster"
-            containers = pod["status"]["containerStatuses"] + pod["status"].get("initContainerStatuses", [])
-            assert not any(container["restartCount"] for container in containers), f"a container of {name} has crashed"
+            for container in pod["status"]["containerStatuses"] + pod["status"].get("initContainerStatuses", []):
+                # After a deletion by force, the old pod may still run on the same volume. Then the new one must exit, and try again.
+                last_lines = container["lastState"].get("terminated", {}).get("message", "")
+                assert not container["restartCount"] or "state.lock: held by" in last_lines, f"a container of {name} has crashed: {last_lines}"
         return views
 
 

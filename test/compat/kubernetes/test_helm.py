@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Takes releases of the Helm chart through their life on a real Kubernetes, while a client writes through the Service. After each step,
-every member must have every acknowledged write, and no container may have crashed. README.md says how to repeat one step."""
+every member must have every acknowledged write, and no container may have crashed. README.md has the details."""
 
 # needs: go helm containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables openssl python3-venv ca-certificates
 

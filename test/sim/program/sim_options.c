@@ -110,7 +110,7 @@ static uint64_t fresh_seed(void)
     uint32_t seed = 0;
     if (getrandom(&seed, sizeof seed, 0) != sizeof seed) seed = (uint32_t)getpid();
     /* Short enough to type, and far from the low seeds that run by default. */
-    return 1000000 + seed;
+    return 1000000 + (uint64_t)seed;
 }
 
 enum options_outcome sim_options_read(int argument_count, char **arguments, struct sim_options *out,

@@ -27,7 +27,7 @@ add_project_arguments(
     ),
     language: 'c',
 )
-# The oldest release from which a cluster can be upgraded to this one: OPERATIONS.md, 'Upgrades'.
+# The oldest release from which a cluster can be upgraded to this one: docs/guides/upgrade.md, 'Upgrades'.
 oldest_release = '0.4'
 
 if get_option('simulation')

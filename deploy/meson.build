@@ -10,7 +10,8 @@ install_data(
     install_dir: get_option('prefix') / 'lib/systemd/system',
 )
 install_data('systemd/coracle.sysusers', rename: 'coracle.conf', install_dir: get_option('prefix') / 'lib/sysusers.d')
-install_data('../docs/OPERATIONS.md', '../docs/ETCD.md', '../docs/SECOND-SITE.md', 'systemd/archive.env', install_dir: get_option('datadir') / 'doc/coracle')
+install_data('systemd/archive.env', install_dir: get_option('datadir') / 'doc/coracle')
+install_subdir('../docs', strip_directory: true, exclude_files: ['replog.3'], install_dir: get_option('datadir') / 'doc/coracle')
 
 foreach shell, path : {
     'bash': 'bash-completion/completions/coracle',

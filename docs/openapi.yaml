@@ -961,7 +961,7 @@ components:
       description: The release whose format the members write. This release and later ones can read it
       pattern: '^[0-9]+\.[0-9]+$'
     Admission:
-      description: How a node whose key isn't pinned becomes a member (OPERATIONS.md, 'Members')
+      description: How a node whose key isn't pinned becomes a member (docs/guides/members.md)
       type: object
       required: [policy, secret]
       additionalProperties: false

@@ -32,7 +32,7 @@
  * to ignore SIGPIPE and SIGXFSZ, so that failed writes return errors. `apply` must be deterministic: the same state and
  * command must produce the same new state on every member.
  *
- * docs/REPLOG.md explains how to embed the library, and what it costs.
+ * docs/reference/replog.md explains how to embed the library, and what it costs.
  */
 #ifndef REPLOG_H
 #define REPLOG_H

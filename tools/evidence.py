@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/EVIDENCE.md, and writes their results into that page, with date and commit.
+"""Runs the commands of docs/design/evidence.md, and writes their results into that page, with date and commit.
 
 Without names, runs all rows that aren't marked as long. That takes about half an hour on two idle cores, after the builds. Some rows
 need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
@@ -21,7 +21,7 @@ import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-PAGE = "docs/EVIDENCE.md"
+PAGE = "docs/design/evidence.md"
 LOGS = "build/evidence"
 PROGRESS_EVERY_S = 20
 RESULT_CHARACTERS_MAX = 400

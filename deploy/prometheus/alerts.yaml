@@ -124,7 +124,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The memory of {{ $labels.instance }} is full."
-          description: "If the quorum needs this member, new keys are rejected. Otherwise it stops once the data doesn't fit. See 'Memory is full' in docs/OPERATIONS.md."
+          description: "If the quorum needs this member, new keys are rejected. Otherwise it stops once the data doesn't fit. See 'Memory is full' in docs/guides/troubleshooting.md."
 
       - alert: CoracleAlarm
         expr: coracle_alarms > 0
@@ -132,7 +132,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports the alarm {{ $labels.type }}."
-          description: "NOSPACE: the quota was exceeded or a disk is full, and puts are rejected. CORRUPT: members differ, and all changes are rejected. See 'Troubleshooting' in docs/OPERATIONS.md."
+          description: "NOSPACE: the quota was exceeded or a disk is full, and puts are rejected. CORRUPT: members differ, and all changes are rejected. See docs/guides/troubleshooting.md."
 
       - alert: CoracleMemberUncertain
         expr: coracle_raft_recovering == 1

@@ -39,7 +39,7 @@ struct api_encryption {
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 
-/* The budgets that a node divides among all clients ('Budgets' in docs/OPERATIONS.md). */
+/* The budgets that a node divides among all clients (docs/reference/limits.md). */
 enum api_budget {
     API_BUDGET_CONNECTIONS,
     API_BUDGET_MEMORY, /* the memory that connections use */

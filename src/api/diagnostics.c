@@ -819,7 +819,8 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
     if (cluster->is_corrupt) {
         struct diagnostic *diagnostic =
             add_diagnostic(out, DIAGNOSTIC_BAD, "The members' data has diverged, so writes are rejected");
-        WHY(diagnostic, "Keep the data of all nodes, and read 'A node has diverged' in OPERATIONS.md.");
+        WHY(diagnostic,
+            "Keep the data of all nodes, and read 'A node has diverged' in docs/guides/troubleshooting.md.");
         COMMAND(diagnostic, "coracle hashkv");
     }
 }
@@ -831,7 +832,7 @@ static void add_lost_quorum(const struct cluster_state *cluster, struct diagnost
     struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "The quorum is lost");
     if (is_kubernetes(cluster)) { /* the steps that `coracle recover` prints are for hosts */
         WHY(diagnostic, "Bring the missing pods back with their volumes, and nothing is lost. If the volumes are gone "
-                        "for good, read 'Upgrades and failures' in KUBERNETES.md.");
+                        "for good, read 'Upgrades and failures' in docs/guides/kubernetes.md.");
         suggest_kubectl(cluster, diagnostic, "get pods,pvc");
         return;
     }

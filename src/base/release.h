@@ -29,7 +29,7 @@ const char *version_string(void);
 /* Returns the value of HTTP's User-Agent header, such as "coracle/0.5.0" (RFC 9110 §10.1.5). */
 const char *version_user_agent(void);
 
-/* Returns the oldest release from which a cluster can be upgraded to this binary, such as "0.4" (OPERATIONS.md,
+/* Returns the oldest release from which a cluster can be upgraded to this binary, such as "0.4" (docs/guides/upgrade.md,
    "Upgrades"). */
 const char *version_oldest_release(void);
 

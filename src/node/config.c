@@ -290,12 +290,12 @@ const struct setting settings_table[SETTING_COUNT] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Vote without waiting for the other members, even if this node has lost data. Writes that only this "
         "node stored are lost. This setting takes effect only once. To use it again, first start the node "
-        "without it. See docs/OPERATIONS.md."},
+        "without it. See docs/guides/troubleshooting.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Form a new single-member cluster from this node's data, after a majority is permanently lost. Use it "
         "on only one node. This setting takes effect only once. To use it again, first start the node "
-        "without it. See docs/OPERATIONS.md."},
+        "without it. See docs/guides/lost-quorum.md."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. "
@@ -303,7 +303,7 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_SERVE_CLIENTS] = {
         "serve_clients", "serve-clients", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Serve clients even as a learner: serializable reads and watches are served locally, and other "
-        "requests are forwarded to the leader. See docs/SECOND-SITE.md."},
+        "requests are forwarded to the leader. See docs/guides/second-site.md."},
     [SETTING_PRIORITY] = {
         "priority", "priority", NULL, NULL, SETTING_IS_NUMBER, "0", 0, 100, NULL,
         "Leader priority, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at "

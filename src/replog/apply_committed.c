@@ -41,7 +41,8 @@ static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
     replog->entries_skipped++;
     logger_error(replog->logger, "skipping a log entry that cannot be decoded; all members skip it",
-                 "index=%" PRIu64 " term=%" PRIu64 " advice=\"see 'An entry can't be read' in docs/OPERATIONS.md\"",
+                 "index=%" PRIu64 " term=%" PRIu64
+                 " advice=\"see 'An entry can't be read' in docs/guides/troubleshooting.md\"",
                  entry_index(entry), entry_term(entry));
 }
 

@@ -60,7 +60,7 @@ enum memory_action {
 /* The fatal error of a member at MEMORY_STOP. */
 #define REPLOG_NO_MEMORY_TEXT                                                                                          \
     "not enough memory for the cluster's data; nothing on disk is lost. Give this node more memory, or raise "         \
-    "--memory-limit-bytes if that is set, and start it again. See 'Memory is full' in docs/OPERATIONS.md"
+    "--memory-limit-bytes if that is set, and start it again. See 'Memory is full' in docs/guides/troubleshooting.md"
 
 /* A member reports `level` and `compact_to` to the leader in its acknowledgments. */
 struct replog_memory {

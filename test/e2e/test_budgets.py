@@ -1,4 +1,4 @@
-"""Tests each row of the table 'Budgets' in docs/OPERATIONS.md: a greedy client exhausts the budget, and other clients must still be served. A row without a
+"""Tests each row of the table 'Budgets' in docs/reference/limits.md: a greedy client exhausts the budget, and other clients must still be served. A row without a
 greedy client in this file fails the test."""
 
 import base64
@@ -221,7 +221,7 @@ class BudgetsTest(e2e.TestCase):
         return "root", "bob"
 
     def test_each_row_of_the_table(self):
-        text = (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text()
+        text = (e2e.REPOSITORY / "docs/reference/limits.md").read_text()
         table = text[text.index("\n### Budgets\n") :].split("\n### ")[1]
         budgets = re.findall(r"^\|.*\| `(\w+)` \|$", table, re.MULTILINE)
         metric = 'coracle_over_budget_total{budget="%s"}'

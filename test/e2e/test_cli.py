@@ -284,7 +284,7 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("alarm", "list"), "")
 
     def test_an_exceeded_quota(self):
-        """Tests what happens at an exceeded quota, and the remedy in docs/OPERATIONS.md."""
+        """Tests what happens at an exceeded quota, and the remedy in docs/guides/troubleshooting.md."""
         self.begin(1, **{"quota-bytes": "1MiB"})
         (node,) = self.nodes.nodes
         responses = (node.request("PUT", f"/v1/data/old/{i}", b"x" * 100000) for i in range(20))

@@ -1,4 +1,4 @@
-"""Tests that docs/EVIDENCE.md quotes the README and names commands that exist, and that `./dev evidence` writes what happened."""
+"""Tests that docs/design/evidence.md quotes the README and names commands that exist, and that `./dev evidence` writes what happened."""
 
 import re
 import shutil

@@ -1,4 +1,4 @@
-"""Tests docs/SECOND-SITE.md: a learner that serves clients far from the voters, and leader priorities."""
+"""Tests docs/guides/second-site.md: a learner that serves clients far from the voters, and leader priorities."""
 
 import base64
 import concurrent.futures

@@ -334,7 +334,7 @@ class ClientsTest(TwoAndOne):
         environment = {"CORACLE_CLUSTER_DIR": str(self.directory() / "trial"), "CORACLE_ENDPOINTS": f"127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}"}
         self.assertEqual(e2e.coracle("cluster", "init", "--witness", "--cluster-size=1", environment=environment).returncode, 2)
         self.addCleanup(e2e.coracle, "cluster", "down", environment=environment)
-        page = (e2e.REPOSITORY / "docs/WITNESS.md").read_text()
+        page = (e2e.REPOSITORY / "docs/guides/witness.md").read_text()
         output = ""
         for line in re.search(r"(?s)```sh\n(.*?)```", page)[1].splitlines():
             words = line.partition("#")[0].split()[1:]

@@ -5,7 +5,7 @@
  * It is a two-slot file (slots.h) with magic "CRST" and version 5. The payload:
  *
  *      offset  size  field
- *           0     8  cluster ID; 0 until the cluster is bootstrapped (docs/RECOVERY.md)
+ *           0     8  cluster ID; 0 until the cluster is bootstrapped (docs/design/recovery.md)
  *           8     8  member ID
  *          16     8  bootstrap nonce: random, generated with the file
  *          24     8  log ID: random, generated with the file

@@ -4,7 +4,7 @@
  * Raft assumes that a member never loses its term, its vote, or an entry that it has acknowledged. Real disks break
  * that assumption. Recovery decides whether the member can have lost any of them, and if so, keeps it out of quorums
  * until its peers have repaired it. Repairing from peers, rather than truncating or crashing, follows Alagappan et al.,
- * "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018). docs/RECOVERY.md has the operator's view.
+ * "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018). docs/design/recovery.md has the operator's view.
  *
  * TERMS
  *

@@ -12,7 +12,7 @@
  *   recovery as if its disk had been wiped: it neither votes nor counts toward a quorum until it has caught up (raft.h,
  *   'Recovering'). It responds only once that decision is durable, and only then is the record replaced.
  *
- * So no vote or acknowledgment from a member is counted before this comparison. RECOVERY.md, 'A stale disk', describes
+ * So no vote or acknowledgment from a member is counted before this comparison. docs/design/recovery.md, 'A stale disk', describes
  * the risk that remains if no peer with a record is reachable.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_STALE_DISK_H

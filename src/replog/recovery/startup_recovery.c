@@ -82,7 +82,7 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
     }
 }
 
-/* ---- Rebuilding a lost raft state (RECOVERY.md, 'A lost raft state') ---- */
+/* ---- Rebuilding a lost raft state (docs/design/recovery.md, 'A lost raft state') ---- */
 
 /* Turns the WAL metadata's copy of the raft state into a usable raft state. The member's identity survives, but its
    term and vote are lost. */

@@ -1,4 +1,4 @@
-"""Shared code for the replays of docs/REPLAYS.md: clusters that can be partitioned and can lose power, and assertions.
+"""Shared code for the replays of docs/design/replays.md: clusters that can be partitioned and can lose power, and assertions.
 
 A replay injects the fault that made another system fail. It checks that the fault has really happened, and then what Coracle does.
 
@@ -110,7 +110,7 @@ def drop_log(nodes, after_index):
 
 
 def wait_until_certain(nodes):
-    """Waits until no node is recovering, and until a write has recorded that on all disks (docs/RECOVERY.md, 'Limits')."""
+    """Waits until no node is recovering, and until a write has recorded that on all disks (docs/design/recovery.md, 'Limits')."""
     for node in nodes:
         e2e.wait_until(lambda: not status(node)["recovering"], f"{node.name} has recovered")
     put(nodes[0], "certain", "yes")

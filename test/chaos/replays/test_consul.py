@@ -1,4 +1,4 @@
-"""Replays what Jepsen found in Consul and etcd in 2014. docs/REPLAYS.md has the story of each test."""
+"""Replays what Jepsen found in Consul and etcd in 2014. docs/design/replays.md has the story of each test."""
 
 from replay import Replay, e2e, fill, get, put, status, wait_for_log
 from test_members import Machines, wait_for_members

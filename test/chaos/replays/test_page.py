@@ -1,4 +1,4 @@
-"""Tests that docs/REPLAYS.md and the tests agree: each row's command selects exactly one case, and each replay has a row."""
+"""Tests that docs/design/replays.md and the tests agree: each row's command selects exactly one case, and each replay has a row."""
 
 import pathlib
 import re
@@ -6,7 +6,7 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 COMMAND = re.compile(r"`\./dev test (\w+)/(\w+) --only=(\w+)`")
-ROWS = re.findall(r"^\| (?!source |---).*", (ROOT / "docs/REPLAYS.md").read_text(), re.M)
+ROWS = re.findall(r"^\| (?!source |---).*", (ROOT / "docs/design/replays.md").read_text(), re.M)
 
 
 def cases(path):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/BESIDE-ETCD.md against a real etcd that is in use. Only the addresses are changed."""
+"""Runs the commands of docs/guides/beside-etcd.md against a real etcd that is in use. Only the addresses are changed."""
 
 # needs: go openssl
 
@@ -18,7 +18,7 @@ import coracle
 from coracle import e2e
 from test_migration import PROGRAMS, Etcd, encoded
 
-PAGE = (e2e.REPOSITORY / "docs/BESIDE-ETCD.md").read_text()
+PAGE = (e2e.REPOSITORY / "docs/guides/beside-etcd.md").read_text()
 USER, CLUSTER, MIRROR, ROUGH, COMPARE, ARCHIVE, RESTORE, LEAVE = re.findall(r"^```sh\n(.*?)^```$", PAGE, re.M | re.S)
 (NIGHTLY,) = re.findall(r"^```crontab\n0 3 \* \* \* (.*)\n```$", PAGE, re.M)
 EQUAL = r"^equal: \d+ keys with their values, at revision \d+ of the source\n$"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests the migration from a real etcd and back, as described in docs/OPERATIONS.md ('From etcd, and back'), and with random
+"""Tests the migration from a real etcd and back, as described in docs/guides/from-etcd.md ('From etcd, and back'), and with random
 contents. etcd's own tools check the result: `bbolt check`, `etcdutl`, and an etcd that starts from it."""
 
 # needs: go
@@ -134,7 +134,7 @@ class Migration(coracle.TestCase):
                 revision = int(reply["header"]["revision"])
 
     def test_the_runbook(self):
-        text = (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text()
+        text = (e2e.REPOSITORY / "docs/guides/from-etcd.md").read_text()
         section = text.split("\n### From etcd, and back\n")[1].split("\n### ")[0]
         blocks = re.findall(r"^```sh\n(.*?)^```$", section, re.M | re.S)
         self.assertEqual(len(blocks), 3)

@@ -429,7 +429,7 @@ class OtherValuesTest(HelmTest):
         self.assertRaisesRegex(AssertionError, r"coracle-0 lacks \d+ of \d+ acknowledged writes", new_writer.verify, "a loss")
 
     def test_move_from_etcd(self):
-        # These are the steps of docs/KUBERNETES.md, with the Job of that page.
+        # These are the steps of docs/guides/kubernetes.md, with the Job of that page.
         listen = f"--listen-client-urls=http://0.0.0.0:{CLIENT_PORT}", f"--advertise-client-urls=http://etcd:{CLIENT_PORT}"
         self.namespace.start_pod("old", TOOLS_IMAGE, "etcd", "--data-dir=/data/etcd", *listen)
         self.namespace.kubectl("label", "pod/old", "app=etcd")
@@ -442,7 +442,7 @@ class OtherValuesTest(HelmTest):
         self.assertEqual(len(written), 20)
         shell("etcdctl user add root:from-etcd; etcdctl role add root; etcdctl user grant-role root root; etcdctl auth enable")
 
-        job = re.search(r"```yaml\n(apiVersion: v1\nkind: PersistentVolumeClaim\n.*?)```", (e2e.REPOSITORY / "docs/KUBERNETES.md").read_text(), re.S)[1]
+        job = re.search(r"```yaml\n(apiVersion: v1\nkind: PersistentVolumeClaim\n.*?)```", (e2e.REPOSITORY / "docs/guides/kubernetes.md").read_text(), re.S)[1]
         self.namespace.kubectl("apply", "--filename=-", stdin=re.sub(r"image: .*", f"image: {image_name()}", job))
         self.namespace.kubectl("wait", "--for=condition=complete", "job/etcd-snapshot", f"--timeout={e2e.WAIT_S * 3}s")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Installs the Debian packages on minimal systems: on one, and on three as docs/OPERATIONS.md says."""
+"""Installs the Debian packages on minimal systems: on one, and on three as docs/guides/three-machines.md says."""
 
 # needs: debhelper lintian mmdebstrap
 
@@ -157,8 +157,8 @@ class PackageTest(e2e.TestCase):
 
     @unittest.skipUnless(e2e.namespaces_work(), "needs network namespaces")
     def test_three_machines(self):
-        """Pastes the commands of docs/OPERATIONS.md, 'Three machines', on three machines and a fourth one beside them."""
-        text = (REPOSITORY / "docs/OPERATIONS.md").read_text().partition("\n### Three machines\n")[2].partition("\n### ")[0]
+        """Pastes the commands of docs/guides/three-machines.md, 'Three machines', on three machines and a fourth one beside them."""
+        text = (REPOSITORY / "docs/guides/three-machines.md").read_text().partition("\n### Three machines\n")[2].partition("\n### ")[0]
         steps = re.findall(r"^\*\*On (your own computer|each machine)\*\*.*?^```\n(.*?)^```$", text, re.M | re.S)
         self.assertEqual([where for where, _ in steps], ["your own computer", "each machine", "your own computer"])
 

@@ -12,7 +12,7 @@
  * If the cluster was bootstrapped with a witness, a new node may be a witness, provided that there is no other. So
  * witnesses and data members replace each other in every combination.
  *
- * As docs/OPERATIONS.md requires, a member is removed only if the remaining cluster can tolerate its corrupt members
+ * As docs/guides/members.md requires, a member is removed only if the remaining cluster can tolerate its corrupt members
  * (sim_fault_budget.h). A removed node may keep running or return later, and must not disrupt the others. In some
  * clusters, the operator also moves one node back and forth between two addresses.
  */

@@ -839,7 +839,7 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
     /* The end of recovery is persisted with the next batch. A crash before that would resume recovery. */
     if (status.raft.durable_index == tracked->recovered_index) return;
     /* A member that was down may be the only one that knows of an incarnation missing from the node's files. The node
-       would then reenter recovery (docs/RECOVERY.md). */
+       would then reenter recovery (docs/design/recovery.md). */
     if (tracked->incarnation_lost && !others_know_incarnation(budget, number, 0)) return;
     const struct configuration *members = sim_cluster_members(budget->cluster);
     const struct configured_member *member = configuration_find(members, status.self);

@@ -9,7 +9,7 @@
  *    quorum with intact votes.
  * 2. Evidence. Recovery can distinguish corruption from a torn write only if evidence remains. If a sector of the last
  *    WAL batch is zeroed or looks partially written, the batch looks as if its sync never returned. No format can
- *    detect this (docs/RECOVERY.md, 'Limits'). So a WAL sector is made to look unwritten only if a later batch is
+ *    detect this (docs/design/recovery.md, 'Limits'). So a WAL sector is made to look unwritten only if a later batch is
  *    durable. Bit flips may hit any sector.
  * 3. Votes. The raft state file has two slots. The older slot is never left as the only valid one if the member has
  *    relied on the newer save. Both slots may be corrupted (SIM_CORRUPTION_STATE); the member must then detect that its
@@ -21,7 +21,7 @@
  * recovering, and more than a minority may miss it.
  *
  * *Harmless* corruption is always allowed, even in a single-node cluster. It hits a WAL segment that a valid snapshot
- * covers, while the log continues in a later segment (docs/RECOVERY.md). It makes no member suspect, and it is a
+ * covers, while the log continues in a later segment (docs/design/recovery.md). It makes no member suspect, and it is a
  * violation if a member enters recovery because of it.
  *
  * A witness has no replica of the entries that it has dropped. Rule 1 still leaves one, because all data members had

@@ -1,5 +1,5 @@
 /*
- * sweeps - runs the sweeps of docs/SIMULATION.md: each byte of the last batch torn, each byte of a small log, raft
+ * sweeps - runs the sweeps of docs/design/simulation.md: each byte of the last batch torn, each byte of a small log, raft
  * state and snapshot flipped, each disk operation of a run failed once. Without --full, it runs an evenly spread part
  * of the cases.
  *

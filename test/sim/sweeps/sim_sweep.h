@@ -1,5 +1,5 @@
 /*
- * sim_sweep.h - runs the same short script again and again, with one thing changed each time (docs/SIMULATION.md,
+ * sim_sweep.h - runs the same short script again and again, with one thing changed each time (docs/design/simulation.md,
  * 'Sweeps').
  *
  * The cases of a sweep are numbered from 0. Each is a run of its own (sim_script.h), so any case can be run alone.

@@ -314,7 +314,7 @@ static void run_large(void *state, struct sim_sweep_case *one)
 /*
  * The leader and the target acknowledged the last write. Then the target's copy is corrupt, and the leader is gone. In
  * even cases the third node has the write too. In odd cases it doesn't, so no node may claim that there was no such
- * write. The two nodes may wait for the leader (docs/RECOVERY.md, 'A recovering member'), but must serve when it is
+ * write. The two nodes may wait for the leader (docs/design/recovery.md, 'A recovering member'), but must serve when it is
  * back.
  */
 static void run_leader_dies(void *state, struct sim_sweep_case *one)

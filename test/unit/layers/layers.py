@@ -1,4 +1,4 @@
-"""The layering rules of docs/ARCHITECTURE.md as tables, and the two checkers that use them."""
+"""The layering rules of docs/design/architecture.md as tables, and the two checkers that use them."""
 
 import pathlib
 import re

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the table in docs/DEPENDENCIES.md has exactly the libraries of the build files, and names code that exists."""
+"""Checks that the table in docs/design/dependencies.md has exactly the libraries of the build files, and names code that exists."""
 
 import pathlib
 import re
@@ -15,7 +15,7 @@ def libraries_in(text):
 
 def documented(own_code):
     """Returns the names in the second column: of the rows for our own code, or of those for libraries."""
-    page = (ROOT / "docs/DEPENDENCIES.md").read_text()
+    page = (ROOT / "docs/design/dependencies.md").read_text()
     table = re.search(r"^\| part \|.*\n(?:\|.*\n)+", page, re.MULTILINE)[0]
     cells = [row.split("|")[2].strip() for row in table.splitlines()]
     return {name for cell in cells if cell.startswith("own") == own_code for name in re.findall(r"`([^`]+)`", cell)}

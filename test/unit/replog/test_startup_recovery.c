@@ -454,8 +454,9 @@ static void test_alone(void **unused)
         load_replog();
         assert_false(status().raft.recovering);
         assert_int_equal(status().raft.last_index, ENTRIES);
-        assert_int_equal(replog_settings(m.replog)->raft.listen_time, m.config.election_timeout); /* see RECOVERY.md */
-        assert_int_equal(status().raft.term, 6); /* from the log; the next term is higher than all earlier ones */
+        assert_int_equal(replog_settings(m.replog)->raft.listen_time,
+                         m.config.election_timeout); /* see docs/design/recovery.md */
+        assert_int_equal(status().raft.term, 6);     /* from the log; the next term is higher than all earlier ones */
         tear_down();
     }
 }

@@ -3,6 +3,7 @@
 
 readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
+readonly MKDOCS_PACKAGES=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==14.0.1 pygments==2.21.1)
 readonly HELM_VERSION=4.2.0
 readonly GO_VERSION=1.26.0 # etcd's modules require it
 
@@ -118,15 +119,16 @@ check_without_apt() {
     )"
 }
 
-# need PACKAGE...: installs the missing packages, which have Debian's names. Four names aren't packages: `go` is a Go that is new
-# enough, `helm` isn't in Debian, `promtool` is unpacked but not installed, because its package starts a service, and `sanitizers`
-# come with Debian's gcc.
+# need PACKAGE...: installs the missing packages, which have Debian's names. Five names aren't packages: `go` is a Go that is new
+# enough, `helm` isn't in Debian, `mkdocs` comes from PyPI, `promtool` is unpacked but not installed, because its package starts a
+# service, and `sanitizers` come with Debian's gcc.
 need() {
     local package missing=()
     if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
         check_without_apt "$@"
         [[ " $* " != *" go "* ]] || need_go
         [[ " $* " != *" helm "* ]] || need_helm
+        [[ " $* " != *" mkdocs "* ]] || need_mkdocs
         return
     fi
     for package in "$@"; do
@@ -134,6 +136,7 @@ need() {
         sanitizers) ;;
         go) need_go ;;
         helm) need_helm ;;
+        mkdocs) need_mkdocs ;;
         promtool) unpack promtool prometheus ;;
         *) has "$package" || missing+=("${package#*:}") ;;
         esac
@@ -210,6 +213,16 @@ need_ruff() {
     say "fetching ruff $RUFF_VERSION"
     python3 -m venv --clear build/ruff
     build/ruff/bin/pip install --quiet --disable-pip-version-check "ruff==$RUFF_VERSION" || die "could not fetch ruff from PyPI"
+}
+
+# Installs MkDocs and its theme from PyPI into build/mkdocs, because Debian 12's MkDocs can't check anchors.
+need_mkdocs() {
+    [ "$(cat build/mkdocs/installed 2>/dev/null)" != "${MKDOCS_PACKAGES[*]}" ] || return 0
+    need python3 python3-venv
+    say "fetching MkDocs"
+    python3 -m venv --clear build/mkdocs
+    build/mkdocs/bin/pip install --quiet --disable-pip-version-check --no-compile "${MKDOCS_PACKAGES[@]}" || die "could not fetch MkDocs from PyPI"
+    say "${MKDOCS_PACKAGES[*]}" >build/mkdocs/installed
 }
 
 # Provides llhttp, with which a fuzz target compares our HTTP/1.1 parser. Debian 13 has it as a library. Debian 12 only has its C

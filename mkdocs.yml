@@ -1,0 +1,146 @@
+# The manual as a site. `./dev docs` builds it, and CONTRIBUTING.md says how to write a page.
+site_name: Coracle
+site_description: The manual of Coracle, a replicated key-value store
+site_dir: build/site
+strict: true
+use_directory_urls: false # so that the pages can also be opened as files
+hooks:
+  - tools/mkdocs_hook.py
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false # the theme would load its fonts from Google
+  logo: images/icon.svg
+  favicon: images/icon.svg
+  features:
+    - content.code.copy
+    - navigation.footer
+    - navigation.tabs
+    - navigation.sections
+    - search.highlight
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: custom
+      accent: custom
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: custom
+      accent: custom
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+extra_css:
+  - site.css
+extra:
+  generator: false
+
+# Only what a Git host renders too.
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - tables
+  - toc:
+      permalink: true
+      toc_depth: 3
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # the same anchors as on GitHub
+
+# Pages below repository/ are files from outside docs/. See the hook.
+nav:
+  - Home: index.md
+  - Getting started:
+      - start/first-cluster.md
+      - start/tour.md
+      - start/install.md
+  - Guides:
+      - Set up a cluster:
+          - guides/three-machines.md
+          - guides/sizing.md
+          - guides/witness.md
+          - guides/second-site.md
+      - Secure it:
+          - guides/certificates.md
+          - guides/users.md
+          - guides/provision.md
+          - guides/audit-log.md
+          - guides/reverse-proxy.md
+      - Back up and restore:
+          - guides/backup.md
+          - guides/restore.md
+          - guides/archive.md
+          - guides/archive-s3.md
+          - guides/restore-drill.md
+          - guides/undo.md
+      - Operate:
+          - guides/monitoring.md
+          - guides/members.md
+          - guides/upgrade.md
+          - guides/storage.md
+          - guides/quotas.md
+      - Repair:
+          - guides/doctor.md
+          - guides/troubleshooting.md
+          - guides/replace-machine.md
+          - guides/lost-quorum.md
+      - Write clients:
+          - guides/scripts.md
+          - guides/recipes.md
+      - Move from etcd:
+          - guides/beside-etcd.md
+          - guides/from-etcd.md
+          - guides/to-etcd.md
+      - Kubernetes:
+          - guides/kubernetes.md
+          - guides/kubernetes-scale.md
+          - guides/kubernetes-restore.md
+          - guides/from-bitnami.md
+          - guides/kubeadm.md
+  - Reference:
+      - Interfaces:
+          - reference/commands.md
+          - reference/rest.md
+          - reference/etcd.md
+          - reference/errors.md
+          - reference/metrics.md
+          - reference/time.md
+          - reference/mirror.md
+          - reference/replog.md
+      - Configuration:
+          - reference/configuration.md
+          - reference/settings.md
+          - reference/tls.md
+          - reference/proxies.md
+          - reference/learners.md
+          - reference/s3.md
+          - reference/chart.md
+      - Limits and formats:
+          - reference/limits.md
+          - reference/admission.md
+          - reference/quotas.md
+          - reference/audit-log.md
+          - reference/formats.md
+      - Releases:
+          - reference/compatibility.md
+          - repository/CHANGELOG.md
+          - repository/deploy/index.md
+  - Design:
+      - How it works:
+          - design/architecture.md
+          - design/recovery.md
+          - design/witness.md
+          - design/archive.md
+          - design/pods.md
+          - repository/SECURITY.md
+          - design/dependencies.md
+      - How it is tested:
+          - design/evidence.md
+          - design/simulation.md
+          - design/chaos.md
+          - design/replays.md
+          - design/performance.md
+          - repository/CONTRIBUTING.md

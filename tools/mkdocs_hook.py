@@ -1,0 +1,70 @@
+"""Makes links that leave docs/ work in the site. MkDocs loads this file (https://www.mkdocs.org/user-guide/configuration/#hooks).
+
+The pages link to the rest of the repository by relative paths, as a Git host needs them. Each target of such a link becomes a page below
+repository/: Markdown as it is, another file as a block of code, and a directory as a list of its files. The site needs no other host.
+"""
+
+import os
+import pathlib
+import re
+
+from mkdocs.structure.files import File, InclusionLevel
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+DOCS = ROOT / "docs"
+# The first two alternatives match code, in which nothing is a link. The groups are the text before a relative path, and that path.
+LINK = re.compile(r"^ *```(?s:.*?)^ *```$|`[^`\n]*`|(\]\()([^):#\s]+)(?=[)#])", re.M)
+UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n"
+
+
+def place_in_site(path):
+    """Returns the name that a file or directory of the repository has among the site's sources."""
+    if path.is_relative_to(DOCS):
+        return str(path.relative_to(DOCS))
+    name = pathlib.Path("repository", path.relative_to(ROOT))
+    if path.name == "README.md":
+        return str(name.with_name("index.md"))
+    return str(name) if path.suffix == ".md" else f"{name}.md"
+
+
+def as_markdown(path):
+    if path.suffix == ".md":
+        return path.read_text()
+    if path.is_dir():
+        entries = (f"`{entry.name}/`" if entry.is_dir() else f"[`{entry.name}`]({path.name}/{entry.name})" for entry in sorted(path.iterdir()))
+        body = "".join(f"- {entry}\n" for entry in entries)
+    else:
+        body = f"````{path.suffix[1:] or 'text'}\n{path.read_text()}````\n"
+    return f"{UNSEARCHED}# {path.relative_to(ROOT)}\n\n{body}"
+
+
+def rewrite_links(path):
+    """Returns the page with links that fit its place in the site, and their targets. MkDocs reports the links that have none."""
+    targets = []
+
+    def rewrite(match):
+        target = (path.parent / (match[2] or "")).resolve()
+        if not match[2] or not target.exists() or not target.is_relative_to(ROOT):
+            return match[0]
+        targets.append(target)
+        return match[1] + os.path.relpath(place_in_site(target), os.path.dirname(place_in_site(path)) or ".")
+
+    text = as_markdown(path)
+    return (LINK.sub(rewrite, text) if path.is_dir() or path.suffix == ".md" else text), targets
+
+
+def on_files(files, config):
+    files.append(File.generated(config, "images/icon.svg", abs_src_path=str(ROOT / "src/console/icon.svg")))
+    pending = [DOCS / page.src_uri for page in files.documentation_pages()]
+    seen = set(pending)
+    while pending:
+        path = pending.pop()
+        text, targets = rewrite_links(path)
+        if path.is_relative_to(DOCS):
+            files.get_file_from_path(place_in_site(path)).content_string = text
+        else:
+            files.append(File.generated(config, place_in_site(path), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
+        new = {target for target in targets if not target.is_relative_to(DOCS)} - seen
+        seen |= new
+        pending += sorted(new)
+    return files

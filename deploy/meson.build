@@ -10,8 +10,15 @@ install_data(
     install_dir: get_option('prefix') / 'lib/systemd/system',
 )
 install_data('systemd/coracle.sysusers', rename: 'coracle.conf', install_dir: get_option('prefix') / 'lib/sysusers.d')
-install_data('systemd/archive.env', install_dir: get_option('datadir') / 'doc/coracle')
-install_subdir('../docs', strip_directory: true, exclude_files: ['replog.3'], install_dir: get_option('datadir') / 'doc/coracle')
+
+# The manual has the same paths as in the repository, because its links and the binary's messages use them.
+documents = get_option('datadir') / 'doc/coracle'
+install_data('systemd/archive.env', '../CHANGELOG.md', '../CONTRIBUTING.md', '../README.md', '../SECURITY.md', install_dir: documents)
+install_data('README.md', install_dir: documents / 'deploy')
+install_subdir('grafana', install_dir: documents / 'deploy')
+install_subdir('prometheus', install_dir: documents / 'deploy')
+install_subdir('../docs', exclude_files: ['replog.3', 'site.css'], install_dir: documents)
+install_subdir('../examples', exclude_directories: ['python/__pycache__'], install_dir: documents)
 
 foreach shell, path : {
     'bash': 'bash-completion/completions/coracle',

@@ -60,6 +60,7 @@ if unit_tests
             'kill',
             'lifecycle',
             'live_copy',
+            'manual',
             'members',
             'memory',
             'mirror',

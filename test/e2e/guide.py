@@ -1,7 +1,7 @@
 """Gives tests the commands of the manual as they are printed, and makes sure that none is left out.
 
 In docs/start and docs/guides, every block that is marked `sh` is meant to be pasted. One test case follows a page from top to bottom.
-test/docs/test_manual.py checks that each such page has one.
+test/e2e/test_manual.py checks that each such page has one.
 """
 
 import pathlib

@@ -66,7 +66,7 @@ class ServiceTest(e2e.TestCase):
         """`coracle restore` isn't run by systemd, so only the settings can tell it where the service has its data."""
         work_dir = self.directory()
         file = work_dir / "coracle.json"
-        (settings,) = re.findall(r"^cat >coracle.json <<END\n(.*?)\nEND", (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text(), re.M | re.S)
+        (settings,) = constant("docs/guides/three-machines.md", r"(?s)coracle.json <<END\n(.*?)\n *END")
         settings = json.loads(settings)
         self.assertEqual(settings.pop("data_dir"), "/var/lib/coracle")
         del settings["cluster_config_path"]
@@ -169,32 +169,6 @@ class TestsTest(e2e.TestCase):
         says = {file for file, text in texts.items() if re.search(r"^# needs: .*\bgo\b", text, re.MULTILINE)}
         self.assertGreater(len(runs), 5)
         self.assertEqual(runs, says)
-
-
-class OperationsTest(e2e.TestCase):
-    """docs/OPERATIONS.md may only name flags and metrics that exist."""
-
-    def setUp(self):
-        super().setUp()
-        self.text = (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text()
-
-    def test_flags(self):
-        commands = re.findall(r"^  ([a-z][a-z0-9-]*) +[a-z]", e2e.coracle("help", "--all").stdout, re.MULTILINE)
-        self.assertGreater(len(commands), 20)
-        helped = "".join(e2e.coracle(command, "--help").stdout for command in commands)
-        parts = {"archive": ["check"], "member": ["add", "remove"], "cert": ["init", "node", "show"], "user": ["add"]}
-        helped += "".join(e2e.coracle(command, part, "--help").stdout for command in parts for part in parts[command])
-        named = set(re.findall(r"`(--[a-z-]+)[`=]", self.text))
-        self.assertGreater(len(named), 10)
-        self.assertEqual(named - set(re.findall(r"--[a-z-]+", helped)), set())
-
-    def test_metrics(self):
-        names = set(constant("src/api/metrics.c", r'"((?:etcd|coracle|process|grpc)_[a-z_]+[a-z])"'))
-        names |= set(constant("src/api/usage_report.c", r'"(coracle_[a-z_]+[a-z])"'))
-        names |= {f"coracle_archive_{name}" for name in constant("src/backup/archive/archiver_service.c", r'\{"([a-z_]+)", "')}
-        named = set(re.findall(r"`((?:etcd|coracle|process|grpc)_[a-z_]+)`", self.text))
-        self.assertGreater(len(named), 5)
-        self.assertEqual(named - names, set())
 
 
 if __name__ == "__main__":

@@ -121,6 +121,8 @@ nav:
       - Limits and formats:
           - reference/limits.md
           - reference/admission.md
+          - reference/memory.md
+          - reference/recover.md
           - reference/quotas.md
           - reference/audit-log.md
           - reference/formats.md

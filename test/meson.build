@@ -6,6 +6,12 @@ test_environment.set('UBSAN_OPTIONS', 'halt_on_error=1:print_stacktrace=1')
 test_environment.set('TSAN_OPTIONS', 'halt_on_error=1')
 test_environment.set('MALLOC_PERTURB_', '0') # Meson's default would slow down real processes
 
+# For the two hundred test programs. Sanitizers add so many relocations that these flags save three quarters of the time for linking.
+fast_link_args = []
+if get_option('b_sanitize').contains('address') and compiler.get_id() == 'gcc'
+    fast_link_args = compiler.get_supported_link_arguments('-fuse-ld=gold', '-no-pie')
+endif
+
 subdir('unit/harness')
 subdir('explore')
 subdir('sim/archive')
@@ -152,9 +158,9 @@ if unit_tests
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
     without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
-    # The longest test would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
+    # The longest tests would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
     # several tests would each do that at the same time.
-    first = ['packaging/install/package', 'compat/etcd/beside']
+    first = ['packaging/install/package', 'compat/etcd/beside', 'e2e/members', 'e2e/recover', 'sim/archive']
     python = find_program('python3')
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     foreach directory, names : python_tests

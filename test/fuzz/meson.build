@@ -92,7 +92,7 @@ foreach name, fuzz_dependencies : fuzz_targets
             'fuzz_' + name,
             ['fuzz_@0@.c'.format(name), fuzz_sources.get(name, []), fuzz_main],
             dependencies: fuzz_dependencies,
-            link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : [],
+            link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : fast_link_args,
         ),
         args: fuzz_arguments,
         suite: fuzz_suite,

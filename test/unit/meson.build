@@ -74,6 +74,7 @@ foreach directory : unit_folders
             link_with: test_support_library,
             dependencies: unit_deps,
             override_options: unoptimized,
+            link_args: fast_link_args,
         )
         unit_programs += {directory / name: unit_program}
         test(

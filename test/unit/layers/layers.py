@@ -227,9 +227,9 @@ SANITIZER_OBJECT = re.compile(r"^(?:\.L|__asan|__odr_asan|__ubsan|__tsan|__sanco
 
 
 def nm(archive, *options):
-    return subprocess.run(
-        ["nm", "--format=posix", *options, str(archive)], check=True, capture_output=True, text=True
-    ).stdout
+    # Without a target, nm loads the plugins of all compilers, which takes eight times as long as the listing.
+    command = ["nm", "--format=posix", "--target=elf64-little", *options, str(archive)]
+    return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
 
 def symbols(archive, *options):

@@ -5,6 +5,7 @@ readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
 readonly MKDOCS_PACKAGES=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==14.0.1 pygments==2.21.1)
 readonly HELM_VERSION=4.2.0
+readonly ACTIONLINT_VERSION=1.7.12
 readonly GO_VERSION=1.26.0 # etcd's modules require it
 
 # For systems without apt. Each row has Debian's package, Fedora's and Alpine's (- if we know of none), and a command that succeeds
@@ -43,6 +44,8 @@ python3              python3             python3             command -v python3
 sanitizers           libasan,libubsan    -                   can_link cc -fsanitize=address,undefined
 util-linux           util-linux          util-linux          command -v unshare
 '
+
+declare -A installed=() # the packages that `need` has found: each query takes a process
 
 say() {
     printf '%s\n' "$*"
@@ -138,7 +141,7 @@ need() {
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
         promtool) unpack promtool prometheus ;;
-        *) has "$package" || missing+=("${package#*:}") ;;
+        *) if [ -n "${installed[$package]:-}" ] || has "$package"; then installed[$package]=yes; else missing+=("${package#*:}"); fi ;;
         esac
     done
     [ ${#missing[@]} -gt 0 ] || return 0
@@ -190,21 +193,29 @@ need_go() {
     export PATH=$directory/bin:$PATH
 }
 
-# Puts helm into PATH, unless it is there. With micromamba, it comes from conda-forge within seconds. Otherwise Go builds it.
+# fetch_go_program NAME CONDA_PACKAGE GO_PACKAGE: installs build/NAME/bin/NAME. With micromamba, it comes from conda-forge within
+# seconds. Otherwise Go builds it.
+fetch_go_program() {
+    local directory=$PWD/build/$1 log=build/$1.log
+    say "fetching $1"
+    rm -rf "$directory"
+    mkdir -p build
+    ! micromamba create --yes --prefix="$directory" --channel=conda-forge "$2" >"$log" 2>&1 || return 0
+    need_go
+    say "building $1, which may take some minutes"
+    GOBIN=$directory/bin CGO_ENABLED=0 go install "$3" >"$log" 2>&1 || die "could not build $1 (see $log)"
+}
+
+# Puts helm into PATH, unless it is there.
 need_helm() {
-    local directory=$PWD/build/helm log=build/helm.log
     ! command -v helm >/dev/null || return 0
-    if [ ! -x "$directory/bin/helm" ]; then
-        say "fetching helm"
-        mkdir -p build
-        if ! micromamba create --yes --prefix="$directory" --channel=conda-forge "kubernetes-helm=$HELM_VERSION" >"$log" 2>&1; then
-            need_go
-            say "building helm, which takes some minutes"
-            GOBIN=$directory/bin CGO_ENABLED=0 go install "helm.sh/helm/v4/cmd/helm@v$HELM_VERSION" >"$log" 2>&1 ||
-                die "could not build helm (see $log); install it by hand, and try again"
-        fi
-    fi
-    export PATH=$PATH:$directory/bin
+    [ -x build/helm/bin/helm ] || fetch_go_program helm "kubernetes-helm=$HELM_VERSION" "helm.sh/helm/v4/cmd/helm@v$HELM_VERSION"
+    export PATH=$PATH:$PWD/build/helm/bin
+}
+
+need_actionlint() {
+    [[ $(build/actionlint/bin/actionlint -version 2>/dev/null) == *$ACTIONLINT_VERSION* ]] ||
+        fetch_go_program actionlint "actionlint=$ACTIONLINT_VERSION" "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT_VERSION"
 }
 
 # Installs ruff from PyPI into build/ruff, because Debian has no package of it.

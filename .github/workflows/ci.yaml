@@ -1,0 +1,42 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75 # a new container first installs all packages, and compiles etcd
+    container:
+      image: debian:12
+      # The tests create network namespaces, mount FUSE file systems, and boot systemd. An init process reaps the nodes that detach.
+      options: --privileged --init
+    steps:
+      - name: Install git, without which the checkout has no history
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # for the tests that use earlier commits
+          persist-credentials: false
+      - name: Trust the checkout, which belongs to another user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs
+          path: |
+            build/*.log
+            build/*/meson-logs/
+            build/chaos-failures/
+            build/test-times.txt
+          retention-days: 14

@@ -7,7 +7,8 @@
                               `# needs: …`
   builds BUILD_DIR NAME...    prints what these tests depend on according to Meson: lines with a build and its targets, where
                               `checked` is BUILD_DIR itself; test/meson.build explains the others
-  slowest LOG...              prints the ten slowest tests in logs of `meson test`
+  slowest LOG...              prints wall time and CPU time of the slowest tests in logs of `meson test`, and writes those of
+                              all tests to build/test-times.txt
   failures LOG...             prints a digest of the failed tests in logs of `meson test`, in about 50 lines
   count LOG...                sums up logs of `meson test`: prints which programs skipped tests, and as the last line `N passed, M
                               failed`
@@ -21,6 +22,8 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 NOT_IN_CI = ("compat/clients-built/", "compat/kubernetes/", "compat/s3-servers/", "packaging/fresh/", "packaging/release/")
 DIGEST_LINES, DIGEST_COLUMNS = 50, 240
+SLOWEST_COUNT = 8  # by each of the two times
+TIMES = "build/test-times.txt"
 
 
 def introspect(build_dir, what):
@@ -83,18 +86,24 @@ def counts_of(output, good):
 
 
 def results(logs):
-    """Yields each test's name and Meson's record of it."""
+    """Yields each test's name and Meson's record of it, to which "cpu" is added: the seconds according to timed.sh, or 0 after a timeout."""
     for path in logs:
         with open(path, encoding="utf-8") as log:
             for test in map(json.loads, log):
+                if times := re.search(r"CPU time: (\S+) s user, (\S+) s system\n\Z", test.get("stderr", "")):
+                    test["stderr"] = test["stderr"][: times.start()]
+                test["cpu"] = sum(float(seconds.replace(",", ".")) for seconds in times.groups()) if times else 0
                 yield test["name"].split(" / ")[-1], test
 
 
 def slowest(*logs):
-    durations = sorted(((test["duration"], name) for name, test in results(logs)), reverse=True)
-    print(f"The slowest tests, of {sum(seconds for seconds, _ in durations):.0f} s for all:")
-    for seconds, name in durations[:10]:
-        print(f"{seconds:6.0f} s  {name}")
+    times = sorted(((test["cpu"], test["duration"], name) for name, test in results(logs)), reverse=True)
+    pathlib.Path(TIMES).write_text("".join(f"{wall:8.1f} s {cpu:8.1f} s  {name}\n" for cpu, wall, name in times))
+    cpu_sum, wall_sum = sum(row[0] for row in times), sum(row[1] for row in times)
+    print(f"Wall time and CPU time of the slowest tests, of {wall_sum:.0f} s and {cpu_sum:.0f} s for all in {TIMES}:")
+    shown = times[:SLOWEST_COUNT] + sorted(times, key=lambda row: -row[1])[:SLOWEST_COUNT]
+    for cpu, wall, name in sorted(set(shown), reverse=True):
+        print(f"{wall:6.0f} s {cpu:6.0f} s  {name}")
 
 
 def failed_cases(test):

@@ -22,6 +22,13 @@ executable('coracle', 'old.c', 'main.c')
 test('e2e/small', find_program('true'), env: {'CORACLE_TEST_DEPENDS': 'binary:coracle'})
 """
 
+TWO_GROUPS = """
+project('small')
+foreach group : ['sim/', 'e2e/']
+    test(group + 'spin', find_program('sh'), args: ['-c', 'python3 ../../spin.py && test sim/ != ' + group])
+endforeach
+"""
+
 # The warning appears only with LTO, so only in the build that ./dev test shares with ./dev build and ./dev run.
 NEWER_COMPILER = """#!/bin/sh
 echo "$*" >>"$0.log"
@@ -134,6 +141,18 @@ class DigestTest(Checkout):
         self.assertLessEqual(max(map(len, digest.splitlines())), 240)
 
 
+class ReportTest(Checkout):
+    def test_both_groups_of_tests_are_counted_with_the_cpu_time_of_descendants(self):
+        (self.root / "build/llhttp/usr/share/llhttp").mkdir(parents=True)
+        (self.root / "meson.build").write_text(TWO_GROUPS)
+        (self.root / "spin.py").write_text("import time\nwhile time.process_time() < 0.3:\n    pass\n")
+        done = self.run_command("./dev", "test", "sim/", "e2e/")
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertRegex(done.stdout, r"(?s) s  computing-tests\n.*--- sim/spin: FAIL, exit code 1\nIn all: .*\n1 passed, 1 failed\n$")
+        times = re.findall(r"(\S+) s  \S*/spin$", (self.root / "build/test-times.txt").read_text(), re.MULTILINE)
+        self.assertEqual([float(seconds) >= 0.3 for seconds in times], [True, True])
+
+
 class WarningsTest(Checkout):
     def setUp(self):
         super().setUp()
@@ -167,7 +186,7 @@ class WarningsTest(Checkout):
         # After the fix, alternating between the commands compiles nothing.
         (self.root / "old.c").write_text("int old;\n")
         output = self.succeed("./dev", "test", "small")
-        self.assertRegex(output, r"(?s) s  build/release\n.* s  .*e2e/small\n.*\n1 passed, 0 failed\n$")
+        self.assertRegex(output, r"(?s) s  set-up\n.* s  build/release\n.* s  tests\n.* s  .*e2e/small\n.*\n1 passed, 0 failed\n$")
         self.assertEqual(self.compiled(), ["old.c"])
         self.succeed("./dev", "build")
         self.succeed("./dev", "test", "small")

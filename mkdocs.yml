@@ -25,16 +25,20 @@ theme:
     - navigation.sections
     - search.highlight
   palette:
+    - media: "(prefers-color-scheme)"
+      primary: custom
+      accent: custom
+      toggle: {icon: material/brightness-auto, name: Switch to light mode}
     - media: "(prefers-color-scheme: light)"
       scheme: default
       primary: custom
       accent: custom
-      toggle: {icon: material/weather-night, name: Switch to dark mode}
+      toggle: {icon: material/weather-sunny, name: Switch to dark mode}
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
       primary: custom
       accent: custom
-      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+      toggle: {icon: material/weather-night, name: Follow the system}
 extra_css:
   - site.css
 extra:

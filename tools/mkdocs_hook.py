@@ -14,7 +14,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
 # The first two alternatives match code, in which nothing is a link. The groups are the text before a relative path, and that path.
 LINK = re.compile(r"^ *```(?s:.*?)^ *```$|`[^`\n]*`|(\]\()([^):#\s]+)(?=[)#])", re.M)
-UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n"
+SOURCE_PAGE = "---\nhide: [navigation, toc]\nsearch: {exclude: true}\n---\n"
+LANGUAGES = {".h": "c", "": "text"}  # otherwise the suffix is the language
 
 
 def place_in_site(path):
@@ -34,8 +35,8 @@ def as_markdown(path):
         entries = (f"`{entry.name}/`" if entry.is_dir() else f"[`{entry.name}`]({path.name}/{entry.name})" for entry in sorted(path.iterdir()))
         body = "".join(f"- {entry}\n" for entry in entries)
     else:
-        body = f"````{path.suffix[1:] or 'text'}\n{path.read_text()}````\n"
-    return f"{UNSEARCHED}# {path.relative_to(ROOT)}\n\n{body}"
+        body = f"````{LANGUAGES.get(path.suffix, path.suffix[1:])}\n{path.read_text()}````\n"
+    return f"{SOURCE_PAGE}# {path.relative_to(ROOT)}\n\n{body}"
 
 
 def rewrite_links(path):

@@ -59,6 +59,7 @@ if unit_tests
             'endurance',
             'evidence',
             'forced_start',
+            'guides_data',
             'hardening',
             'history',
             'hostile_server',

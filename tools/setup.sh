@@ -122,9 +122,9 @@ check_without_apt() {
     )"
 }
 
-# need PACKAGE...: installs the missing packages, which have Debian's names. Five names aren't packages: `go` is a Go that is new
-# enough, `helm` isn't in Debian, `mkdocs` comes from PyPI, `promtool` is unpacked but not installed, because its package starts a
-# service, and `sanitizers` come with Debian's gcc.
+# need PACKAGE...: installs the missing packages, which have Debian's names. Six names are special: `go` is a Go that is new
+# enough, `helm` isn't in Debian, `mkdocs` comes from PyPI, `nginx` and `promtool` are unpacked but not installed, because their
+# packages start a service, and `sanitizers` come with Debian's gcc.
 need() {
     local package missing=()
     if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
@@ -140,6 +140,7 @@ need() {
         go) need_go ;;
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
+        nginx) unpack nginx nginx ;;
         promtool) unpack promtool prometheus ;;
         *) if [ -n "${installed[$package]:-}" ] || has "$package"; then installed[$package]=yes; else missing+=("${package#*:}"); fi ;;
         esac
@@ -247,7 +248,7 @@ need_llhttp() {
 
 # unpack PROGRAM PACKAGE: unpacks Debian's package under build/PROGRAM, so that no service is installed or started.
 unpack() {
-    if command -v "$1" >/dev/null || [ -x "build/$1/usr/bin/$1" ]; then return; fi
+    if command -v "$1" >/dev/null || [ -x "build/$1/usr/bin/$1" ] || [ -x "build/$1/usr/sbin/$1" ]; then return; fi
     say "fetching $2"
     mkdir -p "build/$1"
     if ! (cd "build/$1" && apt-get download "$2") >"build/$1.log" 2>&1; then

@@ -329,21 +329,8 @@ class ClientsTest(TwoAndOne):
         self.write(self.leader, 500)
         self.assertIn("two snapshots of the cluster's data", " ".join(wait_for_doctor([self.leader], "The disk of node-3 has").split()))
 
-    def test_a_local_trial(self):
-        ports = e2e.free_ports(6)
-        environment = {"CORACLE_CLUSTER_DIR": str(self.directory() / "trial"), "CORACLE_ENDPOINTS": f"127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}"}
-        self.assertEqual(e2e.coracle("cluster", "init", "--witness", "--cluster-size=1", environment=environment).returncode, 2)
-        self.addCleanup(e2e.coracle, "cluster", "down", environment=environment)
-        page = (e2e.REPOSITORY / "docs/guides/witness.md").read_text()
-        output = ""
-        for line in re.search(r"(?s)```sh\n(.*?)```", page)[1].splitlines():
-            words = line.partition("#")[0].split()[1:]
-            if "init" in words:
-                words += [f"--api-port-start={ports[0]}", f"--rpc-port-start={ports[3]}"]
-            done = e2e.coracle(*words, environment=environment)
-            self.assertEqual(done.returncode, 0, done)
-            output += done.stdout
-        self.assertRegex(output, r"node-3 +\S+ +\S+ +witness +yes")
+    def test_a_local_cluster_needs_more_than_a_witness(self):
+        self.assertEqual(e2e.coracle("cluster", "init", "--witness", "--cluster-size=1", cwd=self.directory()).returncode, 2)
 
 
 class MembersTest(e2e.TestCase):

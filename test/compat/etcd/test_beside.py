@@ -3,6 +3,7 @@
 
 # needs: go openssl
 
+import collections
 import itertools
 import json
 import os
@@ -16,13 +17,13 @@ import urllib.request
 
 import coracle
 from coracle import e2e
+from guide import Page
 from test_migration import PROGRAMS, Etcd, encoded
 
-PAGE = (e2e.REPOSITORY / "docs/guides/beside-etcd.md").read_text()
-USER, CLUSTER, MIRROR, ROUGH, COMPARE, ARCHIVE, RESTORE, LEAVE = re.findall(r"^```sh\n(.*?)^```$", PAGE, re.M | re.S)
-(NIGHTLY,) = re.findall(r"^```crontab\n0 3 \* \* \* (.*)\n```$", PAGE, re.M)
 EQUAL = r"^equal: \d+ keys with their values, at revision \d+ of the source\n$"
 ETCD_PROGRAMS = e2e.REPOSITORY / "build/etcd-programs"
+# The cases below share the page's blocks, since the mirror and the archive are tried under different faults.
+Blocks = collections.namedtuple("Blocks", "user cluster mirror failure compare archive restore leave nightly")
 
 
 def put(key, value, lease=0):
@@ -37,6 +38,8 @@ class Beside(e2e.TestCase):
 
     def setUp(self):
         """Starts an etcd with users, and follows the page up to the start of the mirror."""
+        page = Page(self, "guides/beside-etcd")
+        self.blocks = Blocks(*page.remaining(), nightly=page.block("compare", "crontab").removeprefix("0 3 * * * "))
         self.home = self.directory()
         self.trial = self.home / "coracle-trial"
         (self.home / "bin").mkdir()
@@ -48,9 +51,9 @@ class Beside(e2e.TestCase):
         self.call("auth/user/grant", user="root", role="root")
         self.call("auth/enable")
         self.log_in()
-        self.succeed(USER)
+        self.succeed(self.blocks.user)
         self.addCleanup(self.shell, "coracle cluster down")
-        self.succeed(CLUSTER)
+        self.succeed(self.blocks.cluster)
 
     def new_etcd(self, directory):
         etcd = Etcd(ETCD_PROGRAMS, directory)
@@ -110,11 +113,11 @@ class Beside(e2e.TestCase):
         return process
 
     def mirror(self, flags=""):
-        return self.start(f"{MIRROR.strip()} {flags}", "mirroring changes")
+        return self.start(f"{self.blocks.mirror.strip()} {flags}", "mirroring changes")
 
     def assert_equal(self):
         """On a busy machine, the mirror may stall for longer than the default timeout."""
-        self.assertRegex(self.succeed(f"{COMPARE.splitlines()[0]} --timeout={1000 * e2e.WAIT_S}"), EQUAL)
+        self.assertRegex(self.succeed(f"{self.blocks.compare.splitlines()[0]} --timeout={1000 * e2e.WAIT_S}"), EQUAL)
 
     def assert_same_contents(self):
         """Doesn't rely on `coracle compare`. Nothing may write meanwhile."""
@@ -163,7 +166,7 @@ class Beside(e2e.TestCase):
         mirror = self.mirror()
         for _ in range(3 if e2e.QUICK else 30):
             self.assert_equal()
-            self.assertIn("old/", self.succeed(ROUGH))
+            self.assertIn("old/", self.succeed(self.blocks.failure))
             self.assert_equal()
             mirror.end()
             mirror = self.mirror()
@@ -212,19 +215,19 @@ class Beside(e2e.TestCase):
         self.write(put("a", "1"), put("b", "1"))
         before = self.calls()
         mirror = self.mirror()
-        self.assertEqual(self.succeed(NIGHTLY), "")
+        self.assertEqual(self.succeed(self.blocks.nightly), "")
         self.assertEqual(self.called_since(before), {"Authenticate", "Range", "Watch"})
 
         self.succeed("export CORACLE_ENDPOINTS=127.0.0.1:7777; coracle put a 2; coracle del b; coracle put c 3")
         wrong = 'key "a": the values differ\nkey "b": only in the first\nkey "c": only in the second\n3 differences\n'
-        self.assertIn(wrong, self.succeed(NIGHTLY))
-        self.assertEqual(self.shell(COMPARE).returncode, 1)
+        self.assertIn(wrong, self.succeed(self.blocks.nightly))
+        self.assertEqual(self.shell(self.blocks.compare).returncode, 1)
         mirror.end()
         self.mirror("--copy-again").end()
         self.assert_same_contents()
 
         self.write(put("a", "3"))
-        stands = self.shell(COMPARE)
+        stands = self.shell(self.blocks.compare)
         self.assertEqual(stands.returncode, 4, stands)
         self.assertIn("the mirror is stalled", stands.stderr)
 
@@ -287,24 +290,24 @@ class Beside(e2e.TestCase):
 
     def test_the_archive_restores_to_an_etcd_and_cleanup_is_complete(self):
         self.write(put("early", "1"))
-        rejected = self.start(ARCHIVE.replace("=root-", "=").replace("=root", "=coracle-trial"), "base backup failed")
+        rejected = self.start(self.blocks.archive.replace("=root-", "=").replace("=root", "=coracle-trial"), "base backup failed")
         self.assertIn("etcd requires the root role", rejected.said())
         rejected.end()
 
         (self.trial / "root-password").write_text("secret\n")
         before = self.calls()
-        archiver = self.start(ARCHIVE, "base backup completed")
+        archiver = self.start(self.blocks.archive, "base backup completed")
         revision = self.write(put("late", "2", self.call("lease/grant", TTL=1000)["ID"]))
-        e2e.wait_until(lambda: f" to {revision}\n" in self.shell(RESTORE.splitlines()[0]).stdout, "the change is in the archive")
+        e2e.wait_until(lambda: f" to {revision}\n" in self.shell(self.blocks.restore.splitlines()[0]).stdout, "the change is in the archive")
         reads = {"Authenticate", "AuthStatus", "LeaseTimeToLive", "Range", "Snapshot", "Status", "Watch"}
         self.assertEqual(self.called_since(before) - reads, {"LeaseGrant", "Txn"})  # those of this test
-        self.succeed(RESTORE)
+        self.succeed(self.blocks.restore)
         restored = self.new_etcd(self.trial / "restored.etcd")
         self.assertIn("equal: 2 keys", self.succeed(f"coracle compare {restored.endpoint} --endpoints=10.0.0.1:2379 --user=root:secret"))
         restored.end()
 
         archiver.end()
-        self.succeed(LEAVE)
+        self.succeed(self.blocks.leave)
         self.assertFalse(self.trial.exists())
         self.assertTrue(e2e.is_free("127.0.0.1", self.api))
         self.assertEqual(self.call("auth/user/list")["users"], ["root"])

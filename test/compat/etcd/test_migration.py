@@ -1,27 +1,39 @@
 #!/usr/bin/env python3
-"""Tests the migration from a real etcd and back, as described in docs/guides/from-etcd.md ('From etcd, and back'), and with random
-contents. etcd's own tools check the result: `bbolt check`, `etcdutl`, and an etcd that starts from it."""
+"""Follows docs/guides/from-etcd.md and docs/guides/to-etcd.md with a real etcd that has random contents. etcd's own tools check the
+result: `bbolt check`, `etcdutl`, and an etcd that starts from it."""
 
 # needs: go
 
 import base64
-import json
 import pathlib
 import random
 import re
+import shutil
 import subprocess
 
 import coracle
 from coracle import e2e
+from guide import Page
+from loopback_hosts import Hosts
 
 OPERATIONS = 300 if e2e.QUICK else 3000
-# The names that the runbook uses.
+# The names that the guides use.
 PROGRAMS = {
     "etcd": "go.etcd.io/etcd/server/v3",
     "etcdctl": "go.etcd.io/etcd/etcdctl/v3",
     "etcdutl": "go.etcd.io/etcd/etcdutl/v3",
     "bbolt": "go.etcd.io/bbolt/cmd/bbolt",
 }
+ETCD_USERS = """
+etcdctl put /app/key latest
+etcdctl role add app
+etcdctl role grant-permission app readwrite /app/ --prefix
+etcdctl user add ann:word
+etcdctl user grant-role ann app
+etcdctl user add root:secret
+etcdctl user grant-role root root
+etcdctl auth enable
+"""
 
 
 def encoded(text):
@@ -32,9 +44,9 @@ class Etcd:
     """One member of a real etcd. The member rarely writes to its database, so its log contains data that the database
     lacks."""
 
-    def __init__(self, programs, directory):
+    def __init__(self, programs, directory, ports=None):
         self.programs, self.directory = programs, pathlib.Path(directory)
-        client, peer = e2e.free_ports(2)
+        client, peer = ports or e2e.free_ports(2)
         self.api_host, self.api_port = "127.0.0.1", client
         self.endpoint = f"127.0.0.1:{client}"
         urls = {"client": f"http://{self.endpoint}", "peer": f"http://127.0.0.1:{peer}"}
@@ -43,16 +55,20 @@ class Etcd:
         self.command += [f"--advertise-client-urls={urls['client']}", "--log-level=panic"]
         self.command += [f"--initial-advertise-peer-urls={urls['peer']}", f"--initial-cluster=default={urls['peer']}"]
         self.process = None
+        self.tls = None  # for clients: an ssl.SSLContext, or None
+
+    def launch(self):
+        self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL)
 
     def start(self):
-        self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL)
+        self.launch()
         e2e.wait_until(self.serves, "the etcd serves")
         return self
 
     def serves(self):
         assert self.process.poll() is None, "the etcd exited unexpectedly"
         try:
-            with e2e.Client(self.api_host, self.api_port) as client:
+            with e2e.Client(self.api_host, self.api_port, tls=self.tls) as client:
                 return client.request("GET", "/health").status == 200
         except e2e.Unavailable:
             return False
@@ -133,42 +149,86 @@ class Migration(coracle.TestCase):
                     continue
                 revision = int(reply["header"]["revision"])
 
-    def test_the_runbook(self):
-        text = (e2e.REPOSITORY / "docs/guides/from-etcd.md").read_text()
-        section = text.split("\n### From etcd, and back\n")[1].split("\n### ")[0]
-        blocks = re.findall(r"^```sh\n(.*?)^```$", section, re.M | re.S)
-        self.assertEqual(len(blocks), 3)
-        old, node = self.etcd().start(), self.node("new.coracle")
-        places = {
-            "10.0.0.1:2379": old.endpoint,
-            "10.0.0.4:7777": node.endpoint(),
-            "/var/lib/coracle": str(node.data_dir),
-            "/var/lib/etcd": str(self.place / "again.etcd"),
-        }
-        member = {"node_id": "node-1", "rpc_url": f"{node.rpc_host}:{node.rpc_port}", "api_url": node.endpoint()}
-        (self.place / "cluster.json").write_text(json.dumps([member]))
-        for name, place in places.items():
-            self.assertIn(name, section)
-            blocks = [block.replace(name, place) for block in blocks]
-        self.fill(old, 1)
-        self.run_text(f"etcdctl --endpoints={old.endpoint} user add root --new-user-password=secret")
-        self.run_text(f"etcdctl --endpoints={old.endpoint} user grant-role root root")
-        self.run_text(blocks[0])
-        self.serve(node)
-        self.assertRegex(self.run_text(blocks[1]), r"^equal: \d+ keys, \d+ changes since the last compaction, 5 leases")
+    def test_the_guides(self):
+        """Moves one etcd three times: without TLS and users, from its files, and with both. Then moves back."""
+        page = Page(self, "guides/from-etcd")
+        self.hosts = Hosts(self)
+        self.computer, self.machines = computer, machines = self.hosts.three_machines(users=False)
+        old = self.etcd()
+        self.hosts.ports["10.0.0.11:2379"] = old.api_port
+        self.fill(old.start(), 1)
+        computer.paste(page.block("--endpoints=http://"))
+        self.move(page)
 
+        self.run_text(f"export ETCDCTL_ENDPOINTS={old.endpoint}; {ETCD_USERS}")
         old.end()
-        self.fill(node, 2)
-        self.run_text(blocks[2])
-        self.run_text("bbolt check last.db")
+        for machine in machines:
+            shutil.copytree(old.directory, machine.home / "etcd-data")
+        self.restore(page, re.sub("(?m)^coracle restore .*\n", page.block("restore etcd-data"), page.block("restore last.db")))
+        self.assertIn("latest", computer.paste("coracle get /app/key"))
+
+        certificates = self.make_certificates(client="operator")
+        self.start_with_tls(old, certificates)
+        for source, target in (("ca.crt", "etcd-ca.crt"), ("operator.crt", "etcd.crt"), ("operator.key", "etcd.key")):
+            shutil.copy(certificates / source, computer.home / target)
+        computer.paste("umask 077; echo secret >etcd.password")
+        computer.paste(page.block("--endpoints=https://"))
+        for machine in machines:
+            machine.paste(page.block("trusted_ca_file"))
+        computer.paste(page.block("etcd.password"))
+        self.move(page)
+        old.end()
+
+        # A client keeps its certificate, its password and its permissions.
+        ann = "--cert=etcd.crt --key=etcd.key --user=ann:word"
+        computer.paste(f"coracle put /app/key moved {ann}")
+        self.assertIn("permission_denied", computer.paste(f"coracle put /other 1 {ann}", status=1))
+        self.move_back()
+
+    def start_with_tls(self, etcd, certificates):
+        etcd.command = [str(word).replace(f"http://{etcd.endpoint}", f"https://{etcd.endpoint}") for word in etcd.command]
+        etcd.command += [f"--cert-file={certificates}/node-1.crt", f"--key-file={certificates}/node-1.key"]
+        etcd.command += [f"--trusted-ca-file={certificates}/ca.crt", "--client-cert-auth"]
+        etcd.tls = self.context(certificates / "ca.crt", certificates)
+        etcd.start()
+
+    def restore(self, page, block):
+        outputs = [machine.paste(block) for machine in self.machines]
+        self.assertEqual(len({output.splitlines()[-1] for output in outputs}), 1, outputs)
+        for machine in self.machines:
+            machine.paste(page.block("systemctl start"))
+        self.hosts.wait_until_ready()
+
+    def move(self, page):
+        count = int(self.computer.paste(page.block("--count-only")))
+        self.computer.paste(page.block("coracle backup"))
+        self.restore(page, page.block("restore last.db"))
+        self.assertRegex(self.computer.paste(page.block("coracle compare")), rf"^equal: {count} keys, .* 5 leases")
+
+    def move_back(self):
+        page = Page(self, "guides/to-etcd")
+        hosts = [self.hosts.add(f"10.0.0.{10 + i}") for i in (1, 2, 3)]
+        self.computer.paste(page.block("user add"))
+        self.computer.paste(page.block("--format=etcd"))
+        file = hosts[0].home / "last.db"
+        self.run_text(f"bbolt check {file}")
         for form in ("simple", "fields", "json", "table"):
-            status = f"snapshot status last.db -w {form}"
+            status = f"snapshot status {file} -w {form}"
             self.assertEqual(self.run_text(f"coracle etcdutl {status}"), self.run_text(f"etcdutl {status}"))
-        again = self.etcd("again.etcd").start()
-        self.assert_equal(again, node)
+
+        members = []
+        for i, host in enumerate(hosts, 1):
+            (host.root / "usr/local/bin/etcdutl").symlink_to(self.programs / "etcdutl")
+            own = page.block("etcdutl").replace("etcd-1", f"etcd-{i}", 1).replace("10.0.0.11", host.address, 1)
+            host.paste(own)
+            members.append(Etcd(self.programs, host.root / "var/lib/etcd", [self.hosts.port(f"{host.address}:{port}") for port in (2379, 2380)]))
+            self.addCleanup(members[-1].end)
+            members[-1].launch()
+        for member in members:
+            e2e.wait_until(member.serves, "the etcd serves")
+        self.computer.paste(page.block("coracle compare"))
         # The password was converted in both directions.
-        self.run_text(f"etcdctl --endpoints={again.endpoint} auth enable")
-        self.run_text(f"etcdctl --endpoints={again.endpoint} --user=root:secret get /")
+        self.assertIn("moved", self.run_text(f"etcdctl --endpoints={members[0].endpoint} --user=ann:word get /app/key"))
 
     def test_what_a_killed_member_left(self):
         """The database contains none of the data yet, so all of it comes from the log."""

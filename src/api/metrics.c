@@ -69,38 +69,35 @@ static void metric_histogram(struct buffer *out, const char *name, const char *h
 
 static void write_has_leader(struct buffer *out, bool has_leader)
 {
-    metric_gauge(out, "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.",
-                 has_leader);
+    metric_gauge(out, "etcd_server_has_leader", "1 if this member knows a leader, otherwise 0.", has_leader);
 }
 
 static void write_consensus(struct buffer *out, const struct replog_status *status)
 {
     const struct raft_status *raft = &status->raft;
-    metric_header(out, "etcd_server_id", "gauge",
-                  "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.");
+    metric_header(out, "etcd_server_id", "gauge", "1, with this member's ID in hexadecimal as a label.");
     buffer_append_format(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", status->self);
     metric_header(out, "etcd_server_version", "gauge",
-                  "Which version is running. 1 for 'server_version' label with current version.");
+                  "1, with the version of etcd whose API this member implements as a label.");
     buffer_append_string(out, "etcd_server_version{server_version=\"" ETCD_VERSION "\"} 1\n");
-    metric_header(out, "etcd_cluster_version", "gauge",
-                  "Which version is running. 1 for 'cluster_version' label with current cluster version.");
+    metric_header(out, "etcd_cluster_version", "gauge", "1, with the version of the cluster's etcd API as a label.");
     buffer_append_string(out, "etcd_cluster_version{cluster_version=\"" API_ETCD_CLUSTER_VERSION "\"} 1\n");
     write_has_leader(out, raft->leader != 0);
-    metric_gauge(out, "etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
+    metric_gauge(out, "etcd_server_is_leader", "1 if this member is the leader, otherwise 0.",
                  raft->role == RAFT_LEADER);
-    metric_gauge(out, "etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+    metric_gauge(out, "etcd_server_is_learner", "1 if this member is a learner, otherwise 0.",
                  configuration_is_learner(status->members, status->self));
     metric_counter(out, "etcd_server_leader_changes_seen_total", "The number of leader changes seen.",
                    status->leader_changes);
-    metric_gauge(out, "etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
-                 raft->commit);
-    metric_gauge(out, "etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",
-                 raft->applied);
+    metric_gauge(out, "etcd_server_proposals_committed_total",
+                 "Index of the last log entry that this member knows to be committed.", raft->commit);
+    metric_gauge(out, "etcd_server_proposals_applied_total",
+                 "Index of the last log entry that this member has applied.", raft->applied);
     metric_gauge(out, "etcd_server_proposals_pending", "The current number of pending proposals.",
                  status->proposals_pending);
     metric_counter(out, "etcd_server_proposals_failed_total", "The total number of failed proposals seen.",
                    status->proposals_failed);
-    metric_gauge(out, "coracle_raft_term", "The current term.", raft->term);
+    metric_gauge(out, "coracle_raft_term", "The current Raft term.", raft->term);
     metric_gauge(out, "coracle_raft_last_index", "Index of the last entry of the log.", raft->last_index);
     metric_gauge(out, "coracle_raft_last_term", "Term of the last entry of the log.", raft->last_term);
     metric_gauge(out, "coracle_raft_durable_index", "Index up to which this member's log is durable.",
@@ -199,7 +196,7 @@ static void write_watches(struct buffer *out, const struct api *api)
 {
     const struct watch_registry *registry = kv_watch_registry(api->kv);
     metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open watch streams.", api->host->watch_streams);
-    metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Watchers.", watch_watcher_count(registry));
+    metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Active watchers.", watch_watcher_count(registry));
     metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watchers that haven't received all events yet.",
                  watch_behind_count(registry));
     metric_counter(out, "etcd_debugging_mvcc_events_total",
@@ -301,7 +298,7 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     static const char sent[] = "etcd_network_peer_sent_bytes_total";
     static const char received[] = "etcd_network_peer_received_bytes_total";
     static const char failures[] = "etcd_network_peer_sent_failures_total";
-    metric_header(out, round_trips, "histogram", "Round-Trip-Time histogram between peers.");
+    metric_header(out, round_trips, "histogram", "Round-trip time to the peer.");
     for (uint32_t i = 0; i < count; i++) {
         struct buffer label = {0};
         buffer_append_format(&label, "To=\"%" PRIx64 "\",", peers[i].id);

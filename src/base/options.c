@@ -243,7 +243,8 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
 static void append_option_default(const struct option_row *row, struct buffer *out)
 {
     if (row->kind == OPTION_TEXT && *(const char **)row->value != NULL) {
-        buffer_append_format(out, "   [%s]", *(const char **)row->value);
+        const char *text = *(const char **)row->value;
+        if (text[0] != '\0') buffer_append_format(out, "   [%s]", text);
     } else if ((row->kind == OPTION_NUMBER || row->kind == OPTION_SIZE) && *(uint64_t *)row->value >= row->low) {
         buffer_append_format(out, "   [%llu]", (unsigned long long)*(uint64_t *)row->value);
     }

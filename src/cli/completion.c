@@ -11,9 +11,9 @@ int completion_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle completion bash|zsh|fish",
         .description = "Prints a shell completion script for commands and flags. The packages already install it.\n",
-        .examples = "  source <(coracle completion bash)      in ~/.bashrc\n"
-                    "  source <(coracle completion zsh)       in ~/.zshrc, after compinit\n"
-                    "  coracle completion fish | source       in ~/.config/fish/config.fish\n",
+        .examples = "  source <(coracle completion bash)    # in ~/.bashrc\n"
+                    "  source <(coracle completion zsh)     # in ~/.zshrc, after compinit\n"
+                    "  coracle completion fish | source     # in ~/.config/fish/config.fish\n",
         .positional_min = 1,
         .positional_max = 1,
     };

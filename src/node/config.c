@@ -41,20 +41,20 @@ const struct setting settings_table[SETTING_COUNT] = {
         "rpc_port", "rpc-port", NULL, NULL, SETTING_IS_PORT, "6666", 1, 65535, NULL,
         "Port for peer connections."},
     [SETTING_LISTEN_HOST] = {
-        "listen_host", "listen-host", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "listen_host", "listen-host", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "HOST",
         "Address to listen on, for both ports. Defaults to loopback, unless the cluster configuration lists "
         "another address for this node."},
     [SETTING_LISTEN_METRICS_URLS] = {
-        "listen_metrics_urls", "listen-metrics-urls", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "listen_metrics_urls", "listen-metrics-urls", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "URL,…",
         "Comma-separated list of additional URLs (http://HOST:PORT) that serve only /metrics, /health, /livez "
         "and /readyz, so that Prometheus and probes need no certificate."},
     [SETTING_HOST_WHITELIST] = {
-        "host_whitelist", "host-whitelist", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "host_whitelist", "host-whitelist", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "HOST,…",
         "Comma-separated list of Host headers to accept in HTTP requests without TLS; * accepts all. By "
         "default, a loopback listener accepts localhost, IP addresses and the node's own names, and other "
         "listeners accept all."},
     [SETTING_TRUSTED_PROXIES] = {
-        "trusted_proxies", "trusted-proxies", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "trusted_proxies", "trusted-proxies", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "CIDR,…",
         "Comma-separated list of the IP addresses or CIDR ranges of reverse proxies. For their requests, the "
         "audit log and the budgets use the client that the proxy names. List no address that a client can have."},
     [SETTING_TRUSTED_PROXY_HEADER] = {
@@ -70,12 +70,12 @@ const struct setting settings_table[SETTING_COUNT] = {
         "File (in mode k8s, directory) that lists the cluster's initial members. Without it or --join, this "
         "node forms a single-node cluster."},
     [SETTING_JOIN] = {
-        "join", "join", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "join", "join", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "HOST:PORT,…",
         "Join an existing cluster through these comma-separated peer addresses (HOST:PORT of a member's "
         "rpc_port). Requires a join token or the cluster secret. If a member with the same name is down, this "
         "node replaces it. Keep this setting after joining: without it, the node listens only on loopback."},
     [SETTING_JOIN_TOKEN] = {
-        "join_token", "join-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "join_token", "join-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "TOKEN",
         "Join token printed by `coracle member add`. It admits one node, expires after an hour, and may stay "
         "in the settings after use. Not needed with the cluster secret."},
     [SETTING_CLUSTER_SECRET_FILE] = {
@@ -84,9 +84,9 @@ const struct setting settings_table[SETTING_COUNT] = {
         "new and wiped nodes. A cluster with a secret never admits a node by its address alone."},
     [SETTING_DATA_DIR] = {
         "data_dir", "data-dir", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "Data directory. As in etcd, the files are stored in its subdirectory member/; the next four settings "
-        "can move them elsewhere. Defaults to <id>.coracle or, if that doesn't exist, the systemd service's "
-        "StateDirectory=."},
+        "Data directory. As in etcd, the files are stored in its subdirectory member/; the settings for the "
+        "paths of the log, the state and the snapshots can move them elsewhere. Defaults to <id>.coracle or, "
+        "if that doesn't exist, the systemd service's StateDirectory=."},
     [SETTING_LOG_ENTRY_PATH] = {
         "write_ahead_log_entry_path", "log-entry-path", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Directory for the write-ahead log's segments. Defaults to DATA/member/log."},
@@ -138,7 +138,7 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Size of a write-ahead log segment. The first few segments are smaller."},
     [SETTING_SNAPSHOT_LOG_BYTES] = {
         "snapshot_log_bytes", "snapshot-log-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 1024 * GIB, NULL,
-        "Take a snapshot once the log written since the last one exceeds both this size and "
+        "Create a snapshot once the log written since the last one exceeds both this size and "
         "snapshot_state_percent of the state's size."},
     [SETTING_SNAPSHOT_STATE_PERCENT] = {
         "snapshot_state_percent", "snapshot-state-percent", NULL, NULL, SETTING_IS_PERCENT, NULL, 1, 10000, NULL,
@@ -178,7 +178,7 @@ const struct setting settings_table[SETTING_COUNT] = {
         "auto_compaction_mode", "auto-compaction-mode", NULL, NULL, SETTING_IS_CHOICE, "periodic", 0, 0, "periodic|revision",
         "Whether auto_compaction_retention is a duration (periodic) or a number of revisions."},
     [SETTING_COMPACTION_RETENTION] = {
-        "auto_compaction_retention", "auto-compaction-retention", NULL, NULL, SETTING_IS_TEXT, "0", 0, 0, NULL,
+        "auto_compaction_retention", "auto-compaction-retention", NULL, NULL, SETTING_IS_TEXT, "0", 0, 0, "TIME|N",
         "How much history to retain: hours, a duration such as 30m, or a number of revisions. With 0, history "
         "is compacted automatically only once it is large, and the last ten minutes are retained."},
     [SETTING_MAX_CONNECTIONS] = {
@@ -223,7 +223,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "client_crl_file", "client-crl-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Certificate revocation list for client certificates (PEM or DER)."},
     [SETTING_CLIENT_CERT_ALLOWED_HOSTNAME] = {
-        "client_cert_allowed_hostname", "client-cert-allowed-hostname", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "client_cert_allowed_hostname", "client-cert-allowed-hostname", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0,
+        "HOST,…",
         "Accept only client certificates that are valid for one of these comma-separated hosts."},
     [SETTING_PEER_CERT_FILE] = {
         "peer_cert_file", "peer-cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
@@ -249,10 +250,10 @@ const struct setting settings_table[SETTING_COUNT] = {
         "peer_crl_file", "peer-crl-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Certificate revocation list for peer certificates (PEM or DER)."},
     [SETTING_PEER_CERT_ALLOWED_CN] = {
-        "peer_cert_allowed_cn", "peer-cert-allowed-cn", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "peer_cert_allowed_cn", "peer-cert-allowed-cn", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "NAME,…",
         "Accept only peer certificates with one of these comma-separated common names."},
     [SETTING_PEER_CERT_ALLOWED_HOSTNAME] = {
-        "peer_cert_allowed_hostname", "peer-cert-allowed-hostname", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "peer_cert_allowed_hostname", "peer-cert-allowed-hostname", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "HOST,…",
         "Accept only peer certificates that are valid for one of these comma-separated hosts."},
     [SETTING_PEER_SKIP_SAN] = {
         "peer_skip_client_san_verification", "peer-skip-client-san-verification", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
@@ -280,7 +281,7 @@ const struct setting settings_table[SETTING_COUNT] = {
         "tls_max_version", "tls-max-version", NULL, NULL, SETTING_IS_CHOICE, "TLS1.3", 0, 0, "TLS1.2|TLS1.3",
         "Maximum TLS version for clients. Peers always use TLS 1.3."},
     [SETTING_CIPHER_SUITES] = {
-        "cipher_suites", "cipher-suites", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "cipher_suites", "cipher-suites", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, "SUITE,…",
         "Comma-separated list of TLS cipher suites for clients, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256."},
     [SETTING_CLUSTER_TOKEN] = {
         "initial_cluster_token", "initial-cluster-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
@@ -330,7 +331,7 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Require authentication. While it is off, the node serves no data, and enables it with the first line of "
         "this file as root's password. If it is on already, the file changes nothing. Give it to all nodes."},
     [SETTING_AUTH_TOKEN] = {
-        "auth_token", "auth-token", NULL, NULL, SETTING_IS_TEXT, "simple", 0, 0, NULL,
+        "auth_token", "auth-token", NULL, NULL, SETTING_IS_TEXT, "simple", 0, 0, "TYPE",
         "Type of auth tokens: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Use the "
         "same value on all nodes."},
     [SETTING_AUTH_TOKEN_TTL] = {

@@ -142,7 +142,7 @@ struct setting {
     enum setting_kind kind;
     const char *default_text; /* NULL if there is no default, or if it is derived from other settings */
     uint64_t low, high;       /* the inclusive range of a number */
-    const char *choices;      /* for a choice: "a|b" */
+    const char *choices;      /* for a choice: "a|b"; for a text: its placeholder in --help, or NULL for "NAME" */
     const char *help;         /* NULL for a hidden setting */
 };
 

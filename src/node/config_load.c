@@ -93,7 +93,7 @@ static const char *placeholder(const struct setting *setting)
         [SETTING_IS_MILLIS] = "MS", [SETTING_IS_BYTES] = "BYTES", [SETTING_IS_PERCENT] = "PERCENT",
         [SETTING_IS_NUMBER] = "N",  [SETTING_IS_CHOICE] = NULL,   [SETTING_IS_SWITCH] = NULL,
     };
-    return setting->kind == SETTING_IS_CHOICE ? setting->choices : words[setting->kind];
+    return setting->choices != NULL ? setting->choices : words[setting->kind];
 }
 
 /* Builds the option table of `serve`, whose rows write into `config` and `flags`. All values are kept as strings, so
@@ -102,7 +102,8 @@ static void build_flag_rows(struct config *config, struct flag_values *flags, st
 {
     const struct option_row requests[REQUEST_COUNT] = {
         OPT_TEXT("config-file", &flags->config_file, "PATH",
-                 "Read settings from a JSON file, such as {\"node_id\": \"node-1\", \"api_port\": 7777}"),
+                 "Read settings from a JSON file, such as {\"node_id\": \"node-1\", \"api_port\": 7777}; also "
+                 "CORACLE_CONFIG_FILE."),
         OPT_SWITCH("print-config", &config->print_config,
                    "Print the effective settings and their sources as JSON, and exit."),
         OPT_SWITCH("check", &config->check,

@@ -155,9 +155,10 @@ static int archive_check_command(const char *location, const char *key_file, boo
 /* ==== archive check --restore ==== */
 
 #define ARCHIVE_DRILL_HELP                                                                                             \
-    "With --restore, it runs a restore drill instead: it restores the newest state in $TMPDIR or /var/tmp,\n"          \
-    "and compares every key with the live cluster at that revision. It starts only if enough memory and\n"             \
-    "disk space would remain for a node on the same host. `coracle doctor` and the metrics show the result.\n"         \
+    "With --restore, it runs a restore drill instead: it restores the newest state in $TMPDIR or\n"                    \
+    "/var/tmp, and compares every key with the live cluster at that revision. It starts only if enough\n"              \
+    "memory and disk space would remain for a node on the same host. `coracle doctor` and the metrics\n"               \
+    "show the result.\n"                                                                                               \
     "It exits with 1 if the drill failed or couldn't run, and with 4 if the cluster didn't respond.\n"                 \
     "This command also accepts the flags of `coracle archive`, so you can pass the same settings to both.\n"
 

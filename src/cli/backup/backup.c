@@ -370,8 +370,8 @@ const struct call backup_calls[] = {
      .summary = "save a backup of a cluster or of a node's files, or check a backup",
      .description =
          "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
-         "versions, leases, quotas, users and roles. `coracle restore` creates new nodes from FILE. If FILE is -,\n"
-         "the backup goes to stdout, and is complete only if the exit code is 0.\n",
+         "versions, leases, quotas, users and roles. `coracle restore` creates new nodes from FILE. If FILE is\n"
+         "-, the backup goes to stdout, and is complete only if the exit code is 0.\n",
      .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
                  "  coracle backup - | gzip > monday.snap.gz\n"
                  "  coracle backup monday.snap --check\n"

@@ -598,12 +598,12 @@ int debug_command(int argument_count, char **arguments)
     };
     const struct option_table table = {
         .usage = "coracle debug log|snapshot|state FILE [flags]",
-        .description =
-            "Dumps a storage file with offsets, and reports corruption. It only reads, so the node may be running.\n"
-            "  log       a segment of the write-ahead log (log-….seg)\n"
-            "  snapshot  a snapshot or a backup (….snap)\n"
-            "  state     the Raft state, or the WAL or snapshot metadata\n"
-            "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
+        .description = "Dumps a storage file with offsets, and reports corruption. It only reads, so the node may be\n"
+                       "running.\n"
+                       "  log       a segment of the write-ahead log (log-….seg)\n"
+                       "  snapshot  a snapshot or a backup (….snap)\n"
+                       "  state     the Raft state, or the WAL or snapshot metadata\n"
+                       "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"
                     "  coracle debug log one.coracle/member/log/log-0000000000000001.seg --entries\n",
         OPTION_ROWS(rows),

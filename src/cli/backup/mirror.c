@@ -96,8 +96,8 @@ const struct call mirror_calls[] = {
          "in the key " MIRROR_KEY ". If the source has compacted past it, all keys are read again.\n"
          "`coracle compare` with the same arguments checks the copy while both clusters change.\n"
          "\n"
-         "If the source was wiped, restored or replaced, the mirror leaves the destination unchanged, and exits\n"
-         "with code 1. It also exits rather than change a key that another client has written there.\n"
+         "If the source was wiped, restored or replaced, the mirror leaves the destination unchanged, and\n"
+         "exits with code 1. It also exits rather than change a key that another client has written there.\n"
          "\n"
          "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has\n"
          "no TLS.\n",

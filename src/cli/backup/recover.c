@@ -660,9 +660,9 @@ const struct call recover_calls[] = {
      .summary = "plan the recovery of a cluster that has permanently lost its quorum",
      .description =
          "Queries all reachable nodes, and reads the data on this host. Reports which member has the newest\n"
-         "data and what may be lost, and prints the recovery commands for each host. Nothing is changed without\n"
-         "--run. Prints no plan while a majority could still come back: list lost members in --gone.\n"
-         "A backup or an archive is verified completely first, so it must be readable on this host.\n"
+         "data and what may be lost, and prints the recovery commands for each host. Nothing is changed\n"
+         "without --run. Prints no plan while a majority could still come back: list lost members in --gone. A\n"
+         "backup or an archive is verified completely first, so it must be readable on this host.\n"
          "Exit code 0: there is a plan, or none is needed; 1: no plan; 4: no node and no data were found.\n",
      .examples = "  coracle recover\n"
                  "  coracle recover --gone=node-2,node-3 --endpoints=10.0.0.1:7777\n"

@@ -410,15 +410,16 @@ const struct call member_calls[] = {
          "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
          "join token: it adds itself if you set its --join flag to the peer address of any member.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
-                 "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
+                 "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.4\n",
      .flags = CALL_FLAGS(add_flags),
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_add},
     {.usage = "member remove MEMBER",
      .summary = "remove a member permanently",
      .description =
-         "Permanently removes a member, given by name or ID. If its node is running, it gives up leadership and\n"
-         "exits. It can rejoin as a new member, with an empty directory and a join token or the cluster secret.\n",
+         "Permanently removes a member, given by name or ID. If its node is running, it gives up leadership\n"
+         "and exits. It can rejoin as a new member, with an empty directory and a join token or the cluster\n"
+         "secret.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,
@@ -439,20 +440,20 @@ const struct call member_calls[] = {
      .summary = "replace a member with a new node",
      .description =
          "Replaces a member, running or not, with a new node. The new node catches up, and then takes over the\n"
-         "vote of the old member, which is removed. The cluster does this on its own, so you can interrupt this\n"
-         "command, and repeat it to follow the progress.\n",
+         "vote of the old member, which is removed. The cluster does this on its own, so you can interrupt\n"
+         "this command, and repeat it to follow the progress.\n",
      .examples = "  coracle member replace node-3 --with=10.0.0.9:6666\n"
-                 "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.9)\n",
+                 "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.9\n",
      .flags = CALL_FLAGS(replace_flags),
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_replace},
     {.usage = "upgrade finish",
      .summary = "finalize an upgrade, which enables the new release's features",
      .description =
-         "Finalizes an upgrade now. Otherwise this happens automatically once all nodes have run the new release\n"
-         "for a day (`coracle serve --upgrade-wait`). Until then, nodes write only what the old release can read,\n"
-         "and can be rolled back. Afterwards, new features are enabled, and nodes of the old release are rejected.\n"
-         "All nodes must be running the new release: see `coracle status`.\n",
+         "Finalizes an upgrade now. Otherwise this happens automatically once all nodes have run the new\n"
+         "release for a day (`coracle serve --upgrade-wait`). Until then, nodes write only what the old\n"
+         "release can read, and can be rolled back. Afterwards, new features are enabled, and nodes of the old\n"
+         "release are rejected. All nodes must be running the new release: see `coracle status`.\n",
      .examples = "  coracle upgrade finish\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_upgrade_finish},

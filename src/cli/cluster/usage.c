@@ -297,8 +297,8 @@ const struct call quota_calls[] = {
     {.usage = "quota list",
      .summary = "list the quotas, and how much of each is used",
      .description =
-         "Lists the quotas. Below a quota with *, it lists the 20 fullest prefixes. If there are hundreds, only\n"
-         "the large ones are certain to be found, and the row says \"sampled\"; `coracle usage` visits all.\n"
+         "Lists the quotas. Below a quota with *, it lists the 20 fullest prefixes. If there are hundreds,\n"
+         "only the large ones are certain to be found, and the row says \"sampled\"; `coracle usage` visits all.\n"
          "It needs permission to read all keys. --json prints the response of GET /v1/quotas.\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
      .run = run_quota_list},

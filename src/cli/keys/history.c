@@ -707,10 +707,11 @@ const struct call history_calls[] = {
     {.usage = "history KEY",
      .summary = "show when keys were changed, and by whom",
      .description =
-         "Prints the versions of a key, or with --prefix the changes under a prefix, newest first. Times come from\n"
-         "the leader's clock and are shown in the local time zone; a time is \"unknown\" if that clock was wrong.\n"
-         "`coracle get KEY --rev=N` prints a version, and `coracle undo` reverts changes. --json prints one line\n"
-         "per change.\n"
+         "Prints the versions of a key, or with --prefix the changes under a prefix, newest first. Times come\n"
+         "from the leader's clock and are shown in the local time zone; a time is \"unknown\" if that clock was\n"
+         "wrong.\n"
+         "`coracle get KEY --rev=N` prints a version, and `coracle undo` reverts changes. --json prints one\n"
+         "line per change.\n"
          "\n"
          "If the nodes run with an audit log, the output also shows who made each change. With authentication,\n"
          "this needs the root role. Each node remembers the authors of up to 65536 recent changes, until it\n"

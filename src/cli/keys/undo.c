@@ -592,9 +592,9 @@ const struct call undo_calls[] = {
      .description =
          "Prints the changes that would revert all keys that begin with PREFIX, and applies them after\n"
          "confirmation. Other keys aren't touched, and the cluster stays available.\n\n"
-         "The old values are written as new revisions, about a hundred keys per transaction. So watchers see them,\n"
-         "and an undo can be undone. A key that is modified concurrently is skipped and reported; the exit code is\n"
-         "then 1.\n",
+         "The old values are written as new revisions, about a hundred keys per transaction. So watchers see\n"
+         "them, and an undo can be undone. A key that is modified concurrently is skipped and reported; the\n"
+         "exit code is then 1.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n",

@@ -285,8 +285,8 @@ static int cert_show_command(int argument_count, char **arguments)
         .description =
             "Prints the contents of any PEM files: a certificate's uses, hosts and expiry date, and whether it\n"
             "matches the key file next to it.\n"
-            "Exit code 0: all files are valid; 1: a certificate has expired or expires soon, or a file has another\n"
-            "problem.\n",
+            "Exit code 0: all files are valid; 1: a certificate has expired or expires soon, or a file has\n"
+            "another problem.\n",
         .examples = "  coracle cert show certs/*\n"
                     "  coracle cert show /etc/coracle/node-1.crt --warn-days=14 || mail -s 'renew it' ops\n",
         OPTION_ROWS(rows),

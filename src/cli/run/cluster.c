@@ -31,6 +31,10 @@
     OPT_TEXT("cluster-dir", (directory), "DIR",                                                                        \
              "The directory for the cluster's configuration, logs and data; also CORACLE_CLUSTER_DIR.")
 
+/* These commands find the endpoints in the cluster's directory, so they take only some of the connection flags. */
+#define CREDENTIALS_TEXT                                                                                               \
+    "See `coracle connection` for the flags for authentication and TLS, such as --user and --cacert.\n"
+
 /* ---- ports ---- */
 
 #define PORTS_ROWS(api, rpc, least, default_text)                                                                      \
@@ -531,7 +535,7 @@ static int fault_command(struct option_table table, enum fault fault, int argume
     struct remote_options options = remote_options_default();
     options.timeout_ms = 1000;
     const struct option_row rows[] = {DIRECTORY_ROW(&directory), CREDENTIALS_ROWS(&options.credentials)};
-    table.environment = REMOTE_FLAGS_TEXT;
+    table.environment = CREDENTIALS_TEXT;
     table.positional_min = table.positional_max = 1;
     table.rows = rows;
     table.row_count = ARRAY_COUNT(rows);
@@ -564,8 +568,8 @@ static int cluster_cut_command(int argument_count, char **arguments)
         .usage = "coracle cluster cut leader|NODE [flags]",
         .description =
             "Partitions a node of a local cluster from its peers. If it was the leader, prints the new one. The\n"
-            "node resets its peer connections, and neither opens nor accepts new ones. Clients can still reach it,\n"
-            "but it can't write. `coracle cluster start NODE` heals the partition.\n",
+            "node resets its peer connections, and neither opens nor accepts new ones. Clients can still reach\n"
+            "it, but it can't write. `coracle cluster start NODE` heals the partition.\n",
         .examples = "  coracle cluster cut leader\n"
                     "  coracle cluster cut node-2\n",
     };
@@ -724,7 +728,7 @@ static int cluster_status_command(int argument_count, char **arguments)
         .usage = "coracle cluster status [flags]",
         .description = "Queries every node of a local cluster, and prints its state.\n"
                        "Exit code 0: all nodes responded; 1: some didn't.\n",
-        .environment = REMOTE_FLAGS_TEXT,
+        .environment = CREDENTIALS_TEXT,
         .examples = "  coracle cluster status\n",
         OPTION_ROWS(rows),
     };

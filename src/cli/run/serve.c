@@ -20,14 +20,14 @@ static const char usage[] =
     "Exit code 0: it was stopped; 1: it failed, and the log on stderr says why; 2: the configuration is\n"
     "invalid, and all errors were printed.\n\n"
     "Each setting is taken from its flag, else from its environment variable (CORACLE_API_PORT for\n"
-    "--api-port), else from the --config-file, else from the default in brackets. The variables NODE_ID,\n"
+    "--api-port), else from the --config-file, else from its default. The variables NODE_ID,\n"
     "CLUSTER_CONFIG_PATH and RUNNING_IN_K8S_ENV are also supported.\n\n"
     "Flags:\n";
 
 static const char examples[] =
     "\n"
     "Examples:\n"
-    "  coracle --id=one                                   one node alone, data in ./one.coracle\n"
+    "  coracle --id=one    # a single node, with its data in ./one.coracle\n"
     "  coracle serve --id=node-1 --cluster-config-path=cluster.json --data-dir=/var/lib/coracle\n"
     "  coracle serve --config-file=/etc/coracle/coracle.json --check\n";
 

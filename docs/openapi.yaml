@@ -40,7 +40,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Only keys with this prefix, schema: {type: string}}
         - {name: after, in: query, description: Only keys after this one, schema: {type: string}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - {name: keys_only, in: query, description: Without the values, schema: {type: boolean, default: false}}
         - {name: separator, in: query, description: 'Lists one level of a tree, for example with "/". Keys that have the separator after the prefix are shown as one sub-prefix (`folder`)', schema: {type: string}}
         - $ref: '#/components/parameters/revision'
@@ -97,7 +97,7 @@ paths:
       operationId: deletePrefix
       summary: Deletes all keys with a prefix, in one revision
       parameters:
-        - {name: prefix, in: query, required: true, schema: {type: string, minLength: 1}}
+        - {name: prefix, in: query, required: true, description: Deletes the keys that begin with this, schema: {type: string, minLength: 1}}
       responses:
         '200':
           description: No key with this prefix exists any more
@@ -109,7 +109,7 @@ paths:
                 additionalProperties: false
                 properties:
                   deleted: {type: boolean, description: True if there were any}
-                  count: {type: integer, minimum: 0}
+                  count: {type: integer, minimum: 0, description: The number of deleted keys}
                   revision: {$ref: '#/components/schemas/Revision'}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -199,9 +199,9 @@ paths:
       summary: Lists the versions of a key, or the changes below a prefix, newest first, in pages
       description: Takes `key` or `prefix`, and needs permission to read it. Without them, it lists all changes. The list begins with the state that `revision` or `at` names.
       parameters:
-        - {name: key, in: query, schema: {type: string, minLength: 1}}
-        - {name: prefix, in: query, description: May be empty, schema: {type: string}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: key, in: query, description: Lists the versions of this key, schema: {type: string, minLength: 1}}
+        - {name: prefix, in: query, description: Lists the changes of the keys with this prefix. May be empty, schema: {type: string}}
+        - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
         - {name: skip, in: query, description: Skips this many of the newest changes in the whole store. For `next`, schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
@@ -230,8 +230,8 @@ paths:
                         revision: {$ref: '#/components/schemas/Revision'}
                         time: {type: string, format: date-time, description: 'Missing if it isn''t known, or if the leader''s clock was wrong'}
                         op: {enum: [create, change, delete]}
-                        size: {type: integer, description: Of the value in bytes}
-                        lease: {type: string}
+                        size: {type: integer, description: Size of the value in bytes}
+                        lease: {type: string, description: Id of the key's lease in decimal}
                   next: {type: string, description: Path of the next page. The last page has none}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -305,10 +305,10 @@ paths:
         its connection resumes where it left off. An EventSource would stop reconnecting after any status but 200. So a client that accepts only `text/event-stream` gets a stream that ends at
         once where other clients get 429 or 503.
       parameters:
-        - {name: prefix, in: query, schema: {type: string}}
+        - {name: prefix, in: query, description: Watches the keys with this prefix, schema: {type: string}}
         - {name: key, in: query, description: Watches this key instead of a prefix, schema: {type: string, minLength: 1}}
         - {name: from_revision, in: query, description: Begins with the changes of this revision, schema: {type: integer, minimum: 0}}
-        - {name: Last-Event-ID, in: header, schema: {type: string, pattern: '^[0-9]{1,18}$'}}
+        - {name: Last-Event-ID, in: header, description: Resumes after the event with this id, schema: {type: string, pattern: '^[0-9]{1,18}$'}}
       responses:
         '200': {description: The events, content: {text/event-stream: {}}}
         '400': {$ref: '#/components/responses/Error'}
@@ -329,17 +329,28 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [cluster_id, node_id, member_id, version, cluster_release, leader, role, term, admission, members]
+                required: [cluster_id, node_id, member_id, version, cluster_release, leader, leader_id, role, term, commit_index, applied_index, first_index,
+                           last_index, last_term, snapshot_index, recovering, diverged, disk_full, unencrypted_ports, admission, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
-                  node_id: {type: string}
+                  node_id: {type: string, description: This member's name}
                   member_id: {$ref: '#/components/schemas/Id'}
                   version: {type: string, description: Version of this member's binary}
                   cluster_release: {$ref: '#/components/schemas/Release'}
-                  leader: {type: [string, 'null']}
+                  leader: {type: [string, 'null'], description: The leader's name}
+                  leader_id: {type: [string, 'null'], description: The leader's member id}
                   role: {enum: [leader, follower, candidate, pre-candidate]}
-                  term: {type: integer}
-                  witness: {const: true, description: 'This member is a witness. Only then `revision` and `alarms` are missing'}
+                  term: {type: integer, description: The current Raft term}
+                  commit_index: {type: integer, description: The last log entry that this member knows to be committed}
+                  applied_index: {type: integer, description: The last log entry that this member has applied}
+                  first_index: {type: integer, description: The oldest entry of this member's log}
+                  last_index: {type: integer, description: The newest entry of this member's log}
+                  snapshot_index: {type: integer, description: The last log entry that this member's snapshot includes}
+                  apply_hash: {type: string, description: Members with the same `applied_index` have the same hash}
+                  recovering: {type: boolean, description: 'This member doesn''t count toward a quorum, because its log was corrupt or lost'}
+                  diverged: {type: boolean, description: This member's data differs from the majority's}
+                  disk_full: {type: boolean, description: This member's disk is full}
+                  witness: {const: true, description: 'This member is a witness. Only then `revision`, `apply_hash` and `alarms` are missing'}
                   catching_up: {const: true, description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
                   memory_full: {const: true, description: This member has no memory for new data}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
@@ -365,7 +376,7 @@ paths:
       summary: Returns the storage usage of the sub-prefixes and keys directly below a prefix
       description: Needs permission to read the prefix. Writes continue meanwhile, and each key is counted in the state in which the scan finds it.
       parameters:
-        - {name: prefix, in: query, schema: {type: string}}
+        - {name: prefix, in: query, description: 'By default, all keys', schema: {type: string}}
         - {name: separator, in: query, description: 'The separator that ends a sub-prefix. If it is empty, keys are not grouped', schema: {type: string, default: /}}
         - {name: limit, in: query, description: 'The length of `largest`. It is shorter if the names exceed 256 KiB', schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
       responses:
@@ -444,8 +455,8 @@ paths:
         A write that would exceed a quota gets 507 with `prefix_quota_exceeded`.
       parameters:
         - {$ref: '#/components/parameters/quotaPrefix'}
-        - {name: keys, in: query, schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
-        - {name: bytes, in: query, description: 'Of the live keys and values, uncompressed', schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
+        - {name: keys, in: query, description: The maximum number of keys, schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
+        - {name: bytes, in: query, description: 'The maximum size of the live keys and values, uncompressed', schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
       responses:
         '200': {$ref: '#/components/responses/QuotaChanged'}
         '400': {$ref: '#/components/responses/Error'}
@@ -483,7 +494,7 @@ paths:
                 required: [sentence, level, findings]
                 additionalProperties: false
                 properties:
-                  sentence: {type: string}
+                  sentence: {type: string, description: The summary}
                   level: {$ref: '#/components/schemas/Level'}
                   findings:
                     type: array
@@ -493,8 +504,8 @@ paths:
                       additionalProperties: false
                       properties:
                         level: {$ref: '#/components/schemas/Level'}
-                        what: {type: string}
-                        why: {type: string, description: What it means, and what to do}
+                        what: {type: string, description: The problem}
+                        why: {type: string, description: 'What it means, and what to do'}
                         command: {type: string, description: 'The suggested command, for the platform that this node runs on'}
                         members:
                           type: array
@@ -521,7 +532,7 @@ paths:
       description: Give exactly one of the parameters. With authentication, the user needs the role root.
       parameters:
         - {name: target, in: query, description: The name of an archive, schema: {type: string}}
-        - {name: last_backup, in: query, schema: {type: boolean}}
+        - {name: last_backup, in: query, description: Forgets the last backup, schema: {type: boolean}}
       responses:
         '200': {$ref: '#/components/responses/Backups'}
         '400': {$ref: '#/components/responses/Error'}
@@ -664,7 +675,7 @@ paths:
       summary: Returns the clients that created the newest revisions that were requested through this member. Only for root
       description: A member with an audit log remembers up to 65,536 revisions since its start. Query all members.
       parameters:
-        - {name: from_revision, in: query, schema: {type: integer, format: int64, minimum: 1}}
+        - {name: from_revision, in: query, description: The first revision to show, schema: {type: integer, format: int64, minimum: 1}}
         - {name: to_revision, in: query, description: The last revision to show, schema: {type: integer, format: int64, minimum: 1}}
       responses:
         '200':
@@ -676,7 +687,7 @@ paths:
                 required: [node, cluster_id, enabled, changes]
                 properties:
                   cluster_id: {type: string}
-                  node: {type: string}
+                  node: {type: string, description: This member's name}
                   enabled: {type: boolean, description: Whether the member has an audit log}
                   next_revision: {type: integer, description: 'If there are more: the from_revision of the next page'}
                   changes:
@@ -687,10 +698,10 @@ paths:
                       additionalProperties: true
                       properties:
                         revision: {$ref: '#/components/schemas/Revision'}
-                        user: {type: string}
-                        certificate: {type: string}
-                        address: {type: string}
-                        method: {type: string}
+                        user: {type: string, description: The client's user}
+                        certificate: {type: string, description: The name in the client's certificate}
+                        address: {type: string, description: The client's address}
+                        method: {type: string, description: The request}
                         action: {type: string, description: 'Only for changes without a client: lease_expire or lease_revoke'}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -710,7 +721,7 @@ paths:
                 type: object
                 required: [index, revision]
                 properties:
-                  index: {type: integer}
+                  index: {type: integer, description: The last log entry that the snapshot includes}
                   revision: {$ref: '#/components/schemas/Revision'}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -732,6 +743,7 @@ paths:
     get:
       operationId: live
       summary: Reports whether the process is live. Restart it if not
+      description: '`/livez/NAME` runs only one check. `verbose` lists their names.'
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
@@ -743,6 +755,7 @@ paths:
     get:
       operationId: ready
       summary: Reports whether this member should get requests, and whether its vote counts. Wait for 200 before you replace the next member
+      description: '`/readyz/NAME` runs only one check. `verbose` lists their names.'
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
@@ -762,7 +775,11 @@ paths:
               schema:
                 type: object
                 required: [coracle, etcdserver, etcdcluster]
-                additionalProperties: {type: string}
+                properties:
+                  coracle: {type: string, description: Version of this member's binary}
+                  etcdserver: {type: string, description: The version of etcd whose API this member implements}
+                  etcdcluster: {type: string, description: What etcd calls the cluster version}
+                  storage: {type: string, description: What etcd calls the storage version}
         '400': {$ref: '#/components/responses/Error'}
   /metrics:
     get:
@@ -838,21 +855,23 @@ components:
       required: true
       schema: {type: string, pattern: '^"[1-9][0-9]*"$'}
   schemas:
-    Id: {type: string, pattern: '^[0-9a-f]{16}$'}
-    Revision: {type: integer, minimum: 1}
+    Id: {description: 16 hexadecimal digits, type: string, pattern: '^[0-9a-f]{16}$'}
+    Revision: {description: A revision of the store, type: integer, minimum: 1}
     Level: {enum: [note, warning, bad], description: A note requires no action}
     Tag:
+      type: string
       anyOf:
         - {const: '*'}
         - {type: string, pattern: '^(W/)?("[1-9][0-9]{0,17}"|[1-9][0-9]{0,17})$'}
     Base64:
-      description: Padded, in the standard alphabet (RFC 4648)
+      description: Instead of `v`, if that isn't UTF-8. Padded, in the standard alphabet (RFC 4648)
       type: string
       pattern: '^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$'
     Base64Key:
+      description: Instead of `k`, if that isn't UTF-8
       type: string
       pattern: '^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{4}|[A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)$'
-    Key: {type: string, minLength: 1}
+    Key: {description: The key or prefix, type: string, minLength: 1}
     Pair:
       description: A key and its value
       type: object
@@ -865,7 +884,7 @@ components:
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
-        v: {type: string}
+        v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
     Record:
       description: A key, its value if that was requested, and the revision of its last change. The result of a put has only the revision
@@ -875,7 +894,7 @@ components:
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
-        v: {type: string}
+        v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
         v_bytes: {type: integer, minimum: 0, description: 'Size of the value, with `keys_only`'}
         revision: {$ref: '#/components/schemas/Revision'}
@@ -884,8 +903,8 @@ components:
       required: [keys, bytes, bytes_with_history, changes]
       properties:
         keys: {type: integer, minimum: 0}
-        bytes: {type: integer, minimum: 0, description: Of keys and values}
-        bytes_with_history: {type: integer, minimum: 0, description: With the old versions and deletions that aren't compacted}
+        bytes: {type: integer, minimum: 0, description: Size of the keys and values}
+        bytes_with_history: {type: integer, minimum: 0, description: The size with the old versions and deletions that aren't compacted}
         changes: {type: integer, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
         quota: {$ref: '#/components/schemas/Quota'}
     Quota:
@@ -918,7 +937,7 @@ components:
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
-        v: {type: string}
+        v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
         revision: {type: integer, minimum: 0, maximum: 9223372036854775807}
     Operations:
@@ -938,7 +957,7 @@ components:
               op: {const: put}
               k: {$ref: '#/components/schemas/Key'}
               k_base64: {$ref: '#/components/schemas/Base64Key'}
-              v: {type: string}
+              v: {type: string, description: The value}
               v_base64: {$ref: '#/components/schemas/Base64'}
           - type: object
             required: [op]
@@ -961,7 +980,7 @@ components:
       description: The release whose format the members write. This release and later ones can read it
       pattern: '^[0-9]+\.[0-9]+$'
     Admission:
-      description: How a node whose key isn't pinned becomes a member (docs/guides/members.md)
+      description: How a node whose key isn't pinned becomes a member
       type: object
       required: [policy, secret]
       additionalProperties: false
@@ -977,13 +996,13 @@ components:
         properties:
           node_id: {type: string, description: Empty until the node has started for the first time}
           member_id: {$ref: '#/components/schemas/Id'}
-          rpc_address: {type: string}
-          api_address: {type: string}
+          rpc_address: {type: string, description: Where the other members reach it}
+          api_address: {type: string, description: Where clients reach it}
           api_tls: {const: true, description: Clients have to use TLS at this address}
           key_id: {type: string, pattern: '^[0-9a-f]{32}$', description: 'The first half of the member''s public key, by which a join token names it. Missing until it is known'}
           version: {type: string, description: Version of the member's binary. Missing until it is known}
-          reachable: {type: boolean}
-          is_leader: {type: boolean}
+          reachable: {type: boolean, description: The member that responds is connected to it}
+          is_leader: {type: boolean, description: The member that responds knows it as the leader}
           learner: {type: boolean, description: The member has no vote until it is promoted}
           serves_clients: {const: true, description: The learner was started with --serve-clients}
           priority: {type: integer, minimum: 0, maximum: 100, description: The healthy voter with the highest one should lead. Missing while the member isn't reachable}
@@ -1000,7 +1019,7 @@ components:
           memory_limit_bytes: {type: integer, minimum: 0, description: The memory that the member may use}
           disk_free_bytes: {type: integer, minimum: 0, description: 'Free space on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
           disk_needed_bytes: {type: integer, minimum: 0, description: How much of that the log and two snapshots of the present state need}
-          needs_snapshot: {type: boolean}
+          needs_snapshot: {type: boolean, description: The member is too far behind for the log. Only the leader reports this}
     Error:
       type: object
       required: [error]
@@ -1040,11 +1059,11 @@ components:
                   required: [target, state, size_bytes]
                   additionalProperties: false
                   properties:
-                    target: {type: string}
+                    target: {type: string, description: The archive's name}
                     state: {type: string, enum: [safe, behind, unrestorable, verifying, no_archiver]}
                     size_bytes: {type: integer, description: Rounded up to whole MiB}
                     problem: {type: string, description: What an archiver has reported}
-                    safe_age_seconds: {type: [integer, 'null'], description: Of the newest point in time that can be restored}
+                    safe_age_seconds: {type: [integer, 'null'], description: Age of the newest point in time that can be restored}
                     drill:
                       type: object
                       required: [passed, age_seconds]

@@ -19,6 +19,7 @@ import sys
 SECTIONS = ["DESCRIPTION", "COMMANDS", "OPTIONS", "ENVIRONMENT", "EXIT STATUS", "EXAMPLES"]
 HEADINGS = {"Examples:": "EXAMPLES", "Quick start:": "EXAMPLES"}
 GROUPS = ["Run:", "Keys:", "History:", "Cluster:", "Users:", "Backups:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
+OPTIONAL_SUBCOMMANDS = "Subcommands, each with its own --help:"  # of a command that also runs without one
 ETCD = ["etcd", "etcdctl", "etcdutl"]
 TERM = r"  (\S+(?: \S+)*)  +(\S.*)"
 FLAG = r"  (?:-(\w), )?--([\w-]+)(?:=(\S+))?(?: \(also --([\w-]+)\))?(?:   \[(.*)\])?"
@@ -29,10 +30,11 @@ class Help:
 
     def __init__(self, program, words):
         self.words = words
-        environment = {"PATH": os.environ["PATH"]}  # other variables would appear as defaults
-        arguments = [program, *(words[1:] or ["help", "--all"]), "--help"]
-        text = subprocess.run(arguments, check=True, capture_output=True, text=True, env=environment).stdout
+        environment = {"PATH": os.environ["PATH"]}  # other variables would appear as defaults, and so might a cluster in this directory
+        arguments = [os.path.abspath(program), *(words[1:] or ["help", "--all"]), "--help"]
+        self.text = text = subprocess.run(arguments, check=True, capture_output=True, text=True, env=environment, cwd="/").stdout
         self.sections = {}
+        self.groups = {}  # {heading: [command]}, only for the program itself
         section = "DESCRIPTION"
         for paragraph in re.sub(r"\s(Exit codes?\b)", r"\n\n\1", text.rstrip()).split("\n\n"):
             lines = paragraph.strip("\n").split("\n")
@@ -43,6 +45,10 @@ class Help:
                 section = "OPTIONS"
                 self.add(section, lines[first == "Flags:" :])
             elif first in GROUPS:
+                self.add("COMMANDS", lines[1:])
+                self.groups[first.strip(":")] = [line.split()[0] for line in lines[1:] if not line.startswith("  help ")]
+            elif first.endswith(OPTIONAL_SUBCOMMANDS):
+                self.add("DESCRIPTION", [first.removesuffix(OPTIONAL_SUBCOMMANDS).strip()])
                 self.add("COMMANDS", lines[1:])
             elif re.fullmatch(r"[A-Z][a-z, ]+:", first):
                 section = HEADINGS.get(first) or first.strip(":").split(",")[0].upper()
@@ -56,7 +62,7 @@ class Help:
             elif not first.startswith("Details: "):
                 self.add("DESCRIPTION", lines)
         self.commands = {}
-        if "\nDetails: coracle " in text:  # the command has subcommands
+        if "\nDetails: coracle " in text or OPTIONAL_SUBCOMMANDS in text:  # the command has subcommands
             groups = self.sections.pop("COMMANDS", None) or [self.sections["DESCRIPTION"].pop()]
             lines = [line for group in groups for line in group if not line.startswith("  help ")]
             self.commands = dict(re.fullmatch(TERM, line).groups() for line in lines)
@@ -67,6 +73,14 @@ class Help:
 
     def name(self):
         return "-".join(self.words)
+
+
+def read_helps(program, words=("coracle",), summary="a replicated key-value store"):
+    """Yields the Help and the summary of a command, and then of all its subcommands, in the order in which it lists them."""
+    one = Help(program, list(words))
+    yield one, summary
+    for command, about in one.commands.items():
+        yield from read_helps(program, [*words, command], about)
 
 
 def escape(text):
@@ -190,12 +204,8 @@ def main(program, directory):
     directory.mkdir(parents=True, exist_ok=True)
     release = subprocess.run([program, "--version"], check=True, capture_output=True, text=True).stdout.split()[1]
     summaries, helps = {}, {}
-    waiting = [(["coracle"], "a replicated key-value store")]
-    while waiting:
-        words, summary = waiting.pop()
-        one = Help(program, words)
+    for one, summary in read_helps(program):
         helps[one.name()], summaries[one.name()] = one, summary
-        waiting += [([*words, command], about) for command, about in one.commands.items()]
     for name, one in helps.items():
         one.sections.setdefault("EXIT STATUS", helps["coracle"].sections["EXIT STATUS"])
         parents = ["-".join(one.words[:count]) for count in range(1, len(one.words))]

@@ -55,13 +55,14 @@ class ManualTest(e2e.TestCase):
         for section in ("NAME", "SYNOPSIS", "DESCRIPTION", "EXIT STATUS", "SEE ALSO"):
             self.assertIn(section, sections, words)
         without_headings = re.sub(r"^(Usage: .*|[A-Z][a-z, ]+:)$", "", helped, flags=re.MULTILINE)
+        without_headings = without_headings.replace("Subcommands, each with its own --help:", "")
         page_words, help_words = re.findall(r"[\w-]+", text), re.findall(r"[\w-]+", without_headings)
         self.assertEqual(
             set(help_words) - set(page_words) - {"Exit", "code", "codes", "also", "Details", "help", "--help"},
             set(),
             words,
         )
-        if "\nDetails: coracle " not in helped:
+        if "\nDetails: coracle " not in helped and "Subcommands, " not in helped:
             return 1
         return 1 + sum(self.check(*words, command) for command in commands_in(helped) if command != "help")
 

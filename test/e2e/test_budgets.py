@@ -1,5 +1,5 @@
-"""Tests each row of the table 'Budgets' in docs/reference/limits.md: a greedy client exhausts the budget, and other clients must still be served. A row without a
-greedy client in this file fails the test."""
+"""Tests each row of the table 'Budgets' in docs/reference/limits.md: a greedy client exhausts the budget, and other clients must still be served.
+A row without a greedy client in this file fails the test."""
 
 import base64
 import json
@@ -222,7 +222,7 @@ class BudgetsTest(e2e.TestCase):
 
     def test_each_row_of_the_table(self):
         text = (e2e.REPOSITORY / "docs/reference/limits.md").read_text()
-        table = text[text.index("\n### Budgets\n") :].split("\n### ")[1]
+        table = text[text.index("\n## Budgets\n") :].split("\n## ")[1]
         budgets = re.findall(r"^\|.*\| `(\w+)` \|$", table, re.MULTILINE)
         metric = 'coracle_over_budget_total{budget="%s"}'
         names = [name for name in self.node.metrics() if name.startswith("coracle_over_budget_total")]

@@ -105,8 +105,17 @@ nav:
           - guides/from-bitnami.md
           - guides/kubeadm.md
   - Reference:
-      - Interfaces:
+      - Commands:
           - reference/commands.md
+          - reference/commands/run.md
+          - reference/commands/keys.md
+          - reference/commands/history.md
+          - reference/commands/cluster.md
+          - reference/commands/users.md
+          - reference/commands/backups.md
+          - reference/commands/tools.md
+          - reference/commands/rarely-needed.md
+      - Interfaces:
           - reference/rest.md
           - reference/etcd.md
           - reference/errors.md

@@ -79,6 +79,7 @@ if unit_tests
             'ranges',
             'readme',
             'recover',
+            'reference',
             'resource_limits',
             'rest',
             'retention',

@@ -57,7 +57,7 @@ ALLOWED = [
     r"coracle_(?:damage_found|damage_repaired|certificates_refused|logins_refused|audit_refusals_left_out)_total",
     r"bad_change_of_rights|refusals_left_out|full_copies|founding_nonce|room_bytes|damaged_blocks|refused_(?:from|by)|damage(?:=| offset=)",
     # An alert's name, and an operation and a field in docs/openapi.yaml.
-    r"CoracleDamage|showFindings|level, findings\]|^ +findings:$",
+    r"CoracleDamage|showFindings|level, findings\]|^ +findings:$|`findings\[\]|#get-v1findings|\.damage\[\]",
     # Our JSON fields and values, if they stand alone in quotes.
     r"""["'`](?:answers|authority|damaged?|findings|refused)\\?["'`]""",
 ]
@@ -66,7 +66,7 @@ ALLOWED = [
 SPEAKS_HTTP = re.compile(r"^(?:src|test/unit)/(?:http|client)/")
 
 # The license and recorded data aren't ours to reword.
-SKIPPED = re.compile(r"^(?:LICENSE|tools/vocabulary\.py)$|/corpus/|\.(?:png|xz|sum|lock)$|-lock\.json$")
+SKIPPED = re.compile(r"^(?:LICENSE|tools/vocabulary\.py)$|/corpus/|^test/e2e/data/interface/|\.(?:png|xz|sum|lock)$|-lock\.json$")
 
 RETIRED_PATTERN = re.compile(r"\b(?:" + "|".join(f"({pattern})" for pattern in RETIRED) + r")\b")
 ALLOWED_PATTERN = re.compile("|".join(ALLOWED))

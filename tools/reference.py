@@ -1,0 +1,465 @@
+#!/usr/bin/env python3
+"""Writes the generated pages of docs/reference/: commands, settings, metrics, errors and the REST API.
+
+  reference.py PROGRAM
+
+The facts come from tools/interface.py. To change a page, change the help text, table or schema that it comes from, or its introduction here.
+"""
+
+import itertools
+import json
+import pathlib
+import re
+import sys
+import textwrap
+
+import interface
+import manual
+
+DIRECTORY = interface.ROOT / "docs/reference"
+COLUMNS = 160
+
+# ---- Markdown ----
+
+# What a plain text shows as code: flags, variables, paths, URLs, JSON and names with underscores.
+CODE = re.compile(
+    r"""(`[^`]+`
+    | \{"[^{}]*\}
+    | (?<![\w-])--?[a-z][\w-]*(?:=[\w./-]*\w)?
+    | \w+://(?:[\w/:]*\w)?
+    | (?<![\w/])~?/[a-z.][\w/.-]*[\w/]
+    | <\w+>[\w.]*\w
+    | \$[A-Z_]+
+    | (?<![\w/.-])\w*_[\w…]*(?:[\w.=-]*\w)?
+    )""",
+    re.VERBOSE,
+)
+
+
+def prose(text):
+    """Converts plain text to Markdown."""
+    parts = CODE.split(text)
+    parts[0::2] = [re.sub(r"([*_])", r"\\\1", part).replace("<", "&lt;") for part in parts[0::2]]
+    parts[1::2] = [f"`{part.strip('`')}`" for part in parts[1::2]]
+    return re.sub(r"See docs/(\S+\.md)", link_to_page, "".join(parts))
+
+
+def link_to_page(match):
+    title = interface.source(f"docs/{match[1]}").partition("\n")[0].removeprefix("# ")
+    return f"See [{title}](../{match[1]})"
+
+
+def sentence(text):
+    text = " ".join(text.split())
+    return text[:1].upper() + text[1:] + ("." if text and text[-1] not in ".:" else "")
+
+
+def paragraph(text, first="", indent=""):
+    """Wraps Markdown, but not inside code or links, and never before something that would begin a list."""
+    text = re.sub(r"`[^`]+`|\[[^\]]+\]\(| (?=\d+\. |[-+#>] )", lambda match: match[0].replace(" ", "\0"), " ".join(text.split()))
+    lines = textwrap.wrap(text, COLUMNS, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    return "\n".join(lines).replace("\0", " ")
+
+
+def bullets(items):
+    return "\n".join(paragraph(item, "- ", "    ") for item in items)
+
+
+def table(heads, rows):
+    rows = [[str(cell) for cell in row] for row in [heads, ["---"] * len(heads), *rows]]
+    assert not any("|" in cell for row in rows for cell in row), "Markdown renderers disagree on a | in a table"
+    return "\n".join("|" + "".join(f" {cell} |" if cell else " |" for cell in row) for row in rows)
+
+
+def fenced(language, lines):
+    return "\n".join([f"```{language}", *lines, "```"])
+
+
+def code_list(words):
+    return ", ".join(f"`{word}`" for word in words)
+
+
+def page(title, origin, *blocks):
+    note = f"*This page is generated from {origin} by `./dev docs --generate`. Don't edit it.*"
+    return "\n\n".join([f"# {title}", paragraph(note), *filter(None, blocks)]) + "\n"
+
+
+# ---- commands ----
+
+GROUP_TITLES = {
+    "Run": "Commands that run nodes",
+    "Keys": "Commands for keys",
+    "History": "Commands for the history",
+    "Cluster": "Commands for the cluster",
+    "Users": "Commands for users",
+    "Backups": "Commands for backups",
+    "Tools": "Tools",
+    "Rarely needed": "Rarely needed commands",
+}
+
+
+def flag_forms(flag):
+    forms = [f"-{flag.letter}"] if flag.letter else []
+    return code_list(forms + [f"--{name}" + (f"={flag.value}" if flag.value else "") for name in (flag.name, flag.alias) if name])
+
+
+def flag_list(flags):
+    return bullets(f"{flag_forms(flag)}: {prose(sentence(flag.help))}" + (f" Default: `{flag.default}`." if flag.default else "") for flag in flags)
+
+
+def help_blocks(lines):
+    """Converts a paragraph of a help text: sentences, with lists of terms and examples between them."""
+    for is_indented, group in itertools.groupby(lines, key=lambda line: line.startswith(" ")):
+        group = list(group)
+        if not is_indented:
+            yield paragraph(prose(" ".join(group)))
+        elif all(re.fullmatch(manual.TERM, line) or line.startswith(" " * 8) for line in group):
+            entries = re.split(r"\n(?=  \S)", "\n".join(group))
+            yield bullets("`{}`: {}".format(term, prose(about)) for term, about in (re.match(manual.TERM + "$", entry, re.S).groups() for entry in entries))
+        else:
+            yield fenced("text", [line.removeprefix("  ") for line in group])
+
+
+def etcdctl_blocks(one):
+    """Its commands and flags are etcd's, so they are only listed."""
+    commands = interface.etcdctl_commands(one)
+    yield paragraph(prose(" ".join(one.sections["DESCRIPTION"][0])) + " [The etcd v3 API](../etcd.md#etcdctls-commands) lists the differences.")
+    yield table(["command", "what it does"], [[f"`{command}`", prose(about)] for command, about in commands.items()])
+    yield "`etcdctl COMMAND --help` lists a command's flags. `coracle etcdctl --help` lists the global flags, and their variables."
+    yield from help_blocks(one.sections["EXIT STATUS"][0])
+
+
+def command_blocks(one, general_exit_codes):
+    """Yields the section of a command, without what all commands have in common."""
+    sections, name = one.sections, " ".join(one.words)
+    yield f"{'#' * min(len(one.words), 3)} {name}"
+    yield fenced("text", [sections["SYNOPSIS"][0][0].replace("     (or: ", "\n(or: ")])
+    if name == "coracle etcdctl":
+        yield from etcdctl_blocks(one)
+        return
+
+    takes = None
+    for lines in sections.get("DESCRIPTION", []) + sections.get("ENVIRONMENT", []):
+        if lines[0].startswith("See `coracle connection`"):
+            takes = "the" if "--endpoints" in lines[0] else "the authentication and TLS flags among the"
+        else:
+            yield from help_blocks(lines)
+    if one.commands:
+        yield "Subcommands:"
+        yield bullets(f"[`{command}`](#{one.name()}-{command}): {prose(about)}" for command, about in one.commands.items())
+
+    flags = interface.flags_of(one)
+    if name == "coracle serve":
+        flags = [flag for flag in flags if flag.name in interface.NOT_SETTINGS]
+    if flags:
+        yield from ("Flags:", flag_list(flags))
+    if name == "coracle serve" or "\nFlags, in addition to" in one.text:
+        yield "It also takes each of the node's [settings](../settings.md) as a flag."
+    if takes:
+        yield f"It {'also ' * bool(flags)}takes {takes} [connection flags](../commands.md#connection-flags)."
+    for lines in sections.get("EXIT STATUS", []):
+        if lines != general_exit_codes:
+            yield from help_blocks(lines)
+    for lines in sections.get("EXAMPLES", []):
+        yield "Examples:"
+        yield fenced("sh", [line.removeprefix("  ") for line in lines])
+
+
+def command_pages(program):
+    helps = {tuple(one.words[1:]): one for one, _ in manual.read_helps(program)}
+    top, connection = helps[()], helps.pop(("connection",))
+    origin = "the output of `--help`"
+    pages, index = {}, []
+    for group, commands in top.groups.items():
+        path = f"commands/{group.lower().replace(' ', '-')}.md"
+        commands = [command for command in commands if command != "connection"]
+        members = [one for words, one in helps.items() if words and words[0] in commands]
+        blocks = [block for one in members for block in command_blocks(one, top.sections["EXIT STATUS"][0])]
+        introduction = "[Commands](../commands.md) lists all commands. Unless a command says otherwise, it has the [usual exit codes](../errors.md#exit-codes)."
+        pages[path] = page(GROUP_TITLES[group], origin, introduction, *blocks)
+        rows = [[f"[`{command}`]({path}#coracle-{command})", prose(top.commands[command])] for command in commands]
+        index += [f"## {group}", table(["command", "what it does"], rows)]
+
+    introduction = """One binary, `coracle`, is the server and all its tools. `coracle COMMAND --help` and the manual pages have the same text as these
+        pages. Results go to stdout, and everything else to stderr. With `--json`, the result is printed as JSON. Scripts can rely on the
+        [exit codes](errors.md#exit-codes)."""
+    texts = [[block for lines in connection.sections.get(name, []) for block in help_blocks(lines)] for name in ("DESCRIPTION", "ENVIRONMENT")]
+    shared = ["## Connection flags", texts[0][0], flag_list(interface.flags_of(connection)), *texts[0][1:], *texts[1]]
+    return {"commands.md": page("Commands", origin, paragraph(introduction), *index, *shared), **pages}
+
+
+# ---- settings ----
+
+# Each heading stands before this flag.
+SETTING_HEADINGS = {
+    "id": "Name and addresses",
+    "join-mode": "Joining a cluster",
+    "data-dir": "Files",
+    "election-timeout": "Timeouts",
+    "max-request-bytes": "Limits of requests",
+    "log-segment-bytes": "Write-ahead log and snapshots",
+    "max-connections": "Memory, history and clients",
+    "cert-file": "TLS",
+    "initial-cluster-token": "Recovery and membership",
+    "root-password-file": "Authentication",
+    "audit-log": "Logs",
+}
+
+
+def readable_default(flag):
+    """Shows a number of bytes in the largest unit that divides it."""
+    if flag.value == "BYTES" and flag.default.isdigit() and int(flag.default) > 0:
+        for unit, shift in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
+            if int(flag.default) % (1 << shift) == 0:
+                return f"{int(flag.default) >> shift}{unit}"
+    return flag.default
+
+
+def allowed_values(remedy):
+    """Converts what a node advises after a bad value."""
+    if remedy in ("a nonempty string", "a path"):
+        return ""
+    if remedy == "true or false":
+        return "`true` or `false`."
+    if remedy.startswith("one of "):
+        return f"One of {code_list(remedy.removeprefix('one of ').split(', '))}."
+    return sentence(remedy.partition(", without")[0].replace("bytes, KiB, MiB or GiB,", "a size"))
+
+
+def settings_page(program):
+    settings = interface.settings(program)
+    assert set(SETTING_HEADINGS) <= {setting.flag.name for setting in settings}
+    introduction = """These are the settings of a node, which `coracle serve` runs. Each one is taken from its flag, else from its environment variable, else
+        from its field in the JSON file that `--config-file` names, else from its default. A size is a number of bytes, or
+        ends with `KiB`, `MiB` or `GiB`. [Configuration](configuration.md) shows how to check them."""
+    blocks = [paragraph(introduction)]
+    for flag, field, variables, values in settings:
+        if flag.name in SETTING_HEADINGS:
+            blocks.append(f"## {SETTING_HEADINGS[flag.name]}")
+        facts = [f"Flag {flag_forms(flag)}; variable {code_list(variables)}; field `{field}`."]
+        facts.append(f"{allowed_values(values)} " + (f"Default: `{readable_default(flag)}`." if flag.default else ""))
+        blocks += [f"### {flag.name}", paragraph(prose(flag.help)), bullets(fact for fact in facts if fact.strip())]
+    return page("Settings", "the binary's table of settings", *blocks)
+
+
+# ---- metrics ----
+
+METRICS_INTRODUCTION = """A node serves its metrics at `/metrics` on its client port, and on `--listen-metrics-urls`, in Prometheus's text format.
+[Monitoring](../guides/monitoring.md) sets up Prometheus, with alerts and a dashboard."""
+
+CONDITIONAL_METRICS = [
+    "A witness has no metrics about keys, leases, watches, quotas or backups. A node that hasn't joined a cluster yet also lacks those about Raft.",
+    "`coracle_audit_…` needs `--audit-log`, and `coracle_certificate_days_left` needs a certificate.",
+    "`coracle_archive_target_…`, `coracle_archive_drill_…` and `coracle_backup_…` appear after the first archive, restore drill or backup.",
+    """`coracle_folder_…` names key prefixes, so it isn't served on `--listen-metrics-urls`. With authentication, request `/metrics?folders` as a user who
+    may read all keys. `coracle_folder_quota_…` needs a [quota](../guides/quotas.md).""",
+]
+
+ETCD_METRICS = """These have etcd's names, types and labels, so alerts and dashboards made for etcd work unchanged.
+Name the job in Prometheus `coracle-etcd`, as `deploy/prometheus/prometheus.yaml` does: Coracle's alerts look for `coracle` in that name, and those made
+for etcd look for `etcd`. Some metrics differ a little from etcd's:"""
+
+ETCD_DIFFERENCES = [
+    """Database sizes are in-memory sizes. History is compacted to free space for live keys, so only `etcd_mvcc_db_total_size_in_bytes` minus
+    `coracle_store_history_bytes` can reach the quota. There is nothing to defragment.""",
+    "etcd has two durations for its two kinds of disk writes. Here, both are the duration of writing and syncing the log.",
+    "`grpc_server_handled_total` also counts calls of the JSON gateway, but neither REST requests nor the gateway's streams.",
+]
+
+ARCHIVER_METRICS = """`coracle archive --metrics-file=PATH` writes these to a file, for the textfile collector of Prometheus's node exporter. `coracle mirror`
+exports no metrics."""
+
+
+def metric_table(metrics):
+    return table(["name", "type", "labels", "meaning"], [[f"`{one.name}`", one.type, code_list(one.labels), prose(one.help)] for one in metrics])
+
+
+def metrics_page(program):
+    of_node, of_archiver = interface.metrics(program)
+    return page(
+        "Metrics",
+        "the metrics of a running node and archiver",
+        paragraph(METRICS_INTRODUCTION + " Some metrics exist only under a condition:"),
+        bullets(CONDITIONAL_METRICS),
+        "## Coracle's own metrics",
+        metric_table(one for one in of_node if one.name.startswith("coracle_")),
+        "## Metrics that etcd has too",
+        paragraph(ETCD_METRICS),
+        bullets(ETCD_DIFFERENCES),
+        metric_table(one for one in of_node if not one.name.startswith("coracle_")),
+        "## The archiver's metrics",
+        paragraph(ARCHIVER_METRICS),
+        metric_table(of_archiver),
+    )
+
+
+# ---- errors ----
+
+ERRORS_INTRODUCTION = """An error has a code for programs, and a message for people. The codes are stable. The messages may change, and often say more than
+these tables. The REST API reports an error like this, and so does a command with `--json` if a request fails:"""
+
+RETRY_COLUMN = [
+    "**safe**: the request had no effect, and may succeed later or on another node. Coracle's commands retry it for you.",
+    "**no**: the request was rejected and had no effect. It will fail again until you change it, or remove the cause.",
+    """**outcome unknown**: a write may have taken effect, or may still do so. Read the key to find out, or repeat the write with a condition
+    ([Recipes](../guides/recipes.md)). A read is always safe to repeat.""",
+]
+
+SCOPES = {
+    "request": ("Errors of a request", "The connection stays open."),
+    "connection": ("Errors that close a connection", "Those that speak of a peer or a join token appear in the log of a node."),
+    "node": ("Errors of a node", "These concern a node or its files rather than one request. Most appear in its log, or come from commands that read files."),
+}
+
+ETCD_ERRORS = """Clients of the [etcd API](etcd.md) get etcd's statuses and messages. A message that begins with `coracle:` has no counterpart in etcd. HTTP is
+the status in the JSON gateway. After `UNAVAILABLE`, the outcome of a write is unknown, unless the message belongs to a code that is safe to retry.
+A [transaction whose response turns out too large](etcd.md#limits-and-malformed-requests) may have been applied; its message then says so."""
+
+
+def retry_of(error):
+    if error.may_retry:
+        return "safe"
+    return "outcome unknown" if error.http in (500, 503, 504) else "no"
+
+
+def errors_page():
+    errors = interface.errors()
+    codes = [[number, prose(sentence(meaning or "success"))] for number, meaning in interface.exit_codes().values()]
+    blocks = [
+        paragraph(ERRORS_INTRODUCTION),
+        fenced("json", ['{"error": {"code": "not_found", "message": "key not found"}}']),
+        "## Exit codes",
+        table(["code", "meaning"], codes),
+        paragraph("""After code 4, stderr says whether the request may have taken effect. A command that runs another program, such as `coracle lock`, exits
+            with that program's code. `coracle etcdctl` has etcdctl's codes. The [commands](commands.md) that check something say what 1 means for them."""),
+        "## When to retry",
+        "In the tables below, the column *retry* has three values:",
+        bullets(RETRY_COLUMN),
+        "The column *gRPC* is empty if the etcd API has no such error. The column *exit* is the exit code of a command that gets the error.",
+    ]
+    for scope, (heading, text) in SCOPES.items():
+        rows = [
+            [f"`{one.code}`", one.http, f"`{one.etcd.grpc}`" if one.etcd else "", one.exit_code, retry_of(one), prose(one.message)]
+            for one in sorted(errors)
+            if one.scope == scope
+        ]
+        blocks += [f"## {heading}", text, table(["code", "HTTP", "gRPC", "exit", "retry", "message"], rows)]
+    rows = [
+        [f"`{one.message}`", f"`{one.grpc}`", one.http, code_list(error.code for error in errors if error.etcd == one)]
+        for one in sorted(interface.etcd_errors().values())
+    ]
+    blocks += ["## Errors of the etcd API", paragraph(ETCD_ERRORS), table(["message", "gRPC", "HTTP", "Coracle's code"], rows)]
+    return page("Errors and exit codes", "the tables of errors in the sources", *blocks)
+
+
+# ---- REST ----
+
+OBJECTS = ["Pair", "Record", "Folder", "Condition", "Operations", "Members", "Admission", "Quota"]  # have a table of their own
+LIMIT_SHOWN_MAX = 1 << 40  # a larger maximum is only the range of the type
+
+
+def type_text(schema):
+    if schema.get("title") in OBJECTS:
+        return f"[{schema['title']}](#{schema['title'].lower()})"
+    if "const" in schema or "enum" in schema:
+        return code_list(json.dumps(value) for value in schema.get("enum", [schema.get("const")]))
+    if "items" in schema:
+        return f"array of {type_text(schema['items'])}"
+    if "type" not in schema and interface.alternatives(schema):
+        return " or ".join(dict.fromkeys(map(type_text, interface.alternatives(schema))))
+    text = " or ".join(interface.types_of(schema))
+    return text + (f", {schema['minimum']} to {schema['maximum']}" if schema.get("maximum", LIMIT_SHOWN_MAX) < LIMIT_SHOWN_MAX else "")
+
+
+def meaning(definition, schema):
+    default = f" Default: `{str(schema['default']).lower()}`." if "default" in schema else ""
+    return (prose(sentence(definition.get("description", ""))) + default).strip()
+
+
+def field_table(schema):
+    """Returns the fields of a schema. Alternatives that have the same field share a row."""
+    if "items" in schema:
+        schema = schema["items"]
+    rows = {}
+    for path, field, is_required in interface.fields_of(schema, opaque=OBJECTS):
+        if not path.endswith("[]"):
+            row = rows.setdefault(path, [f"`{path[1:]}`", type_text(field), "yes" if is_required else "", meaning(field, field)])
+            row[1] += f", {type_text(field)}" if type_text(field) not in row[1] else ""
+    return table(["field", "type", "required", "meaning"], rows.values())
+
+
+def message_blocks(lead, message):
+    """Yields the description of a request's body or of a response."""
+    schema, text = interface.json_schema(message), sentence(message.get("description", ""))
+    others = [kind for kind in message.get("content", {}) if kind != "application/json"]
+    forms = ([type_text(schema)] if schema and schema.get("title") in OBJECTS else []) + [f"`{kind}`" for kind in others]
+    headers = f" Headers: {code_list(message['headers'])}." if "headers" in message else ""
+    yield paragraph(f"**{lead}.** {text}" + (f" Content: {', or '.join(forms)}." if forms else "") + headers)
+    if schema and schema.get("title") not in OBJECTS:
+        yield field_table(schema)
+
+
+def operation_blocks(operation):
+    definition = operation.definition
+    yield f"### {operation.method} {operation.path}"
+    yield paragraph(sentence(definition["summary"]))
+    yield from map(paragraph, definition.get("description", "").split("\n\n"))
+    if operation.parameters:
+        rows = [
+            [f"`{one['name']}`", one["in"] + (", required" if one.get("required") else ""), type_text(one["schema"]), meaning(one, one["schema"])]
+            for one in operation.parameters
+        ]
+        yield table(["parameter", "in", "type", "meaning"], rows)
+    if "requestBody" in definition:
+        yield from message_blocks("Request body", definition["requestBody"])
+    failures = []
+    for status, response in definition["responses"].items():
+        if (interface.json_schema(response) or {}).get("title") == "Error":
+            failures.append(status)
+        else:
+            yield from message_blocks(f"Response {status}", response)
+    special = [one["description"] for one in definition["responses"].values() if one.get("title") == "MemberConflict"]
+    yield paragraph(f"**[Errors](errors.md):** {', '.join(failures)}." + "".join(f" 409: {text}" for text in special))
+
+
+def rest_page():
+    document = interface.openapi()
+    operations = interface.operations(document)
+    index = [
+        [f"[`{one.method} {one.path}`](#{one.method.lower()}-{re.sub('[/{}]', '', one.path)})", one.definition["summary"].partition(". ")[0]]
+        for one in operations
+    ]
+    blocks = [*map(paragraph, document["info"]["description"].split("\n\n")), "## Requests", table(["request", "what it does"], index)]
+    blocks += [block for one in operations for block in operation_blocks(one)]
+    blocks.append("## Objects")
+    for name in OBJECTS:
+        schema = document["components"]["schemas"][name]
+        about = sentence(schema.get("description", "")) + (" An array of objects with these fields:" if "items" in schema else "")
+        blocks += [f"### {name}", paragraph(about), field_table(schema)]
+    return page("The REST API", "the [OpenAPI description](../openapi.yaml)", *blocks)
+
+
+def pages(program):
+    """Returns {path below docs/reference: text}."""
+    return {
+        **command_pages(program),
+        "settings.md": settings_page(program),
+        "metrics.md": metrics_page(program),
+        "errors.md": errors_page(),
+        "rest.md": rest_page(),
+    }
+
+
+def main(program):
+    written = pages(str(pathlib.Path(program).resolve()))
+    (DIRECTORY / "commands").mkdir(exist_ok=True)
+    for old in DIRECTORY.glob("commands/*.md"):
+        old.unlink()
+    for path, text in written.items():
+        (DIRECTORY / path).write_text(text)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    main(sys.argv[1])

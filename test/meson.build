@@ -62,6 +62,7 @@ if unit_tests
             'guides_data',
             'hardening',
             'history',
+            'interface',
             'hostile_server',
             'k8s',
             'kill',

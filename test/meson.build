@@ -68,6 +68,7 @@ if unit_tests
             'kill',
             'lifecycle',
             'live_copy',
+            'local_cluster',
             'manual',
             'members',
             'memory',

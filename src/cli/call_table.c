@@ -86,7 +86,10 @@ static int run_call(const struct call *call, int argument_count, char **argument
     CHECK(call->flags.count <= FLAGS_MAX && call->own_flags.count <= FLAGS_MAX);
     copy_flag_values(call->flags, kept[0], false);
     copy_flag_values(call->own_flags, kept[1], false);
-    if (call_read_arguments(&run, call, flags, argument_count, arguments)) run.exit_code = call_execute(&run);
+    if (call_read_arguments(&run, call, flags, argument_count, arguments)) {
+        remote_choose_endpoints(&run.remote);
+        run.exit_code = call_execute(&run);
+    }
     copy_flag_values(call->flags, kept[0], true);
     copy_flag_values(call->own_flags, kept[1], true);
     return call_finish(&run);

@@ -163,6 +163,7 @@ static int help_command(int argument_count, char **arguments)
                        "Quick start:\n"
                        "  coracle cluster init && coracle cluster up --detach\n"
                        "  coracle put message hello\n"
+                       "  coracle cluster kill leader\n"
                        "  coracle get message\n"
                        "  coracle cluster down");
     return CLI_OK;

@@ -5,7 +5,16 @@
 
 #include "cli/cli.h"
 #include "cli/commands.h"
+#include "cli/run/local_cluster.h"
 #include "os/tls.h"
+
+static const char default_endpoints[] = "127.0.0.1:7777";
+
+/* What remote_choose_endpoints has read. Options borrow from it. */
+static struct {
+    struct local_cluster cluster;
+    struct buffer endpoints, problems;
+} local;
 
 /* Returns the first of CORACLE_<name> and ETCDCTL_<name> that isn't empty, or NULL. */
 static const char *getenv_connection_setting(const char *name)
@@ -25,13 +34,60 @@ struct remote_options remote_options_default(void)
     const char *endpoints = getenv_connection_setting("ENDPOINTS"),
                *trusts = getenv_connection_setting("INSECURE_SKIP_TLS_VERIFY");
     return (struct remote_options){
-        .endpoints = endpoints != NULL ? endpoints : REMOTE_DEFAULT_ENDPOINTS,
+        .endpoints = endpoints != NULL ? endpoints : default_endpoints,
         .credentials = credentials_options_default(),
         .timeout_ms = REMOTE_TIMEOUT_MS,
         .tls = {.ca_file = getenv_connection_setting("CACERT"),
                 .certificate = getenv_connection_setting("CERT"),
                 .key = getenv_connection_setting("KEY"),
                 .skips_verification = trusts != NULL && (strcmp(trusts, "true") == 0 || strcmp(trusts, "1") == 0)}};
+}
+
+const char *remote_endpoints_variable(void)
+{
+    const char *value = getenv_connection_setting("ENDPOINTS");
+    if (value == NULL) return NULL;
+    return value == getenv("CORACLE_ENDPOINTS") ? "CORACLE_ENDPOINTS" : "ETCDCTL_ENDPOINTS";
+}
+
+static enum remote_origin use_local_cluster(struct remote_options *options)
+{
+    local_cluster_close(&local.cluster);
+    buffer_free(&local.endpoints);
+    buffer_free(&local.problems);
+    if (!local_cluster_read(local_cluster_default_directory(), &local.cluster, &local.problems))
+        return REMOTE_FROM_UNUSABLE_CLUSTER;
+
+    local_cluster_append_endpoints(&local.cluster, false, &local.endpoints);
+    options->endpoints = buffer_string(&local.endpoints);
+    struct remote_tls *tls = &options->tls;
+    if (tls->ca_file == NULL && !tls->skips_verification) tls->ca_file = local.cluster.ca_file;
+    if (tls->certificate == NULL && tls->key == NULL) {
+        tls->certificate = local.cluster.certificate;
+        tls->key = local.cluster.key;
+    }
+    return REMOTE_FROM_LOCAL_CLUSTER;
+}
+
+void remote_choose_endpoints(struct remote_options *options)
+{
+    /* The pointers are compared, because a flag counts even if it repeats the default. */
+    if (options->endpoints == default_endpoints) {
+        options->origin = local_cluster_is_selected() ? use_local_cluster(options) : REMOTE_FROM_DEFAULT;
+    } else if (options->endpoints == getenv_connection_setting("ENDPOINTS")) {
+        options->origin = REMOTE_FROM_VARIABLE;
+    }
+}
+
+struct remote_options remote_for_second_cluster(const struct remote_options *options, const char *endpoints)
+{
+    struct remote_options second = *options;
+    second.endpoints = endpoints;
+    second.origin = REMOTE_FROM_ARGUMENT;
+    if (second.tls.ca_file == local.cluster.ca_file) second.tls.ca_file = NULL;
+    if (second.tls.certificate == local.cluster.certificate) second.tls.certificate = NULL;
+    if (second.tls.key == local.cluster.key) second.tls.key = NULL;
+    return second;
 }
 
 bool remote_is_secured(const struct remote_options *options)
@@ -72,6 +128,11 @@ enum remote_format remote_format(const struct remote_options *options)
 
 uint32_t remote_endpoints(const struct remote_options *options, struct client_endpoint *out)
 {
+    if (options->origin == REMOTE_FROM_UNUSABLE_CLUSTER) {
+        cli_print_error(buffer_bytes(&local.problems));
+        cli_error("without --endpoints, commands use the local cluster in %s", local_cluster_default_directory());
+        return 0;
+    }
     struct buffer problem = {0};
     uint32_t count = client_endpoints_parse(options->endpoints, CLIENT_PORT_DEFAULT, out, &problem);
     if (count == 0) {
@@ -135,14 +196,31 @@ struct session *remote_connect(const struct remote_options *options, bool signal
     return session;
 }
 
+/* Says where the endpoints come from, unless the user has just typed them. */
+static void print_endpoints_origin(const struct remote_options *options)
+{
+    if (options->origin == REMOTE_FROM_VARIABLE) {
+        cli_error("the endpoints come from %s", remote_endpoints_variable());
+    } else if (options->origin == REMOTE_FROM_LOCAL_CLUSTER) {
+        cli_error("the endpoints come from the local cluster in %s; start it with `coracle cluster up`, or name other "
+                  "nodes with --endpoints",
+                  local.cluster.directory);
+    } else if (options->origin == REMOTE_FROM_DEFAULT) {
+        cli_error("%s is the default, since this directory has no local cluster; name other nodes with --endpoints",
+                  default_endpoints);
+    }
+}
+
 int remote_fail_with(const struct session *session, enum error error, const char *text)
 {
     const struct remote_options *options = session_options_of(session)->context;
     const char *endpoint = session_endpoint(session);
     /* Omit the endpoint for a network error, whose message already names each endpoint that was tried. */
     const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
-    return cli_print_failure(remote_format(options) != REMOTE_TEXT, error, where,
-                             text != NULL ? text : error_text(error));
+    bool json = remote_format(options) != REMOTE_TEXT;
+    int exit_code = cli_print_failure(json, error, where, text != NULL ? text : error_text(error));
+    if (error == ERR_NETWORK && !json) print_endpoints_origin(options);
+    return exit_code;
 }
 
 int remote_fail(const struct session *session, const char *what)
@@ -167,6 +245,10 @@ int connection_command(int argument_count, char **arguments)
             "A flag that isn't given is read from the environment: --endpoints from CORACLE_ENDPOINTS or else\n"
             "ETCDCTL_ENDPOINTS, and likewise USER, PASSWORD, PASSWORD_FILE, AUTH_JWT_TOKEN, CACERT, CERT, KEY\n"
             "and INSECURE_SKIP_TLS_VERIFY.\n\n"
+            "If neither sets the endpoints, commands use the local cluster (`coracle cluster`) with its\n"
+            "certificates: the one in CORACLE_CLUSTER_DIR, or else in ./local-cluster. The latter must belong\n"
+            "to you, be writable only by you, and have only loopback addresses. Without a local cluster,\n"
+            "commands use 127.0.0.1:7777.\n\n"
             "A connection uses TLS if its endpoint begins with https://, or if a TLS flag is set.\n",
         .examples = "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
                     "  coracle get message --endpoints=https://db.example.org --cacert=ca.crt --user=alice\n",

@@ -1,5 +1,8 @@
 /*
  * remote.h - the connection flags of client commands (endpoints, user, TLS), and the sessions created from them.
+ *
+ * The endpoints come from the first of: --endpoints, CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS, the local cluster in
+ * CORACLE_CLUSTER_DIR or ./local-cluster (run/local_cluster.h), and 127.0.0.1:7777. etcdctl has its own rules.
  */
 #ifndef CORACLE_CLI_REMOTE_H
 #define CORACLE_CLI_REMOTE_H
@@ -18,11 +21,21 @@ struct remote_tls {
     bool skips_verification;
 };
 
+/* Where the endpoints come from. */
+enum remote_origin {
+    REMOTE_FROM_ARGUMENT,
+    REMOTE_FROM_VARIABLE,
+    REMOTE_FROM_LOCAL_CLUSTER,
+    REMOTE_FROM_UNUSABLE_CLUSTER, /* there are no endpoints; remote_endpoints prints why */
+    REMOTE_FROM_DEFAULT,
+};
+
 /* The flags of every command that talks to nodes. */
 struct remote_options {
     struct remote_tls tls;
     bool secured; /* use TLS even if neither `endpoints` nor `tls` requires it */
     const char *endpoints;
+    enum remote_origin origin;
     struct credentials_options credentials;
     uint64_t timeout_ms;
     bool json;
@@ -61,13 +74,24 @@ struct remote_options {
 #define REMOTE_FLAGS_TEXT                                                                                              \
     "See `coracle connection` for the connection flags, such as --endpoints, --user and --cacert.\n"
 
-/* The defaults of --endpoints and --timeout. */
-#define REMOTE_DEFAULT_ENDPOINTS "127.0.0.1:7777"
+/* The default of --timeout. */
 #define REMOTE_TIMEOUT_MS 5000u
 
 /* Returns the defaults: endpoints from CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS or 127.0.0.1:7777, a timeout of 5 s, and
    the credentials and TLS files from the environment. */
 struct remote_options remote_options_default(void);
+
+/* Call this once the flags are parsed. Sets `origin`. If no flag or variable has set the endpoints, selects the local
+   cluster, if there is one, with those of its TLS files that the user hasn't replaced. These strings are valid until the
+   next call. An unusable cluster is reported only on connecting, because some commands can work without nodes. */
+void remote_choose_endpoints(struct remote_options *options);
+
+/* Returns the options for a second cluster at `endpoints` (borrowed). It gets the user's flags, but none of the local
+   cluster's TLS files. */
+struct remote_options remote_for_second_cluster(const struct remote_options *options, const char *endpoints);
+
+/* Returns the name of the environment variable that sets the endpoints, or NULL. */
+const char *remote_endpoints_variable(void);
 
 enum remote_format { REMOTE_TEXT, REMOTE_JSON, REMOTE_ETCD_JSON };
 enum remote_format remote_format(const struct remote_options *options);

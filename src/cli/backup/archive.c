@@ -340,6 +340,7 @@ static int archive_list_command(int argument_count, char **arguments)
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    remote_choose_endpoints(&remote);
     struct session *session = remote_connect(&remote, false);
     if (session == NULL) return CLI_USAGE;
 
@@ -406,6 +407,7 @@ static int archive_forget_command(int argument_count, char **arguments)
     if ((target != NULL) == is_last_backup || (target != NULL && target[0] == '\0')) {
         return cli_fail(CLI_USAGE, "specify either a TARGET from `coracle archive list`, or --last-backup");
     }
+    remote_choose_endpoints(&remote);
     struct session *session = remote_connect(&remote, false);
     if (session == NULL) return CLI_USAGE;
 
@@ -469,6 +471,7 @@ static int parse_archive_check(int argument_count, char **arguments, const struc
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &location, NULL);
     mem_free(rows);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    remote_choose_endpoints(&remote);
     return is_drill ? archive_drill(location, key_file, &remote)
                     : archive_check_command(location, key_file, remote.json);
 }
@@ -564,5 +567,6 @@ int archive_command(int argument_count, char **arguments)
     }
     if (!retention_parse(keep, archiver->copy_interval_ms, &archiver->retention, problem))
         return cli_fail(CLI_USAGE, "--keep: %s", problem);
+    remote_choose_endpoints(&remote);
     return run_archiver(&options, &remote);
 }

@@ -485,8 +485,7 @@ static bool compare_all(struct comparison *comparison)
 static int run_compare(struct call_run *run)
 {
     struct comparison all = {.run = run}, *comparison = &all;
-    struct remote_options remotes[2] = {run->remote, run->remote};
-    remotes[1].endpoints = run->arguments[0];
+    struct remote_options remotes[2] = {run->remote, remote_for_second_cluster(&run->remote, run->arguments[0])};
     bool good = true;
     for (unsigned i = 0; i < 2 && good; i++) {
         comparison->sides[i].name = i == 0 ? "the first cluster" : "the second cluster";

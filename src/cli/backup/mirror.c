@@ -49,8 +49,7 @@ static int print_end(const struct mirror_options *options, enum mirror_end end, 
 
 static int run_mirror(struct call_run *run)
 {
-    struct remote_options there = run->remote;
-    there.endpoints = run->arguments[0];
+    struct remote_options there = remote_for_second_cluster(&run->remote, run->arguments[0]);
     if (!call_connect(run, false)) return CLI_USAGE;
     struct session *destination = remote_connect(&there, false);
     if (destination == NULL) return CLI_USAGE;

@@ -524,12 +524,8 @@ static const char *local_directory(const struct remote_options *remote)
 {
     if (given.cluster_dir != NULL) return given.cluster_dir;
     if (given.config_file != NULL || given.data_dirs != NULL) return NULL;
-    if (strcmp(remote->endpoints, REMOTE_DEFAULT_ENDPOINTS) != 0) return NULL;
-    const char *directory = local_cluster_default_directory();
-    char *file = local_cluster_path(directory, "cluster.json", NULL);
-    bool exists = access(file, F_OK) == 0;
-    mem_free(file);
-    return exists ? directory : NULL;
+    bool is_local = remote->origin == REMOTE_FROM_LOCAL_CLUSTER || remote->origin == REMOTE_FROM_UNUSABLE_CLUSTER;
+    return is_local ? local_cluster_default_directory() : NULL;
 }
 
 /* Runs the preflight checks. If the plan would fail, prints why and returns false. */

@@ -66,15 +66,12 @@ static void add_node(struct bench_nodes *nodes, const char *name, const char *ad
 /* Uses --endpoints as given, without discovering the leader. */
 static int use_given_endpoints(const struct bench_options *options, struct bench_nodes *out)
 {
-    struct buffer problem = {0};
-    out->count = client_endpoints_parse(options->remote.endpoints, CLIENT_PORT_DEFAULT, out->endpoints, &problem);
-    int exit_code = out->count > 0 ? CLI_OK : cli_fail(CLI_USAGE, "--endpoints: %s", buffer_string(&problem));
-    buffer_free(&problem);
+    out->count = remote_endpoints(&options->remote, out->endpoints);
     for (uint32_t i = 0; i < out->count; i++) {
         const struct client_endpoint endpoint = out->endpoints[i];
         snprintf(out->names[i], sizeof out->names[i], "%.56s:%u", endpoint.host, endpoint.port);
     }
-    return exit_code;
+    return out->count > 0 ? CLI_OK : CLI_USAGE;
 }
 
 /* Finds the members. The leader comes first, and the others after it. */
@@ -483,6 +480,7 @@ int bench_command(int argument_count, char **arguments)
         return cli_fail(CLI_USAGE, "--connections times --outstanding must not exceed --keys, since each request "
                                    "in flight needs its own key");
     }
+    remote_choose_endpoints(&options.remote);
     remote_keep_scheme(&options.remote);
     return bench_run_phases(&options, operation);
 }

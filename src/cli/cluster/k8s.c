@@ -264,6 +264,8 @@ static int k8s_scale_command(int argument_count, char **arguments)
     if (!options_parse_number(previous_text, &scale.previous)) scale.previous = 0;
     scale.shrinks = scale.previous > scale.size;
 
+    remote_choose_endpoints(&remote);
+
     /* A hook runs before the Secrets of its revision exist. */
     const char *missing = scale.shrinks ? NULL : find_missing_file(&remote);
     if (missing != NULL) return cli_fail(CLI_OK, "warning: removed nothing, since %s doesn't exist", missing);

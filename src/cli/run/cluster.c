@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "backup/restore/slots_file.h"
@@ -133,41 +134,36 @@ static int cluster_init_command(int argument_count, char **arguments)
         printf("  %s  api %s:%u  rpc %s:%u%s\n", member->node_id, client->host, client->port, peer->host, peer->port,
                member->witness ? "  witness" : "");
     }
-    printf("start it with: coracle cluster up --cluster-dir=%s\n", options.directory);
+    bool is_default = options.directory == local_cluster_default_directory();
+    printf("start it with: coracle cluster up%s%s\n",
+           is_default ? "" : " --cluster-dir=", is_default ? "" : options.directory);
     return CLI_OK;
 }
 
 /* ---- reaching the nodes ---- */
 
-static void append_endpoints(const struct local_cluster *cluster, struct buffer *out)
-{
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
-        const struct member_url *url = &cluster->members.items[i].client_urls.items[0];
-        char address[ADDRESS_TEXT_BYTES];
-        address_format(address, sizeof address, url->host, url->port);
-        buffer_append_format(out, "%s%s%s", i > 0 ? "," : "", url->https ? "https://" : "", address);
-    }
-}
-
 /* Sets the nodes' endpoints, and the certificate for connecting to them. `endpoints` must live as long as `options`. */
 static void set_access(const struct local_cluster *cluster, struct buffer *endpoints, struct remote_options *options)
 {
-    append_endpoints(cluster, endpoints);
+    local_cluster_append_endpoints(cluster, true, endpoints);
     options->endpoints = buffer_string(endpoints);
     options->tls =
         (struct remote_tls){.ca_file = cluster->ca_file, .certificate = cluster->certificate, .key = cluster->key};
 }
 
-/* Prints the environment variables that commands need to connect to a secure cluster. */
+/* Prints what clients need in order to reach this cluster, if anything. */
 static void print_access(const struct local_cluster *cluster)
 {
-    struct buffer endpoints = {0};
-    append_endpoints(cluster, &endpoints);
-    printf("Commands need a client certificate. Set these variables:\n"
-           "  export CORACLE_ENDPOINTS=%s\n  export CORACLE_CACERT=%s\n  export CORACLE_CERT=%s\n"
-           "  export CORACLE_KEY=%s\n",
-           buffer_string(&endpoints), cluster->ca_file, cluster->certificate, cluster->key);
-    buffer_free(&endpoints);
+    char *selected = realpath(local_cluster_default_directory(), NULL);
+    if (selected == NULL || strcmp(selected, cluster->directory) != 0)
+        printf("To send commands to this cluster: export CORACLE_CLUSTER_DIR=%s\n", cluster->directory);
+    free(selected);
+    const char *variable = remote_endpoints_variable();
+    if (variable != NULL) printf("Commands go to the nodes in %s, as long as that variable is set.\n", variable);
+    if (cluster->ca_file == NULL) return;
+    printf("Commands use the certificate of the user root. Other clients, and commands with --endpoints, need:\n"
+           "  --cacert %s --cert %s --key %s\n",
+           cluster->ca_file, cluster->certificate, cluster->key);
 }
 
 /* ---- waiting for a leader ---- */
@@ -296,7 +292,7 @@ static void print_running(const struct local_cluster *cluster, const char *leade
         printf("  %s  %s://%s:%u  pid %d  log %s\n", member->node_id, url->https ? "https" : "http", url->host,
                url->port, (int)cluster->nodes[i].pid, cluster->nodes[i].log_file);
     }
-    if (cluster->ca_file != NULL) print_access(cluster);
+    print_access(cluster);
     const struct member_url *first = &cluster->members.items[0].client_urls.items[0];
     printf("Web console: %s://%s:%u/console/\n", first->https ? "https" : "http", first->host, first->port);
     fflush(stdout);

@@ -26,13 +26,25 @@
 #define CERTIFICATES "certs"
 #define SECRET "cluster.secret"
 #define COMMAND_LINE_BYTES_MAX 8192
+#define CLUSTER_FILE_BYTES_MAX 65536
 
 /* ---- files ---- */
+
+static const char implicit_directory[] = "local-cluster";
 
 const char *local_cluster_default_directory(void)
 {
     const char *directory = getenv("CORACLE_CLUSTER_DIR");
-    return directory != NULL && directory[0] != '\0' ? directory : "local-cluster";
+    return directory != NULL && directory[0] != '\0' ? directory : implicit_directory;
+}
+
+bool local_cluster_is_selected(void)
+{
+    if (local_cluster_default_directory() != implicit_directory) return true;
+    char *file = local_cluster_path(implicit_directory, "cluster.json", NULL);
+    bool exists = access(file, F_OK) == 0;
+    mem_free(file);
+    return exists;
 }
 
 char *local_cluster_path(const char *directory, const char *first, const char *second)
@@ -71,12 +83,13 @@ static char *resolve_existing_path(const char *path)
     return copy;
 }
 
-/* Writes `text` to the file, and frees `text`. On failure, prints the error and returns false. */
+/* Writes `text` to the file, and frees `text`. Only the owner may change a new file, whatever the umask is. On failure,
+   prints the error and returns false. */
 static bool write_and_free(const char *path, struct buffer *text)
 {
-    FILE *stream = fopen(path, "we");
-    bool good = stream != NULL && fwrite(text->data, 1, text->size, stream) == text->size;
-    good = stream != NULL && fclose(stream) == 0 && good;
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    bool good = fd >= 0 && dprintf(fd, "%s", buffer_string(text)) >= 0;
+    good = fd >= 0 && close(fd) == 0 && good;
     if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
     buffer_free(text);
     return good;
@@ -324,24 +337,76 @@ bool local_cluster_print(const char *directory, const struct configuration *memb
     return good;
 }
 
-bool local_cluster_open(const char *directory, struct local_cluster *out)
+/* ---- reading a cluster ---- */
+
+#define UNTRUSTED_TEXT "the local cluster isn't used, because "
+#define TRUST_HINT "; if you trust it, set CORACLE_CLUSTER_DIR=local-cluster\n"
+
+static bool check_only_user_can_change(const char *path, const struct stat *status, struct buffer *problems)
+{
+    bool is_own = status->st_uid == geteuid();
+    bool is_shared = !S_ISLNK(status->st_mode) && (status->st_mode & (S_IWGRP | S_IWOTH)) != 0;
+    if (is_own && !is_shared) return true;
+    buffer_append_format(problems, UNTRUSTED_TEXT "%s %s" TRUST_HINT, path,
+                         is_own ? "is writable by other users" : "belongs to another user");
+    return false;
+}
+
+static bool check_addresses_are_loopback(const char *file, const struct configuration *members, struct buffer *problems)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        const char *host = members->items[i].client_urls.items[0].host;
+        if (join_host_is_loopback(host) && strchr(host, '/') == NULL) continue;
+        buffer_append_format(problems, UNTRUSTED_TEXT "the address of %s in %s isn't a loopback address" TRUST_HINT,
+                             members->items[i].node_id, file);
+        return false;
+    }
+    return true;
+}
+
+/* Reads the members of ./local-cluster, with the checks that local_cluster.h describes. The file is checked and read
+   through one descriptor, so that it can't be replaced in between. */
+static bool read_implicit_members(const char *file, struct local_cluster *cluster, struct buffer *problems)
+{
+    struct stat link, directory, status;
+    int fd = open(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC); /* a FIFO must not block */
+    bool opened = fd >= 0 && fstat(fd, &status) == 0 && lstat(implicit_directory, &link) == 0 &&
+                  stat(cluster->directory, &directory) == 0;
+    if (!opened) buffer_append_format(problems, "can't read %s: %s\n", file, strerror(errno));
+    bool good = opened && check_only_user_can_change(implicit_directory, &link, problems) &&
+                check_only_user_can_change(cluster->directory, &directory, problems) &&
+                check_only_user_can_change(file, &status, problems);
+    if (good) {
+        uint8_t *text = mem_alloc(CLUSTER_FILE_BYTES_MAX + 1);
+        ssize_t size = read(fd, text, CLUSTER_FILE_BYTES_MAX + 1);
+        good = size >= 0 && size <= CLUSTER_FILE_BYTES_MAX;
+        if (!good) buffer_append_format(problems, "can't read %s: %s\n", file, strerror(size < 0 ? errno : EFBIG));
+        good = good && join_static_parse(bytes_of(text, (size_t)size), file, &cluster->members, problems);
+        mem_free(text);
+    }
+    if (fd >= 0) close(fd);
+    return good && check_addresses_are_loopback(file, &cluster->members, problems);
+}
+
+bool local_cluster_read(const char *directory, struct local_cluster *out, struct buffer *problems)
 {
     *out = (struct local_cluster){0};
     out->directory = resolve_existing_path(directory);
     char *file = local_cluster_path(out->directory != NULL ? out->directory : directory, "cluster.json", NULL);
     bool good = out->directory != NULL && access(file, F_OK) == 0;
     if (!good) {
-        cli_fail(CLI_FAILED, "no cluster found in %s; create one with `coracle cluster init --cluster-dir=%s`",
-                 directory, directory);
+        buffer_append_format(problems,
+                             "no cluster found in %s; create one with `coracle cluster init --cluster-dir=%s`\n",
+                             directory, directory);
+    } else if (directory == implicit_directory) {
+        good = read_implicit_members(file, out, problems);
     } else {
-        struct buffer problems = {0};
-        good = join_static_read(file, &out->members, &problems);
-        cli_print_error(buffer_bytes(&problems));
-        buffer_free(&problems);
+        good = join_static_read(file, &out->members, problems);
     }
     mem_free(file);
     if (!good) {
         mem_free(out->directory);
+        *out = (struct local_cluster){0};
         return false;
     }
     for (uint32_t i = 0; i < out->members.count; i++) {
@@ -357,8 +422,30 @@ bool local_cluster_open(const char *directory, struct local_cluster *out)
         out->certificate = certificate_path(out->directory, CERT_FILES_ADMINISTRATOR, ".crt");
         out->key = certificate_path(out->directory, CERT_FILES_ADMINISTRATOR, ".key");
     }
-    local_cluster_find_running(out);
     return true;
+}
+
+bool local_cluster_open(const char *directory, struct local_cluster *out)
+{
+    struct buffer problems = {0};
+    bool good = local_cluster_read(directory, out, &problems);
+    cli_print_error(buffer_bytes(&problems));
+    buffer_free(&problems);
+    if (good) local_cluster_find_running(out);
+    return good;
+}
+
+void local_cluster_append_endpoints(const struct local_cluster *cluster, bool with_witness, struct buffer *out)
+{
+    const char *separator = "";
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (cluster->members.items[i].witness && !with_witness) continue;
+        const struct member_url *url = &cluster->members.items[i].client_urls.items[0];
+        char address[ADDRESS_TEXT_BYTES];
+        address_format(address, sizeof address, url->host, url->port);
+        buffer_append_format(out, "%s%s%s", separator, url->https ? "https://" : "", address);
+        separator = ",";
+    }
 }
 
 void local_cluster_close(struct local_cluster *cluster)

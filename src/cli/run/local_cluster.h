@@ -9,6 +9,10 @@
  *      DIR/<node>/server.log      its log messages
  *      DIR/<node>/pid             the PID of the running process
  *      DIR/<node>/cut             created by the node while it is partitioned (node/context.h)
+ *
+ * Commands use ./local-cluster without being told to, and others may be able to write to the current directory. So that
+ * cluster is rejected unless its directory and cluster.json belong to the user, nobody else may change them, and all
+ * client addresses are loopback. A directory that the user names, by flag or variable, is trusted like --endpoints.
  */
 #ifndef CORACLE_CLI_RUN_LOCAL_CLUSTER_H
 #define CORACLE_CLI_RUN_LOCAL_CLUSTER_H
@@ -42,7 +46,10 @@ struct local_cluster {
 /* Returns true if the cluster uses mutual TLS on all ports, judging by the first member's first client URL. */
 bool local_cluster_is_secure(const struct configuration *members);
 
-/* Reads DIR/cluster.json and the pid files. Returns false after printing the reason. */
+/* Reads DIR/cluster.json. Pass the result of local_cluster_default_directory itself, not a copy, unless the user has
+   named a directory. On failure, appends lines to `problems` and returns false; there is then nothing to close. */
+bool local_cluster_read(const char *directory, struct local_cluster *out, struct buffer *problems);
+/* Calls local_cluster_read and local_cluster_find_running. Returns false after printing the reason. */
 bool local_cluster_open(const char *directory, struct local_cluster *out);
 void local_cluster_close(struct local_cluster *cluster);
 
@@ -87,6 +94,11 @@ bool local_cluster_stop(struct local_cluster *cluster, uint64_t grace_ms);
 
 /* Returns CORACLE_CLUSTER_DIR, or else "local-cluster". */
 const char *local_cluster_default_directory(void);
+/* Returns true if CORACLE_CLUSTER_DIR is set, or if ./local-cluster/cluster.json exists. */
+bool local_cluster_is_selected(void);
+
+/* Appends the nodes' client addresses in the format of --endpoints, in the order of `members`. */
+void local_cluster_append_endpoints(const struct local_cluster *cluster, bool with_witness, struct buffer *out);
 
 /* Returns "DIR/FIRST/SECOND", owned by the caller. `second` may be NULL. */
 char *local_cluster_path(const char *directory, const char *first, const char *second);

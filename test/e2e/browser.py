@@ -124,6 +124,12 @@ class Browser:
         entries = self._call("POST", "/se/log", {"type": "browser"})
         return [entry["message"] for entry in entries if entry["level"] == "SEVERE" and "Failed to load resource" not in entry["message"]]
 
+    def set_viewport(self, width, height):
+        """Gives the page this size in pixels, without scroll bars."""
+        size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
+        for command, parameters in ("setScrollbarsHidden", {"hidden": True}), ("setDeviceMetricsOverride", size):
+            self._call("POST", "/goog/cdp/execute", {"cmd": f"Emulation.{command}", "params": parameters})
+
     def save_screenshot(self, path):
         with open(path, "wb") as out:
             out.write(base64.b64decode(self._call("GET", "/screenshot")))

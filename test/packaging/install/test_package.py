@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Installs the Debian packages on minimal systems: on one, and on three as docs/guides/three-machines.md says."""
 
-# needs: debhelper lintian mmdebstrap
+# needs: ca-certificates debhelper lintian mmdebstrap
 
 import concurrent.futures
 import os
@@ -20,6 +20,7 @@ sys.path.insert(0, str(REPOSITORY / "test/e2e"))
 
 import booted  # noqa: E402
 import cluster as e2e  # noqa: E402
+import guide  # noqa: E402
 
 # A stub for systemctl and scp: it passes the request to the test, and waits until the test has carried it out.
 STAND_IN = r"""#!/bin/sh
@@ -139,6 +140,36 @@ class PackageTest(e2e.TestCase):
     @unittest.skipUnless(booted.can_boot(), "needs namespaces and a control group for systemd")
     def test_lifecycle_under_systemd(self):
         booted.live_through_debs(self, self.system, self.packages)
+
+    @unittest.skipUnless(booted.can_boot(), "needs namespaces and a control group for systemd")
+    def test_the_ways_to_install(self):
+        """Follows docs/start/install.md. What needs a clone runs in this one, and installs into the machine."""
+        page = guide.Page(self, "start/install")
+        machine = booted.Booted(self, self.system, self.packages)
+
+        def paste(containing):
+            return machine.run(f"PATH=/usr/local/bin:$PATH\n{page.block(containing)}")
+
+        def paste_in_clone(containing):
+            return e2e.run("env", "-C", REPOSITORY, f"DESTDIR={machine.root}", "sh", "-ec", page.block(containing))
+
+        version = paste("apt-get install").splitlines()[-1]
+        self.assertRegex(version, r"^coracle \d")
+        self.assertEqual(paste("node_id"), "ok")
+        paste("ReadWritePaths")
+        self.assertEqual(paste("data_dir"), "hello")
+
+        # This tar file has the layout that test/packaging/release expects of the real one.
+        machine.run("n=coracle-1-linux-amd64; mkdir $n; cp /usr/bin/coracle $n; tar -c $n | gzip -1 >$n.tar.gz; rm -r $n")
+        machine.run("dpkg --purge coracle; userdel coracle; rm -r /etc/coracle /etc/systemd/system/coracle.service.d /var/lib/coracle")
+        self.assertEqual(paste("tar -xzf"), version)
+        machine.run("rm /usr/local/bin/coracle")
+
+        paste_in_clone("meson install")
+        paste("systemd-sysusers")
+        self.assertEqual(paste("node_id"), "ok")
+        self.assertFalse((machine.root / "usr/local/bin/etcd").is_symlink())
+        self.assertIn("build/image/coracle.tar", paste_in_clone("./dev image"))
 
     def test_install_without_systemd(self):
         self.assertEqual([field(package, "Package") for package in self.packages], ["coracle-etcd", "coracle"])

@@ -31,15 +31,15 @@ def unpack(test, architecture=NATIVE):
     return program
 
 
-# What `./dev run` does before the README's tour.
+# What `./dev run` does before the long tour.
 BEFORE_TOUR = """
-export CORACLE_CLUSTER_DIR=$PWD/cluster CORACLE_ENDPOINTS=127.0.0.1:7777,127.0.0.1:7778,127.0.0.1:7779
+export CORACLE_CLUSTER_DIR=$PWD/cluster
 { coracle cluster init && coracle cluster up --detach && coracle put message hello; } >&2
 """
 
 
 def take_tour(test, preparation, shell):
-    """Pastes the README's tour into `shell`, in new namespaces in which `preparation` has run."""
+    """Pastes docs/start/tour.md into `shell`, in new namespaces in which `preparation` has run."""
     namespaces = ["unshare", "--map-root-user", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"]
     command = [*namespaces, "sh", "-ec", f"ip link set lo up; {preparation}; exec {shell}"]
     done = subprocess.run(command, input=BEFORE_TOUR + test_readme.tour(0), cwd=test.directory(), env=e2e.clean_environment(),

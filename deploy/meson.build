@@ -8,8 +8,9 @@ install_data(
     'systemd/coracle-backup.service',
     'systemd/coracle-backup.timer',
     install_dir: get_option('prefix') / 'lib/systemd/system',
+    install_tag: 'runtime',
 )
-install_data('systemd/coracle.sysusers', rename: 'coracle.conf', install_dir: get_option('prefix') / 'lib/sysusers.d')
+install_data('systemd/coracle.sysusers', rename: 'coracle.conf', install_dir: get_option('prefix') / 'lib/sysusers.d', install_tag: 'runtime')
 
 # The manual has the same paths as in the repository, because its links and the binary's messages use them.
 documents = get_option('datadir') / 'doc/coracle'
@@ -29,6 +30,7 @@ foreach shell, path : {
         '../src/cli/completion' / shell,
         rename: filesystem.name(path),
         install_dir: get_option('datadir') / filesystem.parent(path),
+        install_tag: 'runtime',
     )
 endforeach
 
@@ -50,7 +52,7 @@ if meson.can_run_host_binaries()
     meson.add_install_script('../tools/manual.py', coracle.full_path(), get_option('mandir') / 'man1', install_tag: 'man')
 endif
 
-# Under these names, the binary behaves like etcd's tools. To leave the links out: meson install --tags=runtime,devel,man
+# Under these names, the binary behaves like etcd's tools. To leave out the links and the manual: meson install --tags=runtime,devel,man
 foreach name : ['etcd', 'etcdctl', 'etcdutl']
     install_symlink(name, pointing_to: 'coracle', install_dir: get_option('bindir'), install_tag: 'etcd')
 endforeach

@@ -106,7 +106,7 @@ nav:
           - guides/kubeadm.md
   - Reference:
       - Commands:
-          - reference/commands.md
+          - All commands: reference/commands.md
           - reference/commands/run.md
           - reference/commands/keys.md
           - reference/commands/history.md
@@ -121,23 +121,25 @@ nav:
           - reference/errors.md
           - reference/metrics.md
           - reference/time.md
-          - reference/mirror.md
           - reference/replog.md
       - Configuration:
           - reference/configuration.md
           - reference/settings.md
           - reference/tls.md
           - reference/proxies.md
-          - reference/learners.md
-          - reference/s3.md
+          - reference/audit-log.md
           - reference/chart.md
+      - Members:
+          - reference/admission.md
+          - reference/learners.md
+          - reference/recover.md
+      - Backups and copies:
+          - reference/s3.md
+          - reference/mirror.md
       - Limits and formats:
           - reference/limits.md
-          - reference/admission.md
           - reference/memory.md
-          - reference/recover.md
           - reference/quotas.md
-          - reference/audit-log.md
           - reference/formats.md
       - Releases:
           - reference/compatibility.md

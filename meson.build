@@ -27,8 +27,10 @@ add_project_arguments(
     ),
     language: 'c',
 )
-# The oldest release from which a cluster can be upgraded to this one: docs/guides/upgrade.md, 'Upgrades'.
+# The oldest releases from which a cluster can be upgraded to this one: with all nodes stopped, and while it serves. See
+# docs/reference/compatibility.md.
 oldest_release = '0.4'
+oldest_rolling_release = '0.5'
 
 if get_option('simulation')
     add_project_arguments('-DCORACLE_SIMULATION', language: 'c')

@@ -25,7 +25,11 @@ base_dependencies = [isal, openssl]
 base_sources += configure_file(
     input: 'version.c.in',
     output: 'version.c',
-    configuration: {'version': meson.project_version(), 'oldest_release': oldest_release},
+    configuration: {
+        'version': meson.project_version(),
+        'oldest_release': oldest_release,
+        'oldest_rolling_release': oldest_rolling_release,
+    },
 )
 
 version_numbers = meson.project_version().split('.')
@@ -35,5 +39,6 @@ next_version_source = configure_file(
     configuration: {
         'version': '@0@.@1@.0'.format(version_numbers[0], version_numbers[1].to_int() + 1),
         'oldest_release': '@0@.@1@'.format(version_numbers[0], version_numbers[1]),
+        'oldest_rolling_release': '@0@.@1@'.format(version_numbers[0], version_numbers[1]),
     },
 )

@@ -121,12 +121,16 @@ static int version_command(int argument_count, char **arguments)
     };
     const struct option_table table = {
         .usage = "coracle version [flags]",
-        .description = "Prints Coracle's version.\n",
+        .description = "Prints Coracle's version, and the oldest releases from which a cluster can be upgraded to it:\n"
+                       "node by node while it serves, and with all nodes stopped. `coracle --version` prints only the\n"
+                       "first line.\n",
         OPTION_ROWS(rows),
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    printf(json ? "{\"coracle\": \"%s\"}\n" : "coracle %s\n", version_string());
+    printf(json ? "{\"coracle\": \"%s\", \"oldest_rolling_upgrade\": \"%s\", \"oldest_upgrade\": \"%s\"}\n"
+                : "coracle %s\nrolling upgrade from: %s or later\nupgrade with all nodes stopped from: %s or later\n",
+           version_string(), version_oldest_rolling_release(), version_oldest_release());
     return CLI_OK;
 }
 
@@ -195,7 +199,10 @@ static int dispatch_arguments(int argument_count, char **arguments)
     }
     const char *first = arguments[1];
     if (strcmp(first, "--help") == 0 || strcmp(first, "-h") == 0) return help_command(0, NULL);
-    if (strcmp(first, "--version") == 0) return version_command(0, NULL);
+    if (strcmp(first, "--version") == 0) {
+        printf("coracle %s\n", version_string());
+        return CLI_OK;
+    }
     const char *late = first[0] == '-' ? find_late_command(argument_count, arguments) : NULL;
     if (late != NULL) {
         return cli_fail(CLI_USAGE, "the command must come before its flags: coracle %s … %.*s%s", late,

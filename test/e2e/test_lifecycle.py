@@ -914,7 +914,10 @@ class CommandsTest(e2e.TestCase):
 
     def test_version(self):
         text = self.run_ok("version")
-        self.assertEqual(json.loads(self.run_ok("version", "--json")), {"coracle": text.split()[1]})
+        fields = json.loads(self.run_ok("version", "--json"))
+        self.assertEqual(self.run_ok("--version"), f"coracle {fields['coracle']}\n")
+        lines = "coracle {coracle}\nrolling upgrade from: {oldest_rolling_upgrade} or later\nupgrade with all nodes stopped from: {oldest_upgrade} or later\n"
+        self.assertEqual(text, lines.format(**fields))
         for asked in (("version", "--help"), ("help", "version")):
             self.assertIn("Usage: coracle version", self.run_ok(*asked))
         for wrong in ("extra", "--jsno"):

@@ -268,7 +268,7 @@ class RestTest(e2e.TestCase):
     def test_version(self):
         response = self.request("GET", "/version").json()
         self.assertRegex(response["coracle"], r"^\d+\.\d+")
-        self.assertEqual(e2e.coracle("version").stdout.split()[-1], response["coracle"])
+        self.assertEqual(e2e.coracle("--version").stdout.split()[-1], response["coracle"])
 
     def test_metrics(self):
         sample = re.compile(

@@ -153,8 +153,9 @@ class PackageTest(e2e.TestCase):
         def paste_in_clone(containing):
             return e2e.run("env", "-C", REPOSITORY, f"DESTDIR={machine.root}", "sh", "-ec", page.block(containing))
 
-        version = paste("apt-get install").splitlines()[-1]
+        version = e2e.coracle("version").stdout.strip()
         self.assertRegex(version, r"^coracle \d")
+        self.assertEqual(paste("apt-get install")[-len(version) :], version)
         self.assertEqual(paste("node_id"), "ok")
         paste("ReadWritePaths")
         self.assertEqual(paste("data_dir"), "hello")

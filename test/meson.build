@@ -73,6 +73,7 @@ if unit_tests
             'members',
             'memory',
             'mirror',
+            'old_releases',
             'peer_tls',
             'permissions',
             'progress',
@@ -92,7 +93,6 @@ if unit_tests
             'tls',
             'trusted_proxies',
             'upgrade',
-            'upgrade_from_0_4',
             'usage',
             'witness',
         ],
@@ -143,8 +143,8 @@ if unit_tests
         'sim/sweeps': 'simulator:sim_sweeps',
         'compat/kubernetes/helm': with_next_release,
         'e2e/endurance': with_next_release,
+        'e2e/old_releases': with_next_release,
         'e2e/upgrade': with_next_release,
-        'e2e/upgrade_from_0_4': with_next_release,
         'chaos/replays': with_lossyfs,
         'chaos/replays/planted': with_lossyfs + ' sim:coracle',
         'chaos/replays/tigerbeetle': with_lossyfs + ' binary:coracle-next',
@@ -164,7 +164,7 @@ if unit_tests
     without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
     # The longest tests would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
     # several tests would each do that at the same time.
-    first = ['packaging/install/package', 'compat/etcd/beside', 'e2e/members', 'e2e/recover', 'sim/archive']
+    first = ['packaging/install/package', 'compat/etcd/beside', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
     python = find_program('python3')
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     foreach directory, names : python_tests

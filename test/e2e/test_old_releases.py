@@ -1,0 +1,210 @@
+"""Tests that the backups and archives of every release since 0.4 restore, and that its data directories start, unless it is too old for an upgrade.
+Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py describes the fixtures."""
+
+import json
+import shutil
+import unittest
+
+import cluster as e2e
+from archiver import Archiver
+from test_upgrade import THIS_RELEASE
+
+DATA = e2e.REPOSITORY / "test/e2e/data"
+RELEASES = sorted(path.name for path in DATA.glob("[0-9]*.[0-9]*"))
+OLDEST_UPGRADE = json.loads(e2e.coracle("version", "--json").stdout)["oldest_upgrade"]
+
+
+def numbers(release):
+    return tuple(map(int, release.split(".")))
+
+
+class Fixture:
+    """One unpacked fixture. Subclasses set RELEASE and NAME."""
+
+    def setUp(self):
+        super().setUp()
+        self.files = self.directory()
+        e2e.run("tar", "--no-same-owner", "-xmf", DATA / self.RELEASE / f"{self.NAME}.tar.xz", "-C", self.files)
+        self.contents = json.loads((self.files / "contents.json").read_text())
+        self.user = "root:root-password" if self.NAME == "protected" else None
+        self.login = [f"--user={self.user}"] if self.user else []
+        self.encryption = [f"--key-file={self.files}/archive.key"] if self.user else []
+
+    def new_cluster(self, size):
+        members = self.cluster(size, {"cluster-secret-file": self.files / "secret"} if self.user else {})
+        for node in members.nodes:
+            node.user = self.user
+        return members
+
+    def with_data_directories(self):
+        members = self.new_cluster(3)
+        for node in members.nodes:
+            shutil.move(self.files / node.name, node.data_dir)
+        return members
+
+    def restored(self, name, *flags, size=1):
+        members = self.new_cluster(size)
+        for node in members.nodes:
+            done = e2e.coracle("restore", self.files / name, "--keep-revisions", *flags, *node.command()[2:])
+            self.assertEqual(done.returncode, 0, done)
+        return members.start()
+
+    def restored_archive(self, *flags):
+        return self.restored("archive", *flags, *self.encryption)
+
+    def output(self, node, *arguments):
+        """Runs a command, again while the node is unavailable."""
+
+        def attempt():
+            node.assert_alive()
+            done = e2e.coracle(*arguments, f"--endpoints={node.endpoint()}", *self.login)
+            return done if done.returncode != 4 else None
+
+        done = e2e.wait_until(attempt, f"{node.name} responds to {arguments}")
+        self.assertEqual(done.returncode, 0, done)
+        return done.stdout
+
+    def response(self, node, user, *request):
+        def attempt():
+            with e2e.Client(node.api_host, node.api_port, user=user) as client:
+                response = client.request(*request)
+            return response if response.status not in (503, 504) else None
+
+        return e2e.wait_until(attempt, f"{node.name} responds to {request}")
+
+    def keys(self, node, *flags):
+        return json.loads(self.output(node, "get", "", "--prefix", "-w", "json", *flags))["kvs"]
+
+    def assert_has_state(self, members, name):
+        """Each node must have the keys with their revisions, the leases with their TTLs, the quotas and the users."""
+        state = self.contents[name]
+        for node in members.nodes:
+            self.assertEqual(self.keys(node), state["kvs"])
+            self.assertEqual(len(json.loads(self.output(node, "lease", "list", "-w", "json"))["leases"]), len(state["leases"]))
+            for lease, ttl_s in state["leases"].items():
+                found = json.loads(self.output(node, "lease", "ttl", lease, "--keys", "-w", "json"))
+                self.assertEqual((int(found["grantedTTL"]), len(found["keys"])), (ttl_s, 1))
+                self.assertGreater(int(found["TTL"]), ttl_s - 86400)  # the years since then don't count
+            self.assertEqual(json.loads(self.output(node, "quota", "list", "--json"))["quotas"], state["quotas"])
+            if state["quotas"]:
+                self.assert_json_error(self.response(node, self.user, "POST", "/v1/data", {"k": "first/sixth", "v": ""}), 507, "prefix_quota_exceeded")
+            if self.user:
+                self.assert_checks_permissions(node)
+
+    def assert_checks_permissions(self, node):
+        reader = "reader:reader-password"
+        for user, key, status in (None, "early/0", 401), ("reader:wrong", "early/0", 401), (reader, "early/2", 404), (reader, "changing", 403):
+            self.assertEqual(self.response(node, user, "GET", f"/v1/data/{key}").status, status, (user, key))
+        self.assertEqual(self.response(node, reader, "POST", "/v1/data", {"k": "early/0", "v": ""}).status, 403)
+
+    def assert_has_history(self, members):
+        """Each node must have every change since the compaction, with its time."""
+        earlier, expected = self.contents["earlier"], self.contents["history"]
+        for node in members.nodes:
+            self.assertEqual(self.keys(node, f"--rev={earlier['revision']}"), earlier["kvs"])
+            self.assertEqual(self.keys(node, f"--at={earlier['time']}"), earlier["kvs"])
+            changes = [json.loads(line) for line in self.output(node, "history", "", "--prefix", "--limit=0", "--json").splitlines()]
+            self.assertEqual(len(changes), len(expected))
+            self.assertEqual([{field: change.get(field) for field in old} for change, old in zip(changes, expected)], expected)
+
+
+class Backups(Fixture):
+    """For every release."""
+
+    def test_a_backup_restores(self):
+        members = self.restored("backup", size=3)
+        self.assert_has_state(members, "now")
+        self.assert_has_history(members)
+        members.wait_until_writable()
+
+    def test_an_archive_restores(self):
+        members = self.restored_archive()
+        self.assert_has_state(members, "now")
+        members.wait_until_writable()
+
+    def test_an_archive_restores_a_revision(self):
+        self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
+
+    def test_an_archive_restores_a_time(self):
+        self.assert_has_state(self.restored_archive(f"--at={self.contents['earlier']['time']}"), "earlier")
+
+    def test_an_archive_is_intact_and_needs_its_key_if_it_has_one(self):
+        done = e2e.coracle("archive", "check", self.files / "archive", "--json", *self.encryption)
+        self.assertEqual((done.returncode, json.loads(done.stdout)["damage"]), (0, []), done)
+        self.assertEqual(e2e.coracle("archive", "check", self.files / "archive").returncode, 1 if self.encryption else 0)
+
+
+class Timelines(Fixture):
+    """From 0.5 on."""
+
+    def test_an_archive_restores_its_first_timeline(self):
+        self.assert_has_state(self.restored_archive("--timeline=1"), "abandoned")
+
+
+class Upgrades(Fixture):
+    """For the releases from which this one upgrades."""
+
+    def test_data_directories_start_and_the_archive_is_continued(self):
+        members = self.with_data_directories().start()
+        self.assert_has_state(members, "now")
+        self.assert_has_history(members)
+
+        archiver = Archiver(self, self.files / "archive", members.endpoints(), *self.encryption, *self.login)
+        self.output(members.nodes[0], "put", "new", "value")
+        archiver.wait_until_safe().stop()
+        self.assertEqual(e2e.coracle("get", "new", f"--archive={self.files}/archive", *self.encryption).stdout, "value\n")
+        self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
+
+        # The files that this release has written must start, too.
+        expected = self.keys(members.nodes[0])
+        for node in members.nodes:
+            node.kill()
+        for node in members.start().nodes:
+            self.assertEqual(self.keys(node), expected)
+
+
+class SkippedRelease(Fixture):
+    """For the releases before this one."""
+
+    def test_the_next_release_rejects_the_data_directories(self):
+        """The node says what to do, and changes no file, so that the release in between can still use them."""
+        node = self.with_data_directories().nodes[0]
+
+        def files():
+            return {path: path.read_bytes() for path in node.data.rglob("*") if path.is_file() and path.suffix != ".lock"}
+
+        before = files()
+        node.binary = e2e.BINARY_NEXT
+        node.start()
+        node.exit_expected = True
+        self.assertEqual(node.wait(), 1)
+        self.assertRegex(node.log(), f"the cluster is at release {self.RELEASE}, .* first run release {THIS_RELEASE} on all nodes")
+        self.assertTrue(files() == before)
+
+
+def define_cases(release, name):
+    applies = {
+        Backups: True,
+        Timelines: release != "0.4",
+        Upgrades: numbers(release) >= numbers(OLDEST_UPGRADE),
+        SkippedRelease: release != THIS_RELEASE,
+    }
+    title = f"Release_{release.replace('.', '_')}_{name}"
+    globals()[title] = type(title, (*filter(applies.get, applies), e2e.TestCase), {"RELEASE": release, "NAME": name})
+
+
+for each in RELEASES:
+    define_cases(each, "open")
+    define_cases(each, "protected")
+
+
+class Inventory(unittest.TestCase):
+    def test_every_release_since_0_4_has_fixtures(self):
+        headings = [line.split()[1].strip("[]") for line in (e2e.REPOSITORY / "CHANGELOG.md").read_text().splitlines() if line.startswith("## ")]
+        published = {heading.rpartition(".")[0] for heading in headings if heading != "Unreleased"}
+        expected = {release for release in published if numbers(release) >= (0, 4)} | {"0.4", THIS_RELEASE}
+        self.assertEqual(set(RELEASES), expected, "run test/e2e/data/make.py")
+
+
+if __name__ == "__main__":
+    e2e.main()

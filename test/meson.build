@@ -104,7 +104,7 @@ if unit_tests
         'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
         'compat/clients-built': ['java', 'kubernetes', 'rust'],
         'compat/kubernetes': ['control_plane', 'helm', 'kubeadm', 'quota'],
-        'packaging/release': ['arm64', 'packages', 'reproducible', 'static'],
+        'packaging/release': ['arm64', 'baseline', 'packages', 'reproducible', 'static'],
     }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
     depends = {
@@ -153,6 +153,7 @@ if unit_tests
         'packaging/install/package': 'binary:coracle release:all',
         'chaos': with_lossyfs + ' chaos:test/chaos/chaos_judge sim:coracle',
         'packaging/release': 'binary:coracle dist:all',
+        'packaging/release/baseline': 'binary:coracle',
     }
     # These tests run last, and alone: a request that timed out would abort the comparison with etcd, and the Kubernetes tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own

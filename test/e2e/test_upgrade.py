@@ -10,11 +10,18 @@ import time
 import cluster as e2e
 from test_members import STRESS_SETTINGS, Clients, Machines
 
-MAJOR, MINOR = map(int, re.search(r"(\d+)\.(\d+)", e2e.coracle("version").stdout).groups())
-THIS_RELEASE, NEXT_RELEASE = f"{MAJOR}.{MINOR}", f"{MAJOR}.{MINOR + 1}"
+
+def release_of(binary):
+    """Returns a release such as "0.5"."""
+    return re.search(r"\d+\.\d+", e2e.coracle("--version", binary=binary).stdout)[0]
 
 
-class UpgradeTest(e2e.TestCase):
+THIS_RELEASE = release_of(e2e.BINARY)
+MAJOR, MINOR = map(int, THIS_RELEASE.split("."))
+NEXT_RELEASE = f"{MAJOR}.{MINOR + 1}"
+
+
+class TestCase(e2e.TestCase):
     def setUp(self):
         self.seed = int(os.environ.get("CORACLE_TEST_SEED", random.randrange(2**32)))
         print("seed", self.seed)
@@ -41,8 +48,8 @@ class UpgradeTest(e2e.TestCase):
             victim.start()
             e2e.wait_until_writable(victim)
 
-    def finish(self, nodes):
-        return e2e.coracle("upgrade", "finish", f"--endpoints={nodes[0].endpoint()}", "--timeout=5000", binary=e2e.BINARY_NEXT)
+    def finish(self, nodes, binary):
+        return e2e.coracle("upgrade", "finish", f"--endpoints={nodes[0].endpoint()}", "--timeout=5000", binary=binary)
 
     def assert_rejects(self, node, binary, *texts):
         """The binary must fail to start, and must log what to do."""
@@ -54,9 +61,13 @@ class UpgradeTest(e2e.TestCase):
         for text in texts:
             self.assertIn(text, node.log())
 
-    def test_upgrade_downgrade_and_final_upgrade(self):
-        old, new = e2e.BINARY, e2e.BINARY_NEXT
+    def upgrade_downgrade_and_upgrade(self, old, new):
+        """Two binaries of the same release write the same formats, so nothing keeps the old one from coming back."""
+        release = release_of(new)
+        is_another_release = release_of(old) != release
         machines = Machines(self, 3, STRESS_SETTINGS)
+        for node in machines.nodes:
+            node.binary = old
         nodes = machines.bootstrap(3)
         with Clients(machines, self.seed) as clients:
             clients.wait_for_more(200)
@@ -68,20 +79,28 @@ class UpgradeTest(e2e.TestCase):
             e2e.wait_until_writable(nodes[0])
 
             def is_rejected():
-                done = self.finish(nodes)
+                done = self.finish(nodes, new)
                 self.assertNotEqual(done.returncode, 0)
                 return "old_members" in done.stderr  # or else the request has timed out
 
-            e2e.wait_until(is_rejected, "the upgrade is rejected")
+            if is_another_release:
+                e2e.wait_until(is_rejected, "the upgrade is rejected")
             self.roll(nodes, new, clients)
             clients.wait_for_more(200)
         clients.check_history(nodes)
-        e2e.wait_until(lambda: self.finish(nodes).returncode == 0, "the upgrade is finished")
-        e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "all nodes know it")
-        self.assert_rejects(nodes[1], old, f"upgraded to release {NEXT_RELEASE}")
-        nodes[1].binary = new
-        nodes[1].start()
-        e2e.wait_until_writable(nodes[1])
+        e2e.wait_until(lambda: self.finish(nodes, new).returncode == 0, "the upgrade is finished")
+        e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == release for node in nodes), "all nodes know it")
+        if is_another_release:
+            self.assert_rejects(nodes[1], old, f"upgraded to release {release}")
+            nodes[1].binary = new
+            nodes[1].start()
+            e2e.wait_until_writable(nodes[1])
+
+
+class UpgradeTest(TestCase):
+    def test_upgrade_downgrade_and_final_upgrade(self):
+        self.assertEqual(release_of(e2e.BINARY_NEXT), NEXT_RELEASE)
+        self.upgrade_downgrade_and_upgrade(e2e.BINARY, e2e.BINARY_NEXT)
 
     def test_a_new_node_has_the_newest_format(self):
         machines = Machines(self, 1)

@@ -227,6 +227,28 @@ class ProvisionTest(AccessTest):
         self.assertEqual(self.quotas().keys(), {"/adopted/", "/manual/"})
         self.assertEqual(status_of(node, "adopted:secret", "GET", "/v1/data//app/key"), 403)
 
+    def test_a_restored_cluster_keeps_what_came_with_the_data(self):
+        self.begin(1, self.flag, "--api-timeout=30000")
+        users = [self.user(name, read="/app/") for name in ("kept", "listed")]
+        quotas = [{"prefix": prefix, "keys": 5} for prefix in ("/kept/", "/listed/")]
+        self.provision({"auth": "on", "users": users, "quotas": quotas})
+        self.coracle("backup", self.files / "backup.snap")
+
+        self.nodes = self.cluster(1, SETTINGS)
+        [node] = self.nodes.nodes
+        e2e.run(e2e.BINARY, "restore", self.files / "backup.snap", f"--id={node.name}", f"--data-dir={node.data_dir}", *node.flags)
+        self.nodes.start()
+        self.environment["CORACLE_ENDPOINTS"] = self.nodes.endpoints()
+        self.assertEqual(self.provision({}), "nothing to change\n")
+
+        # What this cluster's file has declared is deleted with its declaration.
+        self.assertEqual(self.provision({"users": users[1:], "quotas": quotas[1:]}), "nothing to change\n")
+        self.provision({})
+        self.assertEqual(self.coracle("user", "list").split(), ["kept", "root"])
+        self.assertEqual(self.coracle("role", "list").split(), ["coracle-provision", "coracle-provision/kept", "root"])
+        self.assertEqual(self.quotas().keys(), {"/kept/"})
+        self.assertEqual(status_of(node, "kept:secret", "GET", "/v1/data//app/key"), 404)
+
 
 if __name__ == "__main__":
     e2e.main()

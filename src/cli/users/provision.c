@@ -5,8 +5,12 @@
  * beginning, so it doesn't matter whether the failed request took effect.
  *
  * The command deletes only what it has created. It records that in the *inventory*: a role that no user has, with one
- * permission for each user and quota. A role is replicated and backed up together with them, and clients that list keys
- * don't see it. An entry is added before its user or quota, and removed after it, so a crash leaves nothing unrecorded.
+ * permission for each user, role and quota. A role is replicated and backed up together with them, and clients that
+ * list keys don't see it. An entry is added before what it records, and removed after it, so a crash leaves nothing
+ * unrecorded.
+ *
+ * Each entry names its cluster. A restored cluster has another ID, and often another file, which must not delete what
+ * came with the data. So it leaves the old cluster's entries alone, until its own file declares them.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,10 +20,14 @@
 #include "cli/users/provision_file.h"
 
 #define INVENTORY_ROLE "coracle-provision"
-/* Each of these is followed by a user's name or a quota's prefix. */
-#define USER_ROLE INVENTORY_ROLE "/" /* the role with the user's declared permissions */
-#define USER_ENTRY INVENTORY_ROLE "/user/"
-#define QUOTA_ENTRY INVENTORY_ROLE "/quota/"
+/* Followed by a user's name, this is the role with the user's declared permissions. */
+#define USER_ROLE INVENTORY_ROLE "/"
+
+/* An entry's key is "coracle-provision/CLUSTER_ID/", one of these kinds, and a user's name or a quota's prefix. */
+#define ENTRY_PREFIX_BYTES (sizeof INVENTORY_ROLE "/0123456789abcdef/" - 1)
+#define USER_ENTRY "user/"
+#define ROLE_ENTRY "role/"
+#define QUOTA_ENTRY "quota/"
 
 #define PASS_PAUSE (500 * TIME_NS_PER_MS)
 #define WAIT_MS_MAX (24u * 3600 * 1000)
@@ -31,7 +39,8 @@ struct provision {
     struct provision_file file;
     const char **passwords; /* of file.users */
     bool prints_json;
-    struct buffer changes; /* a line for each change so far */
+    struct buffer changes;                     /* a line for each change so far */
+    char entry_prefix[ENTRY_PREFIX_BYTES + 1]; /* of this cluster's entries */
 
     struct arena arena;  /* for one pass */
     const char *awaited; /* what the pass has stopped to wait for; NULL if a request has failed instead */
@@ -130,7 +139,8 @@ static bool revoke_permission(struct provision *provision, const char *role, con
 
 static bool add_to_inventory(struct provision *provision, const char *kind, const char *name)
 {
-    const struct permission entry = {PERMISSION_READ, .key = bytes_of_string(join_names(provision, kind, name))};
+    const char *key = join_names(provision, provision->entry_prefix, join_names(provision, kind, name));
+    const struct permission entry = {PERMISSION_READ, .key = bytes_of_string(key)};
     return add_role_if_missing(provision, INVENTORY_ROLE) && grant_permission(provision, INVENTORY_ROLE, &entry);
 }
 
@@ -226,7 +236,7 @@ static bool provision_user(struct provision *provision, const struct provision_u
     if (current != NULL) warn_about_other_roles(user->name, current, grant.role);
 
     if (current == NULL || !has_name(current->roles, current->n_roles, grant.role)) {
-        if (!add_role_if_missing(provision, grant.role) ||
+        if (!add_to_inventory(provision, ROLE_ENTRY, user->name) || !add_role_if_missing(provision, grant.role) ||
             !request_change(provision, ETCD_USER_GRANT_ROLE, &grant.base))
             return false;
         report_change(provision, "granted role", grant.role);
@@ -312,40 +322,53 @@ static bool prune_quota(struct provision *provision, const char *prefix)
     return true;
 }
 
+static bool prune_role(struct provision *provision, const char *user)
+{
+    Etcdserverpb__AuthRoleDeleteRequest request = ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT;
+    request.role = join_names(provision, USER_ROLE, user);
+    if (!request_change(provision, ETCD_ROLE_DELETE, &request.base))
+        return session_error(provision->session) == ERR_ROLE_NOT_FOUND;
+    report_change(provision, "deleted role", request.role);
+    return true;
+}
+
+/* Deletes what an entry of this cluster records, unless it is declared. Adopts another cluster's entry if it is. */
+static bool prune_entry(struct provision *provision, const Authpb__Permission *entry)
+{
+    static const struct {
+        const char *kind;
+        bool (*declares)(const struct provision_file *file, const char *name);
+        bool (*prune)(struct provision *provision, const char *name);
+    } kinds[] = {
+        {USER_ENTRY, declares_user, prune_user},
+        {ROLE_ENTRY, declares_user, prune_role},
+        {QUOTA_ENTRY, declares_quota, prune_quota},
+    };
+    const char *key = arena_copy(&provision->arena, entry->key.data, entry->key.len);
+    if (strlen(key) < ENTRY_PREFIX_BYTES) return true;
+    bool is_own = name_after(key, provision->entry_prefix) != NULL;
+
+    for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
+        const char *name = name_after(key + ENTRY_PREFIX_BYTES, kinds[i].kind);
+        if (name == NULL) continue;
+
+        bool is_declared = kinds[i].declares(&provision->file, name);
+        if (is_own && !is_declared)
+            return kinds[i].prune(provision, name) && revoke_permission(provision, INVENTORY_ROLE, entry);
+        if (!is_own && is_declared)
+            return add_to_inventory(provision, kinds[i].kind, name) &&
+                   revoke_permission(provision, INVENTORY_ROLE, entry);
+    }
+    return true;
+}
+
 static bool prune_inventory(struct provision *provision)
 {
     const Etcdserverpb__AuthRoleGetResponse *inventory = read_role(provision, INVENTORY_ROLE);
     if (inventory == NULL) return false;
 
     for (size_t i = 0; i < inventory->n_perm; i++) {
-        struct bytes key = proto_bytes(inventory->perm[i]->key);
-        const char *entry = arena_copy(&provision->arena, key.data, key.size);
-        const char *name = name_after(entry, USER_ENTRY), *prefix = name_after(entry, QUOTA_ENTRY);
-        if (name != NULL && !declares_user(&provision->file, name)) {
-            if (!prune_user(provision, name)) return false;
-        } else if (prefix != NULL && !declares_quota(&provision->file, prefix)) {
-            if (!prune_quota(provision, prefix)) return false;
-        } else {
-            continue;
-        }
-        if (!revoke_permission(provision, INVENTORY_ROLE, inventory->perm[i])) return false;
-    }
-    return true;
-}
-
-static bool prune_roles(struct provision *provision)
-{
-    Etcdserverpb__AuthRoleListRequest list = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
-    const Etcdserverpb__AuthRoleListResponse *current = request_state(provision, ETCD_ROLE_LIST, &list.base);
-    if (current == NULL) return false;
-
-    for (size_t i = 0; i < current->n_roles; i++) {
-        const char *name = name_after(current->roles[i], USER_ROLE);
-        if (name == NULL || declares_user(&provision->file, name)) continue;
-        Etcdserverpb__AuthRoleDeleteRequest request = ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT;
-        request.role = current->roles[i];
-        if (!request_change(provision, ETCD_ROLE_DELETE, &request.base)) return false;
-        report_change(provision, "deleted role", request.role);
+        if (!prune_entry(provision, inventory->perm[i])) return false;
     }
     return true;
 }
@@ -386,8 +409,11 @@ static bool run_provision_pass(struct provision *provision)
         return false;
     }
 
+    snprintf(provision->entry_prefix, sizeof provision->entry_prefix, INVENTORY_ROLE "/%016" PRIx64 "/",
+             auth->header != NULL ? auth->header->cluster_id : 0);
+
     /* Delete first, so that a quota can replace another at PREFIX_QUOTAS_MAX. */
-    if (!prune_inventory(provision) || !prune_roles(provision) || !provision_quotas(provision)) return false;
+    if (!prune_inventory(provision) || !provision_quotas(provision)) return false;
     for (uint32_t i = 0; i < file->user_count; i++) {
         if (!provision_user(provision, &file->users[i], provision->passwords[i])) return false;
     }
@@ -507,7 +533,8 @@ const struct call provision_calls[] = {
          "members run without --root-password-file. Without \"auth\", it does neither.\n"
          "\n"
          "Users and quotas that this command has created are deleted if FILE no longer has them; no others\n"
-         "are. So use one file for a cluster. It owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n",
+         "are. So use one file for a cluster. It owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n"
+         "In a restored cluster, it deletes only what it has created there, or what a FILE has declared there.\n",
      .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
      .flags = CALL_FLAGS(provision_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

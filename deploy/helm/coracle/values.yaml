@@ -1,4 +1,4 @@
-# docs/guides/kubernetes.md explains how to use these values. A comment that begins with "--" is also a row of the table in README.md.
+# docs/reference/chart.md explains how to use these values. A comment that begins with "--" is also a row of the table in README.md.
 
 # -- The number of members, from 1 to 7. Three survive the loss of one, and five the loss of two. It can be changed in both directions.
 replicaCount: 3

@@ -139,8 +139,9 @@ def secrets(objects):
 
 
 def examples():
-    """Returns the chart's values in docs/guides/kubernetes.md."""
-    blocks = re.findall(r"```yaml\n# Coracle's values\n(.*?)```", (REPOSITORY / "docs/guides/kubernetes.md").read_text(), re.S)
+    """Returns the chart's values that the manual shows as YAML. Those within commands are run on a cluster."""
+    manual = "".join(page.read_text() for page in sorted(REPOSITORY.glob("docs/*/*.md")))
+    blocks = re.findall(r"```yaml\n# Coracle's values\n(.*?)```", manual, re.S)
     return parse_yaml("---\n".join(blocks))
 
 
@@ -161,7 +162,7 @@ class FilesTest(e2e.TestCase):
         self.assertNotRegex(text, r"placeholder|Helm|helm\.sh")
         (pod,) = pods(objects).values()
         sources = [source["secret"] for source in mounted_files(objects, pod, *containers(pod)).values() if "secret" in source]
-        (command,) = re.findall(r"kubectl create secret generic coracle (?:.*\\\n)*.*", (REPOSITORY / "docs/guides/kubernetes.md").read_text())
+        (command,) = re.findall(r"kubectl create secret generic coracle (?:.*\\\n)*.*", (REPOSITORY / "docs/reference/chart.md").read_text())
         documented = {("coracle", key) for key in re.findall(r"--from-literal=([a-z-]+)=", command)}
         self.assertEqual({(source["name"], source["items"][0]["key"]) for source in sources}, documented)
 

@@ -53,6 +53,12 @@ def coracle_bench(binary, endpoints, seconds, *arguments):
             "p50_ms": result["latency_us"]["p50"] / 1000, "p99_ms": result["latency_us"]["p99"] / 1000}
 
 
+def fill_over_grpc(binary, port, keys):
+    """Puts each key of `coracle bench` once."""
+    subprocess.run([binary, "bench", "--grpc", "--op=fill", *OUTSTANDING_1000, "--quiet", "--keep", "--target=first", "--timeout=30000",
+                    f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{port}"], check=True, capture_output=True)
+
+
 def protobuf_field(number, value):
     """Encodes a field of a short message: bytes, or a number below 128."""
     return bytes([number << 3 | 2, len(value)]) + value if isinstance(value, bytes) else bytes([number << 3, value])

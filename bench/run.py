@@ -4,11 +4,11 @@
     bench/run.py [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all of these run. The sections quotas, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
-The last three need Go.
+Without names, all of these run. The sections quotas, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
+The last four need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
 Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
-Coracle, and kubernetes builds the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed at the
-end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.
+Coracle, and charts and kubernetes build the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed
+at the end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.
 """
 
 import argparse
@@ -19,6 +19,7 @@ import re
 import subprocess
 import sys
 
+import charts
 import kubernetes
 from sections import Bench
 
@@ -44,6 +45,7 @@ SECTIONS = {
 }
 NAMED_ONLY = {
     "quotas": Bench.quotas,
+    "charts": charts.charts,
     "kubernetes": kubernetes.mix,
     "kubernetes-30g": kubernetes.large,
     "kubernetes-join": kubernetes.join,
@@ -83,8 +85,8 @@ def main():
     bench = Bench(options)
     if options.no_etcd:
         bench.etcd_binary = None
-    elif "kubernetes" in sections and not os.environ.get("ETCD_BINARY"):
-        bench.etcd_binary = kubernetes.build_etcd()  # Debian's has no RangeStream
+    elif ("charts" in sections or "kubernetes" in sections) and not os.environ.get("ETCD_BINARY"):
+        bench.etcd_binary = kubernetes.build_etcd()  # Debian's is old, and has no RangeStream
     bench.say(f"machine: {machine()}")
     if bench.etcd_binary:
         bench.say(subprocess.run([bench.etcd_binary, "--version"], capture_output=True, text=True, check=True).stdout.splitlines()[0])

@@ -39,6 +39,7 @@ from load import (
     bench_command,
     coracle_bench,
     fill,
+    fill_over_grpc,
     grpc_call,
     protobuf_field,
     value_is_right,
@@ -285,9 +286,7 @@ class Bench:
         for kind in [Coracle] + ([Etcd] if self.etcd_binary else []):
             cluster = self.cluster(kind, 1, "resident-" + kind.name)
             cluster.start_all()
-            subprocess.run([self.binary, "bench", "--grpc", "--op=fill", *OUTSTANDING_1000, "--quiet", "--keep", "--target=first",
-                            f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{cluster.api[0]}"],
-                           check=True, capture_output=True)
+            fill_over_grpc(self.binary, cluster.api[0], keys)
             samples[kind.name] = resident_bytes(cluster.pids()[0])
             cluster.stop()
         self.say(f"resident with {keys:,} keys: " + ", ".join(f"{name} {size / 1e6:.0f} MB" for name, size in samples.items()))

@@ -46,6 +46,7 @@ if unit_tests
             'budgets',
             'catching_up',
             'cert',
+            'charts',
             'cli',
             'compare',
             'compression',

@@ -1,0 +1,156 @@
+#!/usr/bin/env python3
+"""Draws the charts in docs/images from charts.json beside them, which `./dev bench charts` writes. Run it after a change of this file.
+
+The same results always give the same bytes, so a test can check that the committed charts show the committed results.
+"""
+
+import collections
+import html
+import json
+import math
+import pathlib
+import statistics
+import textwrap
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+IMAGES = ROOT / "docs/images"
+RESULTS = IMAGES / "charts.json"
+
+STORES = {"coracle": ("Coracle", "#0b6e75"), "etcd": ("etcd", "#b9c0c4")}  # name and color
+INK, SOFT, GRID, WARNING = "#1c2227", "#5f6970", "#e4e5e2", "#b3261e"
+WIDTH_PX, MARGIN_PX, AXIS_BEGIN_PX, AXIS_END_PX, BAR_PX = 700, 20, 170, 660, 20
+NOTE_COLUMNS = 94  # fits in a wide font, such as DejaVu Sans
+BUSY_PERCENT_MAX = 15  # the share of the cores that other programs may use
+
+# `values` has one number for each round. The bar shows their median, and a whisker their range.
+Bar = collections.namedtuple("Bar", "values label")
+
+
+def text(x, y, content, size=15, anchor="start", color=INK, bold=False):
+    weight = ' font-weight="bold"' if bold else ""
+    return f'<text x="{x:.0f}" y="{y}" font-size="{size}" text-anchor="{anchor}" fill="{color}"{weight}>{html.escape(content, quote=False)}</text>'
+
+
+def ticks_up_to(largest):
+    """Returns at most six round numbers. The first is 0, and the last is at least `largest`."""
+    power = 10 ** math.floor(math.log10(largest / 5))
+    step = next(factor * power for factor in (1, 2, 5, 10) if 5 * factor * power >= largest)
+    return [i * step for i in range(math.ceil(largest / step) + 1)]
+
+
+def draw_bar(bar, color, top, x_of):
+    low, median, high = map(x_of, (min(bar.values), statistics.median(bar.values), max(bar.values)))
+    yield f'<rect x="{AXIS_BEGIN_PX}" y="{top}" width="{median - AXIS_BEGIN_PX:.1f}" height="{BAR_PX}" fill="{color}"/>'
+    if len(bar.values) > 1:
+        yield f'<path d="M{low:.1f} {top + 6}v8m0-4H{high:.1f}m0-4v8" fill="none" stroke="{INK}"/>'
+
+    # A label that doesn't fit behind its bar goes inside.
+    if high + 8 * len(bar.label) < WIDTH_PX - MARGIN_PX:
+        yield text(high + 6, top + 15, bar.label, 14)
+    else:
+        yield text(AXIS_BEGIN_PX + 6, top + 15, bar.label, 14, color="#fff" if color == STORES["coracle"][1] else INK)
+
+
+def notes_of(results, load):
+    """Yields the lines below a chart, each with its color."""
+    machine = results["machine"]
+    notes = [
+        (load, SOFT),
+        (f"The members and the load generator share {machine['cores']} cores and one disk, and talk over loopback.", SOFT),
+        (f"{machine['cpu']}, {machine['memory_gib']} GiB of memory, Linux {machine['linux']}.", SOFT),
+        (f"Measured on {results['date']} at commit {results['commit']}, by ./dev bench {'--quick ' if results['quick'] else ''}charts.", SOFT),
+    ]
+    if machine["busy_percent"] > BUSY_PERCENT_MAX:
+        notes.append((f"Unreliable: other programs used {machine['busy_percent']} % of the cores.", WARNING))
+    for note, color in notes:
+        yield from ((line, color) for line in textwrap.wrap(note, NOTE_COLUMNS))
+
+
+def chart(results, title, unit, groups, load):
+    """Returns a bar chart. `groups` maps a caption of two lines to {store: Bar}."""
+    ticks = ticks_up_to(max(value for bars in groups.values() for bar in bars.values() for value in bar.values))
+
+    def x_of(value):
+        return AXIS_BEGIN_PX + (AXIS_END_PX - AXIS_BEGIN_PX) * value / ticks[-1]
+
+    parts = [text(MARGIN_PX, 34, title, 18, bold=True), text(MARGIN_PX, 58, unit, color=SOFT)]
+    for y, (store, (name, color)) in zip((34, 58), STORES.items()):
+        parts += [f'<rect x="520" y="{y - 13}" width="15" height="15" fill="{color}"/>', text(542, y, f"{name} {results['versions'][store]}")]
+
+    top, group_px = 76, 2 * BAR_PX + 16
+    bottom = top + len(groups) * group_px
+    for tick in ticks:
+        parts.append(f'<path d="M{x_of(tick):.1f} {top}V{bottom}" stroke="{GRID if tick else SOFT}"/>')
+        parts.append(text(x_of(tick), bottom + 18, f"{tick:,.10g}", 14, "middle", SOFT))
+    for i, ((caption, detail), bars) in enumerate(groups.items()):
+        y = top + i * group_px + 7
+        parts += [text(AXIS_BEGIN_PX - 10, y + 16, caption, anchor="end"), text(AXIS_BEGIN_PX - 10, y + 35, detail, 14, "end", SOFT)]
+        for j, (store, (_, color)) in enumerate(STORES.items()):
+            parts += draw_bar(bars[store], color, y + j * (BAR_PX + 2), x_of)
+
+    y = bottom + 30
+    for line, color in notes_of(results, load):
+        y += 18
+        parts.append(text(MARGIN_PX, y, line, 13, color=color))
+
+    height = y + MARGIN_PX
+    return "\n".join([
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH_PX}" height="{height}" viewBox="0 0 {WIDTH_PX} {height}" role="img"',
+        '     font-family="system-ui, Helvetica, Arial, sans-serif">',
+        f"<title>{title}: Coracle and etcd</title>",
+        "<!-- Generated by bench/draw.py from charts.json. -->",
+        f'<rect x="0.5" y="0.5" width="{WIDTH_PX - 1}" height="{height - 1}" rx="8" fill="#fff" stroke="{GRID}"/>',
+        *parts,
+        "</svg>\n",
+    ])
+
+
+def describe_requests(results):
+    load = results["load"]
+    rounds = f"Bars are medians of {load['rounds']} rounds of {load['seconds']} s, and whiskers their range."
+    if load["rounds"] == 1:
+        rounds = f"One round of {load['seconds']} s."
+    return f"gRPC to the leader; {load['keys']:,} keys with values of {load['value_bytes']} bytes. Writes are fsynced, and reads linearizable. {rounds}"
+
+
+def throughput(results):
+    def bar(samples):
+        rate, cpu_us = statistics.median(samples["per_second"]), statistics.median(samples["cpu_us"])
+        return Bar(samples["per_second"], f"{rate:,.0f} ({cpu_us:,.0f} µs CPU)")
+
+    groups = {(load["operation"], f"{load['in_flight']:,} in flight"): {store: bar(load[store]) for store in STORES} for load in results["requests"]}
+    return chart(results, "Throughput of three members", "Requests per second; more is better", groups,
+                 describe_requests(results) + " CPU is the time of all members for one request.")
+
+
+def latency(results):
+    groups = {(f"{load['operation']}, {name}", "1 in flight"):
+              {store: Bar(load[store][field], f"{statistics.median(load[store][field]):,.2f}") for store in STORES}
+              for load in results["requests"] if load["in_flight"] == 1 for name, field in (("median", "p50_ms"), ("p99", "p99_ms"))}
+    return chart(results, "Latency of three members", "Milliseconds; less is better", groups,
+                 describe_requests(results) + " Each request waits for the previous one.")
+
+
+def memory(results):
+    def bar(sizes):
+        return Bar([sizes["resident_mb"]], f"{sizes['resident_mb']:,.0f} ({sizes['anonymous_mb']:,.0f} anonymous)")
+
+    groups = {(f"{row['keys']:,} keys", f"{row['data_mb']:,.0f} MB of data"): {store: bar(row[store]) for store in STORES} for row in results["memory"]}
+    return chart(results, "Memory of one member", "Resident MB; less is better", groups,
+                 f"A new cluster of one, after each key was put once, with a value of {results['load']['value_bytes']} bytes. "
+                 "What isn't anonymous is mapped files, such as etcd's database, which the kernel can evict.")
+
+
+def charts(results):
+    """Returns {file name: SVG}."""
+    return {f"{draw.__name__}.svg": draw(results) for draw in (throughput, latency, memory)}
+
+
+def main():
+    for name, svg in charts(json.loads(RESULTS.read_text())).items():
+        (IMAGES / name).write_text(svg, encoding="utf-8")
+        print(f"wrote {(IMAGES / name).relative_to(ROOT)}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,4 +1,4 @@
-"""Makes links that leave docs/ work in the site. MkDocs loads this file (https://www.mkdocs.org/user-guide/configuration/#hooks).
+"""Makes links that leave docs/ work in the site, and adjusts its layout. MkDocs loads this file (https://www.mkdocs.org/user-guide/configuration/#hooks).
 
 The pages link to the rest of the repository by relative paths, as a Git host needs them. Each target of such a link becomes a page below
 repository/: Markdown as it is, another file as a block of code, and a directory as a list of its files. The site needs no other host.
@@ -16,6 +16,7 @@ DOCS = ROOT / "docs"
 LINK = re.compile(r"^ *```(?s:.*?)^ *```$|`[^`\n]*`|(\]\()([^):#\s]+)(?=[)#])", re.M)
 SOURCE_PAGE = "---\nhide: [navigation, toc]\nsearch: {exclude: true}\n---\n"
 LANGUAGES = {".h": "c", "": "text"}  # otherwise the suffix is the language
+WIDE_PAGES = {"design/evidence.md", "reference/metrics.md"}  # their tables need the space of the table of contents
 
 
 def place_in_site(path):
@@ -69,3 +70,14 @@ def on_files(files, config):
         seen |= new
         pending += sorted(new)
     return files
+
+
+def on_page_markdown(markdown, page, **_):
+    if page.file.src_uri in WIDE_PAGES:
+        page.meta["hide"] = ["toc"]
+    return markdown
+
+
+def on_page_content(html, **_):
+    """Marks each word in code that fits on a phone, so that site.css can keep it in one line."""
+    return re.sub(r"<code>(?=[^<\s]{1,32}</code>)", '<code class="word">', html)

@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import json
 import random
+import re
 import subprocess
 import threading
 import time
@@ -101,6 +102,32 @@ class Namespace:
         for log in logs[-10:]:
             parts += [f"---- {log.name}", *log.read_text().splitlines()[-e2e.LOG_TAIL_LINES :]]
         return "\n".join(parts)
+
+
+class Terminal:
+    """Runs the commands of a guide, in a directory that stands in for the source's, and with the namespace as the current one."""
+
+    def __init__(self, namespace, directory):
+        self.namespace, self.directory = namespace, directory
+        (directory / "deploy").symlink_to(e2e.REPOSITORY / "deploy")
+        config = json.loads((namespace.cluster.directory / "kubeconfig").read_text())
+        config["contexts"][0]["context"]["namespace"] = namespace.name
+        (directory / "kubeconfig").touch(0o600)
+        (directory / "kubeconfig").write_text(json.dumps(config))
+        self.environment = {**e2e.clean_environment(), "KUBECONFIG": str(directory / "kubeconfig")}
+
+    def start(self, commands, **options):
+        if not self.namespace.cluster.has_kube_proxy():
+            commands = re.sub(r"//(coracle[a-z-]*):", r"//\1-0.\1-peers:", commands)
+        shell = ["bash", "-euo", "pipefail", "-c", commands]
+        return subprocess.Popen(shell, cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, **options)
+
+    def paste(self, commands):
+        """Each command must succeed. Returns their output."""
+        with self.start(commands, stderr=subprocess.PIPE) as process:
+            output, errors = process.communicate()
+        assert process.returncode == 0, f"{commands}{output}{errors}"
+        return output
 
 
 class Release:

@@ -10,6 +10,7 @@ import hashlib
 import json
 import os
 import re
+import signal
 import ssl
 import subprocess
 import sys
@@ -19,11 +20,12 @@ import unittest
 from pathlib import Path
 
 from real_cluster import NODE_IP, TOOLS_IMAGE, RealCluster, api, e2e
-from releases import CLIENT_PORT, PREFIX, Namespace, Release, Writer, anonymous_reads, eventually
+from releases import CLIENT_PORT, PREFIX, Namespace, Release, Terminal, Writer, anonymous_reads, eventually
 
 sys.path.insert(0, str(e2e.REPOSITORY / "test/compat/s3"))
 
 import s3_servers  # noqa: E402
+from guide import Page  # noqa: E402
 
 S3_PORT = 7070
 APP = {"name": "app", "password": "the app's password", "permissions": [{"prefix": PREFIX, "access": "readwrite"}]}
@@ -48,6 +50,8 @@ def setUpModule():
         archive = cluster.directory / f"image-{os.getpid()}.tar"
         e2e.run(e2e.REPOSITORY / "tools/image.sh", binary, archive)
         cluster.import_image(archive, image_name(binary))
+        if binary == e2e.BINARY:  # also under its name in the guides
+            cluster.import_image(archive, f"registry.example.org/coracle:{version(binary)}")
     Writer.step_started = time.monotonic()
 
 
@@ -187,12 +191,21 @@ class LifeTest(HelmTest):
 
     def test_08_replica_count_3_5_1_3(self):
         first = self.release.pod_uids()["coracle-0"]
-        for count in 5, 1, 3:
+        page, terminal = Page(self, "guides/kubernetes-scale"), Terminal(self.namespace, self.directory())
+        values = {**self.release.values, "replicaCount": 3}
+        (terminal.directory / "coracle.yaml").write_text("".join(f"{name}: {json.dumps(value)}\n" for name, value in values.items()))
+        terminal.paste(page.block("helm upgrade"))
+        self.writer.verify("replicaCount=5", replicas=5)
+        self.assertIn("coracle-4", eventually(lambda: terminal.paste(page.block("coracle status"))))
+
+        for count in 1, 3:
             if count == 3:  # the new pods get the volumes of removed members
                 self.namespace.get("persistentvolumeclaims/data-coracle-2")
             self.release.upgrade(replicaCount=count)
             self.writer.verify(f"replicaCount={count}")
         self.assertEqual(self.release.pod_uids()["coracle-0"], first)
+        terminal.paste(page.block("delete pvc"))
+        self.assertEqual(len(self.namespace.get("persistentvolumeclaims")["items"]), 3)
 
     def test_09_eviction(self):
         def evict(name):
@@ -398,38 +411,83 @@ class OtherValuesTest(HelmTest):
         self.namespace.kubectl("delete", "pods", *release.pods())
         writer.verify("all pods deleted after the restore")
 
-    def test_restore_from_s3_at_a_chosen_time(self):
-        server, key_file = s3_servers.Server(self, flags=[f"--port={NODE_IP}:{S3_PORT}"]), e2e.write_secret(self.directory() / "key")
-        credentials = {"AWS_ACCESS_KEY_ID": s3_servers.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3_servers.SECRET}
-        self.namespace.create("secrets", "s3", stringData=credentials)
-        self.namespace.create("secrets", "key", stringData={"key": key_file.read_text()})
-        url, auth = "s3://backups/coracle", {"rootPassword": "root's password"}
-        access = {"keySecret": "key", "s3": {"endpoint": f"http://{NODE_IP}:{S3_PORT}", "region": s3_servers.REGION, "existingSecret": "s3"}}
-        old, writer = self.install("old-coracle", auth=auth, archive={"enabled": True, "url": url, **access})
+    def follow_the_install_guide(self, terminal):
+        page, release = Page(self, "guides/kubernetes"), Release(self.namespace, "coracle")
+        terminal.paste(page.block("helm install"))
+        release.root = f"root:{release.secret('root-password')}"
+        self.assertRegex(terminal.paste(page.block("helm test")), r"(?s)Phase:\s+Succeeded.*coracle-2")
+        terminal.paste(page.block("users:"))
+        self.assertEqual(eventually(lambda: terminal.paste(page.block("kind: Deployment"))).split()[-1], "ok")
+
+        with terminal.start(page.block("port-forward"), start_new_session=True) as forward:
+            try:
+                password = forward.stdout.readline().strip()
+                self.assertIn("Forwarding", forward.stdout.readline())
+                with e2e.Client("localhost", CLIENT_PORT, user=f"root:{password}") as browser:
+                    self.assertEqual(browser.request("GET", "/console/").status, 200)
+                    eventually(lambda: self.assertEqual(browser.request("GET", "/v1/data//shop/boat").json().get("v"), "wicker"))
+            finally:
+                os.killpg(forward.pid, signal.SIGKILL)
+        self.assertIn("without TLS", eventually(lambda: terminal.paste(page.block("coracle doctor"))))
+        return release
+
+    def test_install_and_restore_from_s3_by_the_guides(self):
+        page, terminal = Page(self, "guides/kubernetes-restore"), Terminal(self.namespace, self.directory())
+        server = s3_servers.Server(self, flags=[f"--port={NODE_IP}:{S3_PORT}"])
+        terminal.environment.update(AWS_ACCESS_KEY_ID=s3_servers.KEY_ID, AWS_SECRET_ACCESS_KEY=s3_servers.SECRET)
+        paste = lambda containing: terminal.paste(page.block(containing).replace("https://s3.example.org", f"http://{NODE_IP}:{S3_PORT}"))
+
+        old = self.follow_the_install_guide(terminal)
+        writer = self.start_writer(old, "install by the guide", user=old.root)
+        paste("create secret")
+        paste("enabled: true")
+        eventually(lambda: paste("archive check"))
 
         def put_and_archive(key):
             revision = eventually(lambda: old.request("POST", "/v1/data", {"k": key, "v": "1"}))["revision"]
-            self.wait_until_archived(url, revision, f"--key-file={key_file}", environment=server.environment)
+            self.wait_until_archived("s3://backups/coracle", revision, f"--key-file={terminal.directory}/archive.key", environment=server.environment)
 
         put_and_archive(f"{PREFIX}early")
         before = writer.acknowledged.copy()
         now = lambda: datetime.datetime.now(datetime.UTC)
         chosen = now().replace(microsecond=0) + datetime.timedelta(seconds=2)
         e2e.wait_until(lambda: now() > chosen + datetime.timedelta(seconds=2), "the chosen time")
+        eventually(lambda: paste("sunk"))
         put_and_archive(f"{PREFIX}late")
 
-        new, new_writer = self.install(auth=auth, restore={"from": url, "time": chosen.strftime("%Y-%m-%dT%H:%M:%SZ"), **access}, acknowledged=before)
+        # The test doesn't wait for ten minutes. It checks the guide's time, and then types its own.
+        when = datetime.datetime.fromisoformat(terminal.paste(page.block("when=") + 'echo "$when"').strip())
+        self.assertTrue(chosen < when + datetime.timedelta(minutes=10) <= now(), when)
+        terminal.environment["when"] = chosen.strftime("%Y-%m-%dT%H:%M:%SZ")
+
+        paste("helm install")
+        new = Release(self.namespace, "coracle-restored")
+        new.root = old.root
+        new_writer = self.start_writer(new, "restore from S3", before, new.root)
+        self.assertEqual(eventually(lambda: paste("-c restore")).split()[-1], "wicker")
+        paste("helm upgrade coracle-restored")
         found = eventually(lambda: new.read_all(new.service_ip()))
         self.assertEqual((f"{PREFIX}early" in found, f"{PREFIX}late" in found), (True, False))
         self.assertNotEqual(new.cluster_id, old.cluster_id)
         writer.verify("a restore beside it")
+        writer.stop()
+
+        # The upgrade has kept the user and the quota, which the new release doesn't list.
+        self.assertEqual(eventually(lambda: paste("set env")).split()[-1], "wicker")
+        self.assertEqual([quota["k"] for quota in eventually(lambda: new.request("GET", "/v1/quotas"))["quotas"]], ["/shop/"])
+        paste("helm uninstall")
+        paste("delete pvc")
+        self.assertEqual(self.namespace.kubectl("get", "pvc", "--output=name").split(), [f"persistentvolumeclaim/data-{name}" for name in sorted(new.pods())])
+        new_writer.verify("the old release is deleted")
+
+        # The doctor doesn't miss the old release's archiver.
+        eventually(lambda: self.assertRegex(new.coracle("doctor").stdout, r"(?s)\A(?!.*s3://backups/coracle\b(?!-)).*without TLS"))
 
         # The new release really lacks the later writes. So this shows that the check of all steps can fail.
         new_writer.acknowledged.update(writer.acknowledged.copy())
-        self.assertRaisesRegex(AssertionError, r"coracle-0 lacks \d+ of \d+ acknowledged writes", new_writer.verify, "a loss")
+        self.assertRaisesRegex(AssertionError, r"coracle-restored-0 lacks \d+ of \d+ acknowledged writes", new_writer.verify, "a loss")
 
     def test_move_from_etcd(self):
-        # These are the steps of docs/guides/kubernetes.md, with the Job of that page.
         listen = f"--listen-client-urls=http://0.0.0.0:{CLIENT_PORT}", f"--advertise-client-urls=http://etcd:{CLIENT_PORT}"
         self.namespace.start_pod("old", TOOLS_IMAGE, "etcd", "--data-dir=/data/etcd", *listen)
         self.namespace.kubectl("label", "pod/old", "app=etcd")
@@ -440,25 +498,23 @@ class OtherValuesTest(HelmTest):
         responses = shell(f"for i in $(seq 20); do etcdctl put {PREFIX}etcd-$i value-$i --write-out=json; done").splitlines()
         written = {f"{PREFIX}etcd-{i}": (f"value-{i}", json.loads(response)["header"]["revision"]) for i, response in enumerate(responses, 1)}
         self.assertEqual(len(written), 20)
+        shell(f"etcdctl user add app:from-etcd; etcdctl role add app; etcdctl role grant-permission app read {PREFIX} --prefix")
+        shell("etcdctl user grant-role app app")
         shell("etcdctl user add root:from-etcd; etcdctl role add root; etcdctl user grant-role root root; etcdctl auth enable")
 
-        job = re.search(r"```yaml\n(apiVersion: v1\nkind: PersistentVolumeClaim\n.*?)```", (e2e.REPOSITORY / "docs/guides/kubernetes.md").read_text(), re.S)[1]
-        self.namespace.kubectl("apply", "--filename=-", stdin=re.sub(r"image: .*", f"image: {image_name()}", job))
-        self.namespace.kubectl("wait", "--for=condition=complete", "job/etcd-snapshot", f"--timeout={e2e.WAIT_S * 3}s")
+        page, terminal = Page(self, "guides/from-bitnami"), Terminal(self.namespace, self.directory())
+        for containing in "kind: Job", "create secret", "helm install":
+            terminal.paste(page.block(containing))
+        self.assertRegex(terminal.paste(page.block("coracle compare")), "^equal: 20 keys")
 
-        restore = {"from": "last.db", "existingClaim": "etcd-snapshot", "keepRevisions": True}
-        auth = {"existingSecret": "etcd", "existingSecretKey": "etcd-root-password"}
-        release = Release(self.namespace, "coracle", image=images[e2e.BINARY], replicaCount=1, restore=restore, auth=auth)
+        release = Release(self.namespace, "coracle", replicaCount=1)
         release.root = "root:from-etcd"
-        release.install()
-        done = release.coracle("compare", f"http://etcd:{CLIENT_PORT}")
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-
         writer = self.start_writer(release, "move from etcd", written, release.root)
-        release.upgrade(restore={})
-        writer.verify("upgrade without `restore`")
-        release.upgrade(replicaCount=3)
-        writer.verify("replicaCount=3")
+        terminal.paste(page.block("helm upgrade"))
+        terminal.paste(page.block("kubectl delete"))
+        writer.verify("three members, without the snapshot", replicas=3)
+        with release.client(release.service_ip(), "app:from-etcd") as client:
+            eventually(lambda: self.assertEqual(client.get(f"{PREFIX}etcd-1").status, 200))
 
 
 if __name__ == "__main__":

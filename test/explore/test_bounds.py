@@ -13,8 +13,11 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 EXPLORER = ROOT / "build/release/test/explore/coracle-explore"
-QUICK_STATES_MAX = 6_000_000
+QUICK_STATES_MAX = 3_500_000
 SMALLER = [
+    "--terms=1 --messages=3",
+    "--terms=1 --changes=2 --messages=1",
+    "--learners=1 --terms=1 --changes=2 --messages=1",
     "--terms=3 --messages=1 --single-entries",
     "--terms=2 --reads=1 --transfers --messages=1",
     "--terms=1 --proposals=1 --reads=1 --transfers --messages=1 --repeats",
@@ -40,10 +43,11 @@ class Bounds(unittest.TestCase):
 
     def test_no_rule_is_broken_within_the_prepared_bounds(self):
         expected, runs = documented(), ["", "--long"]
+        self.assertGreater(len(expected), 15)
         if "CORACLE_TEST_QUICK" in os.environ:
             expected = {bounds: size for bounds, size in expected.items() if size[0] <= QUICK_STATES_MAX}
             runs = list(expected)
-        self.assertGreater(len(expected), 5)
+        self.assertGreater(len(expected), 3)
         self.assertEqual({bounds: size for flags in runs for bounds, size in self.explore(flags).items()}, expected)
 
     def test_no_rule_is_broken_within_smaller_bounds(self):

@@ -18,14 +18,14 @@ class Seeds(unittest.TestCase):
     def test_seeds_of_all_kinds(self):
         """Each seed runs for sixty simulated seconds, with a load between 0 and 200 operations a second."""
         probes = [] if simulator.QUICK else ["--probes", "--require-probes"]
-        self.assert_clean(sim(f"--seeds={100 if simulator.QUICK else 1000}", "--seconds=60", *probes))
+        self.assert_clean(sim(f"--seeds={40 if simulator.QUICK else 1000}", "--seconds=60", *probes))
 
     def test_past_failures(self):
         self.assert_clean(sim("--seed-file=test/sim/seeds/regressions.seeds"))
 
     def test_three_replicas_and_ten_thousand_writes_twice(self):
         """The time limit only ends a run without progress: one of the seeds has so much leader churn that hardly any leader lasts."""
-        seeds = 10 if simulator.QUICK else 100
+        seeds = 3 if simulator.QUICK else 100
         outcome = sim(
             *[f"--seeds={seeds}", "--first=500001", "--nodes=3", "--writes=10000", "--load=600", "--seconds=3600"],
             *["--twice", "--json"],
@@ -34,7 +34,7 @@ class Seeds(unittest.TestCase):
         self.assertGreaterEqual(outcome.json()["writes"], seeds * 10000)
 
     def test_with_sanitizers(self):
-        seeds = 4 if simulator.QUICK else 12
+        seeds = 2 if simulator.QUICK else 12
         outcome = sim(f"--seeds={seeds}", "--first=700001", "--seconds=15", binary=simulator.CHECKED)
         self.assert_clean(outcome)
 

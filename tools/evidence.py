@@ -4,14 +4,22 @@
 Without names, runs all rows that aren't marked as long. That takes about half an hour on two idle cores, after the builds. Some rows
 need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
 
-A command that fails is written as a failure. If the sources have changes that aren't committed, the commit is marked as dirty.
-After Ctrl-C, the page has the results of the rows that were finished.
+With --all, runs all rows that haven't passed with the current code, also the long ones. That takes many hours. Changes of the
+docs don't count as changes of the code. After any interruption, the same command continues with the row that was running, and the
+long simulations repeat at most 500 seeds. Commit the page before you continue: a release is only built from a clean tree.
+
+A command that fails is written as a failure. If the code has changes that aren't committed, the commit is marked as dirty.
+After Ctrl-C, the page has the results of the rows that were finished. After a crash, the next run writes them.
+
+$FIRST_SEED in a command is a number that follows from the sources of the simulator and the product. So changed code gets fresh seeds.
 
 Exit codes: 0 all passed; 1 a row failed; 2 wrong arguments; 130 interrupted.
 """
 
 import argparse
 import collections
+import hashlib
+import json
 import os
 import pathlib
 import re
@@ -23,6 +31,9 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 PAGE = "docs/design/evidence.md"
 LOGS = "build/evidence"
+PENDING = f"{LOGS}/pending.json"  # the results that aren't in the page yet
+CODE = [":!*.md", ":!docs/images", ":!mkdocs.yml"]  # pathspecs
+SIMULATED = ["meson.build", "include", "proto", "src", "test/sim"]
 PROGRESS_EVERY_S = 20
 RESULT_CHARACTERS_MAX = 400
 
@@ -39,6 +50,7 @@ RESULTS = {
     "sim": [(r"^(\d+ seeds?, \d+ simulated s) in \S+ s \((\d+) times as fast", r"clean: \1, \2 times as fast as real time")],
     "explore": [(r"^# (No rule is broken in any of \d+ states)", r"\1")],
     "sweeps": [(r"^(\d+) passed, (\d+) failed$", r"\1 sweeps passed, \2 failed")],
+    "fuzz": [(r"^Ok: +(\d+)", r"nothing found in \1 targets")],
     "mutants": [(r"^\d+ of \d+ mutants are caught$", r"\g<0>")],
     "chaos": [(r"^clean: .*", r"\g<0>"), (r"^\d+ operations", r"\g<0>")],
     "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 in flight: \3"), ETCD],
@@ -53,7 +65,7 @@ FAILURE = (
     r"^(?:seed \d+ (?:violated|stuck|crashed)|FAILED \(\w+\) in round|# A rule is broken|# Given up|not caught: |chaos can't run"
     r"|dev: |bench/run.py: ).*"
 )
-FAILED_TEST = r"^ *\d+/\d+ .* (\S+/\S+) +(?:FAIL|TIMEOUT|ERROR) "
+FAILED_TEST = r"^ *\d+/\d+ (?:.* )?(\S+/\S+) +(?:FAIL|TIMEOUT|ERROR) "
 
 
 def rows_of(page):
@@ -90,7 +102,25 @@ def git(*arguments):
 
 
 def commit():
-    return git("rev-parse", "--short=8", "HEAD") + ("-dirty" if git("status", "--porcelain", "--", f":!{PAGE}") else "")
+    return git("rev-parse", "--short=8", "HEAD") + ("-dirty" if git("status", "--porcelain", "--", *CODE) else "")
+
+
+def has_code_of(revision):
+    """Returns whether the working tree has the code of this commit, which may be unknown."""
+    differs = subprocess.run(["git", "diff", "--quiet", revision, "HEAD", "--", *CODE], cwd=ROOT, capture_output=True).returncode
+    return not differs and not commit().endswith("-dirty")
+
+
+def is_current(row):
+    """Returns whether the row has passed with the current code."""
+    recorded = re.fullmatch(r"\S+ ([0-9a-f]+)", row.when)
+    return bool(recorded) and not row.result.startswith("**") and has_code_of(recorded[1])
+
+
+def first_seed():
+    """Returns a seed far above those that tests and people choose."""
+    sources = git("ls-tree", "HEAD", "--", *SIMULATED) + git("diff", "HEAD", "--", *SIMULATED)
+    return 2**32 + int(hashlib.sha256(sources.encode()).hexdigest()[:10], 16)
 
 
 def minutes_since(began):
@@ -100,10 +130,10 @@ def minutes_since(began):
 def run(row):
     """Returns whether the row has passed, and the row with its new result."""
     log, began, before = ROOT / LOGS / f"{row.name}.log", time.monotonic(), commit()
+    seed = str(first_seed())
     with open(log, "w") as out:
-        process = subprocess.Popen(
-            ["bash", "-c", row.command], cwd=ROOT, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True
-        )
+        command = ["bash", "-c", row.command.replace("$FIRST_SEED", seed)]
+        process = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
     try:
         while process.poll() is None:
             try:
@@ -116,10 +146,24 @@ def run(row):
         process.wait()
         raise
     passed, result = result_of(row.command, process.returncode, log.read_text(errors="replace"))
-    if commit() != before:
-        before = before.removesuffix("-dirty") + "-dirty"
+    if "--first=$FIRST_SEED" in row.command:
+        result += f"; from seed {seed}"
+    row = row._replace(result=result, when=f"{time.strftime('%Y-%m-%d', time.gmtime())} {before}")
+    if not before.endswith("-dirty") and not has_code_of(before):
+        row = row._replace(when=f"{row.when}-dirty")
     print(f"    {minutes_since(began)} {result}" + ("" if passed else f"\n    see {log.relative_to(ROOT)}"), flush=True)
-    return passed, row._replace(result=result, when=f"{time.strftime('%Y-%m-%d', time.gmtime())} {before}")
+    return passed, row
+
+
+def save_pending(results):
+    new = ROOT / f"{PENDING}.new"
+    new.write_text(json.dumps(results))
+    new.replace(ROOT / PENDING)
+
+
+def load_pending():
+    path = ROOT / PENDING
+    return {name: Row(*row) for name, row in json.loads(path.read_text()).items()} if path.exists() else {}
 
 
 def write(results):
@@ -128,6 +172,7 @@ def write(results):
         return line[0] if row is None else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
 
     (ROOT / PAGE).write_text(ROW.sub(renew, (ROOT / PAGE).read_text()))
+    (ROOT / PENDING).unlink(missing_ok=True)
 
 
 def main():
@@ -135,26 +180,36 @@ def main():
     listing = "rows:\n" + "\n".join(f"  {row.name + ' (long)' * row.long:<24} {row.command}" for row in rows.values())
     parser = argparse.ArgumentParser("./dev evidence", description=__doc__, epilog=listing, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help="run only these rows, also long ones")
-    names = parser.parse_args().names or [row.name for row in rows.values() if not row.long]
+    parser.add_argument("--all", action="store_true", help="run all rows, or the named ones, unless they have passed with the current code")
+    parser.add_argument("--dry-run", action="store_true", help="only list the rows that would run")
+    options = parser.parse_args()
+    names = options.names or [row.name for row in rows.values() if options.all or not row.long]
     for name in names:
         if name not in rows:
             parser.error(f"there is no row {name}; --help lists them")
+    results = load_pending()
+    if options.all:
+        names = [name for name in names if not is_current(results.get(name, rows[name]))]
+    if options.dry_run:
+        print("".join(f"{name}\n" for name in names), end="")
+        return 0
     if commit().endswith("-dirty"):
         print("There are changes that aren't committed, so the results will be marked as dirty.")
     (ROOT / LOGS).mkdir(parents=True, exist_ok=True)
     for ending in (signal.SIGINT, signal.SIGTERM):  # a shell's background job would ignore SIGINT, and so would the rows
         signal.signal(ending, signal.default_int_handler)
-    results, failed, began = {}, [], time.monotonic()
+    failed, began = [], time.monotonic()
     try:
         for number, name in enumerate(names, 1):
             print(f"[{number}/{len(names)}, after {minutes_since(began)}] {name}: {rows[name].command}", flush=True)
             passed, results[name] = run(rows[name])
+            save_pending(results)
             failed += [] if passed else [name]
     except KeyboardInterrupt:
         return 130
     finally:
         write(results)  # not earlier: the simulator embeds its commit, and would be rebuilt as dirty
-        print(f"wrote {len(results)} of {len(names)} results into {PAGE}" + (f"; failed: {' '.join(failed)}" if failed else ""))
+        print(f"wrote {len(results)} results into {PAGE}" + (f"; failed: {' '.join(failed)}" if failed else ""))
     return 1 if failed else 0
 
 

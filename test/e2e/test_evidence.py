@@ -1,7 +1,9 @@
 """Tests that docs/design/evidence.md quotes the README and names commands that exist, and that `./dev evidence` writes what happened."""
 
+import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import unittest
@@ -40,6 +42,11 @@ class PageTest(unittest.TestCase):
         lines = re.findall(r"^\| (?!name |--- )", self.page, re.MULTILINE)
         self.assertEqual(len({row.name for row in self.rows}), len(lines))
 
+    def test_each_fuzz_target_is_in_one_row(self):
+        parts = [evidence.words_of(row.command)[2:] for row in self.rows if evidence.words_of(row.command)[0] == "fuzz"]
+        for path in e2e.REPOSITORY.glob("test/fuzz/fuzz_*.c"):
+            self.assertEqual(sum(any(part in path.stem[5:] for part in row) for row in parts), 1, path.name)
+
     def test_the_commands_exist(self):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
@@ -76,6 +83,8 @@ Some text.
 | bad | `./dev test bad` | b | old | |
 | silent | `./dev chaos` | c | old | 2020-01-01 1234 |
 | stuck (long) | `./dev sim` | d | old | 2020-01-01 1234 |
+| seeds (long) | `./dev sim --first=$FIRST_SEED` | f | no run is on record | |
+| fuzz (long) | `./dev fuzz a` | g | no run is on record | |
 | endless (long) | `./dev test endless` | e | old | 2020-01-01 1234 |
 """
     DEV = """\
@@ -83,7 +92,9 @@ Some text.
 case "$*" in
 'test good') printf '1 passed, 0 failed\\ne2e/a left out 2\\n7 passed, 0 failed\\n' ;;
 'test bad') printf ' 2/2 coracle:e2e / e2e/b    FAIL    1.2s   exit status 1\\n6 passed, 1 failed\\n'; exit 1 ;;
-'test endless') touch build/begun; exec sleep 1000 ;;
+'test endless') [ -e build/begun ] || { echo $$ >build/begun; exec sleep 1000; }; echo '1 passed, 0 failed' ;;
+'fuzz a') echo 'Ok:   2  ' ;;
+'sim --first='[0-9]*) echo '9 seeds, 90 simulated s in 1.0 s (90 times as fast' ;;
 sim) printf 'seed 7 stuck: no leader\\n9 seeds, 90 simulated s in 1.0 s (90 times as fast\\n'; exit 4 ;;
 esac
 """
@@ -91,17 +102,26 @@ esac
     def setUp(self):
         self.root = self.directory()
         for name, text in {evidence.PAGE: self.PAGE, "dev": self.DEV, ".gitignore": "build\n", "tools/a": ""}.items():
-            (self.root / name).parent.mkdir(exist_ok=True)
+            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
             (self.root / name).write_text(text)
         (self.root / "dev").chmod(0o755)
         self.tool = [sys.executable, "-B", shutil.copy(evidence.__file__, self.root / "tools")]
+        e2e.run("git", "init", self.root)
+        self.change("tools/a")
+
+    def change(self, name):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / name).write_text("new")
         git = ["git", "-C", self.root, "-c", "user.name=a", "-c", "user.email=a@example.org"]
-        for arguments in (["init"], ["add", "."], ["commit", "-m", "a"]):
+        for arguments in (["add", "."], ["commit", "-m", "a"]):
             e2e.run(*git, *arguments)
         self.commit = e2e.run(*git, "rev-parse", "--short=8", "HEAD").strip()
 
     def evidence(self, *names):
         return subprocess.run([*self.tool, *names], capture_output=True).returncode
+
+    def left(self):
+        return e2e.run(*self.tool, "--all", "--dry-run").split()
 
     def results(self):
         rows = evidence.rows_of((self.root / evidence.PAGE).read_text())
@@ -114,6 +134,8 @@ esac
             "bad": ("**FAILED**, exit code 1; 6 passed, 1 failed; e2e/b", self.commit),
             "silent": ("**FAILED**, the output has no result", self.commit),
             "stuck": ("old", "1234"),
+            "seeds": ("no run is on record", ""),
+            "fuzz": ("no run is on record", ""),
             "endless": ("old", "1234"),
         }
         self.assertEqual(self.results(), expected)
@@ -124,6 +146,33 @@ esac
         (self.root / "tools/a").write_text("changed")
         self.assertEqual(self.evidence("good"), 0)
         self.assertEqual(self.results()["good"][1], f"{self.commit}-dirty")
+
+    def test_all_continues_after_a_crash_and_repeats_only_failures_until_the_code_changes(self):
+        everything, begun = self.left(), self.root / "build/begun"
+        self.assertEqual(everything, list(self.results()))
+        with subprocess.Popen([*self.tool, "--all"], stdout=subprocess.DEVNULL) as process:
+            row = e2e.wait_until(lambda: begun.exists() and begun.read_text(), "the last row")
+            process.kill()
+            os.kill(int(row), signal.SIGKILL)
+        self.assertEqual(self.left(), ["bad", "silent", "stuck", "endless"])
+
+        first = self.commit
+        self.change("README.md")
+        self.assertEqual(self.evidence("--all"), 1)
+        self.assertEqual(self.results()["fuzz"], ("nothing found in 2 targets", first))
+        self.assertEqual(self.results()["endless"], ("1 passed, 0 failed", self.commit))
+        self.assertEqual(self.left(), ["bad", "silent", "stuck"])
+        self.change("tools/b")
+        self.assertEqual(self.left(), everything)
+
+    def test_seeds_are_fresh_when_the_simulated_code_has_changed(self):
+        seeds = []
+        for name in "src/a.c", "tools/b", "src/b.c":
+            self.change(name)
+            self.assertEqual(self.evidence("seeds"), 0)
+            seeds.append(int(self.results()["seeds"][0].rpartition("from seed ")[2]))
+        self.assertEqual(seeds[0], seeds[1])
+        self.assertNotEqual(seeds[1], seeds[2])
 
     def test_a_wrong_name_runs_nothing(self):
         self.assertEqual(self.evidence("good", "god"), 2)

@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "../harness/harness.h"
+#include "../quick.h"
 
 #define RUNS 500
 #define OPERATIONS 500
@@ -311,7 +312,7 @@ static void test_random_runs(void **state)
         return;
     }
     const char *runs_text = getenv("CORACLE_LOG_RUNS");
-    uint64_t runs = runs_text == NULL ? RUNS : strtoull(runs_text, NULL, 10);
+    uint64_t runs = runs_text == NULL ? RUNS / quick_step(2) : strtoull(runs_text, NULL, 10);
     struct totals totals = {0};
     for (uint64_t seed = 1; seed <= runs; seed++) {
         char problem[512];

@@ -104,7 +104,7 @@ static void the_last_batch_cut_at_every_byte_is_torn(void **state)
         uint8_t *data = fixture_block(&fixture, last, 0);
         size_t size = (size_t)blocks * WAL_BLOCK_BYTES;
         for (size_t cut = size; cut > 0;) {
-            size_t step = quick_step(7) < cut ? quick_step(7) : cut;
+            size_t step = quick_step(23) < cut ? quick_step(23) : cut;
             cut -= step;
             memset(data + cut, 0, step);
             struct fixture_found found = fixture_scan(&fixture, no_base, 0);

@@ -22,6 +22,7 @@
 
 #include "../etcd_messages.h"
 #include "../http/http2_frames.h"
+#include "../quick.h"
 #include "api/etcd/etcd.h"
 #include "base/protobuf_wire.h"
 #include "base/random.h"
@@ -384,7 +385,7 @@ static void no_request_keeps_others_waiting(void **state)
     static struct found best[BEST_COUNT];
     struct random random;
     random_seed(&random, setting("COSTS_SEED", 1));
-    uint64_t cases = setting("COSTS_CASES", CASES_DEFAULT), shown_ns = 0;
+    uint64_t cases = setting("COSTS_CASES", CASES_DEFAULT / quick_step(2)), shown_ns = 0;
     struct client_socket *light = NULL;
     for (uint64_t i = 0; i < cases; i++) {
         if (i % CASES_IN_STORE == 0) {

@@ -386,7 +386,7 @@ static void test_a_crash_while_it_is_repaired(void **state)
     for (enum location location = 0; location < LOCATION_COUNT; location++) {
         for (uint64_t at = 1; at <= (location < OLDEST_SEGMENT ? 4 : 36);
              at += location < OLDEST_SEGMENT ? 1 : 1 + at / 2) {
-            if (iteration++ % quick_step(5) != 0) continue;
+            if (iteration++ % quick_step(9) != 0) continue;
             begin(at, 3, TIME_NS_PER_S);
             leader();
             write_more(600);

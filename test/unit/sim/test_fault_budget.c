@@ -202,7 +202,7 @@ static void test_zeroed_sectors_leave_evidence(void **state)
 {
     (void)state;
     uint64_t zeroed = 0;
-    for (uint64_t seed = 1; seed <= 10; seed += quick_step(3)) {
+    for (uint64_t seed = 1; seed <= 10; seed += quick_step(4)) {
         set_up(seed, 3);
         run_for(3 * TIME_NS_PER_S);
         struct sim_node *node = &cluster.nodes[seed % 3];

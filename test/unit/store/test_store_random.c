@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "../quick.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"
 #include "test/unit/store/store_invariants.h"
@@ -228,14 +229,14 @@ static void a_few_keys_with_long_histories(void **state)
 static void many_keys(void **state)
 {
     (void)state;
-    for (uint64_t seed = 100; seed < 104; seed++) run_seed(seed, 150, 2000);
+    for (uint64_t seed = 100; seed < 104; seed += quick_step(2)) run_seed(seed, 150, 2000);
 }
 
 /* Some records are freed together with their whole leaf of the index. */
 static void several_leaves(void **state)
 {
     (void)state;
-    for (uint64_t seed = 200; seed < 204; seed++) run_seed(seed, 500, 800);
+    for (uint64_t seed = 200; seed < 204; seed += quick_step(2)) run_seed(seed, 500, 800);
 }
 
 int main(void)

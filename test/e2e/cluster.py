@@ -356,8 +356,10 @@ class Node:
         with self.client(timeout_s) as client:
             return client.request(method, path, body, headers)
 
-    def cluster(self, timeout_s=5):
-        """Returns the node's GET /v1/cluster response, or None if the request fails."""
+    def cluster(self, timeout_s=WAIT_S):
+        """Returns the node's GET /v1/cluster response, or None if the node is down, paused or not ready. A slow node is waited for."""
+        if self.paused:
+            return None
         try:
             response = self.request("GET", "/v1/cluster", timeout_s=timeout_s)
         except Unavailable:
@@ -556,7 +558,7 @@ class Cluster:
         """Returns the node that is the leader according to a majority of the running nodes, or None."""
         names = {}
         for node in self.running():
-            status = node.cluster()
+            status = node.cluster(timeout_s=5)  # the others are enough
             if status is None or status["leader"] is None:
                 continue
             names.setdefault((status["term"], status["leader"]), []).append(node)

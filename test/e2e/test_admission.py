@@ -16,6 +16,7 @@ ROOT = "root:a long password"
 REJECTED = "the cluster rejected this node"
 UNKNOWN_ID = 0x1234567
 # A long rpc-timeout: a starting node waits this long for paused members during startup verification, and rejected peers may stay connected this long.
+# It is also the deadline of a handshake. A test that needs a response to one either has these settings, or asks until it gets one.
 PATIENT = {**FAST, "rpc-timeout": 5000}
 
 
@@ -109,7 +110,7 @@ class AttackTest(AdmissionCase):
     def test_an_unauthenticated_peer_learns_only_a_public_key(self):
         secret = secrets.token_hex(32)
         secret_key = peer.Key.of_secret(secret)  # too slow to derive within a handshake's deadline
-        node, *_ = self.begin(secret)
+        node, *_ = self.begin(secret, settings=PATIENT)
         with self.attacker.dial(node) as link:
             link.send(link.authenticate(self.attacker.key))
             self.assertEqual(link.receive_until(), ["authenticate", "reject"])
@@ -148,7 +149,7 @@ class AttackTest(AdmissionCase):
         wait_for_members(nodes)
 
     def test_a_proof_cannot_be_replayed_on_another_connection_or_in_the_other_direction(self):
-        first, second, absent = self.begin(secrets.token_hex(32))
+        first, second, absent = sorted(self.begin(secrets.token_hex(32), settings=PATIENT), key=ids_of)
         cluster_id, absent_id = ids_of(absent)
         claim = peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id)
         listener = self.take_address(absent)
@@ -404,9 +405,14 @@ class PolicyTest(AdmissionCase):
 
     def is_admitted(self, node, secret):
         secret_key = peer.Key.of_secret(secret)  # too slow to derive within a handshake's deadline
-        with self.attacker.dial(node) as link:
-            link.send(link.authenticate(self.attacker.key, secret_key))
-            return "hello" in link.receive_until("hello")
+
+        def verdict():
+            """After a stall, the node closes the connection without one."""
+            with contextlib.suppress(ConnectionError), self.attacker.dial(node) as link:
+                link.send(link.authenticate(self.attacker.key, secret_key))
+                return {"hello", "reject"} & set(link.receive_until("hello"))
+
+        return "hello" in e2e.wait_until(verdict, f"{node.name} admits or rejects the secret")
 
     def test_a_join_request_without_credentials_is_rejected(self):
         nodes = self.begin()

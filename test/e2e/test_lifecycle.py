@@ -53,6 +53,9 @@ class Writer(threading.Thread):
 class WaitingTest(e2e.TestCase):
     """A request that arrives while there is no leader must wait, and then succeed."""
 
+    # A stall of the machine must neither cause another election, nor use up a request's time.
+    SETTINGS = {"election-timeout": 5000, "heartbeat": 100, "rpc-timeout": 5000, "api-timeout": 60000}
+
     def first_statuses(self, cluster):
         """Returns the statuses of each node's first requests after its port has opened."""
         statuses = []
@@ -78,7 +81,7 @@ class WaitingTest(e2e.TestCase):
             return False
 
     def test_requests_succeed_as_soon_as_the_port_opens(self):
-        cluster = self.cluster(3)
+        cluster = self.cluster(3, self.SETTINGS)
         for _ in range(2):
             for node in cluster.nodes:
                 node.start()
@@ -87,7 +90,7 @@ class WaitingTest(e2e.TestCase):
                 node.kill()
 
     def test_no_write_fails_when_the_leader_dies(self):
-        cluster = self.cluster(3).start()
+        cluster = self.cluster(3, self.SETTINGS).start()
         leader = cluster.wait_for_leader()
         cluster.wait_until_writable()
         writers = [Writer(node) for node in cluster.nodes if node is not leader]
@@ -657,6 +660,8 @@ class CommandsTest(e2e.TestCase):
         api, rpc = e2e.free_ports(6)[::3]  # three consecutive ports each
         flags = [f"--cluster-dir={work_dir}/c", "--cluster-size=3", f"--api-port-start={api}", f"--rpc-port-start={rpc}", "--node-prefix=n"]
         self.assertIn("n-3", self.run_ok("cluster", "init", *flags, *more))
+        for path in work_dir.glob("c/n-*/config.json"):  # a stall of the machine must cause no election
+            path.write_text(json.dumps({**json.loads(path.read_text()), "election_timeout_in_millis": 4000, "rpc_timeout_in_millis": 4000}))
         directory = f"--cluster-dir={work_dir}/c"
         self.addCleanup(e2e.coracle, "cluster", "down", directory)
         return work_dir / "c", directory, f"127.0.0.1:{api},127.0.0.1:{api + 1},127.0.0.1:{api + 2}"

@@ -6,23 +6,33 @@ need root, and measurements need an otherwise idle machine. Each row's full outp
 
 With --all, runs all rows that haven't passed with the current code, also the long ones. That takes many hours. Changes of the
 docs don't count as changes of the code. After any interruption, the same command continues with the row that was running, and the
-long simulations repeat at most 500 seeds. Commit the page before you continue: a release is only built from a clean tree.
+long simulations repeat at most 500 seeds. No other row takes more than 100 minutes on two cores. After a small change, name the
+rows that it can affect: each row has its own commit.
 
 A command that fails is written as a failure. If the code has changes that aren't committed, the commit is marked as dirty.
-After Ctrl-C, the page has the results of the rows that were finished. After a crash, the next run writes them.
+After Ctrl-C, the page has the results of the rows that were finished. After a crash, the next run writes them. Commit the page
+before you continue, since a release is only built from a clean tree.
+
+A clone can run one row at a time. To run two at once, or to keep the tree clean, collect the results outside of it:
+  one/dev evidence --results=/var/tmp/evidence chaos-hour &
+  two/dev evidence --results=/var/tmp/evidence sweeps-odd
+  one/dev evidence --results=/var/tmp/evidence --write
 
 $FIRST_SEED in a command is a number that follows from the sources of the simulator and the product. So changed code gets fresh seeds.
+$STATE is a file for the progress of this row with this seed.
 
 Exit codes: 0 all passed; 1 a row failed; 2 wrong arguments; 130 interrupted.
 """
 
 import argparse
 import collections
+import fcntl
 import hashlib
 import json
 import os
 import pathlib
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -30,8 +40,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 PAGE = "docs/design/evidence.md"
-LOGS = "build/evidence"
-PENDING = f"{LOGS}/pending.json"  # the results that aren't in the page yet
+OWN_DIRECTORY = ROOT / "build/evidence"  # its NAME.json files are the results that aren't in the page yet
 CODE = [":!*.md", ":!docs/images", ":!mkdocs.yml"]  # pathspecs
 SIMULATED = ["meson.build", "include", "proto", "src", "test/sim"]
 PROGRESS_EVERY_S = 20
@@ -63,7 +72,7 @@ RESULTS = {
 }
 FAILURE = (
     r"^(?:seed \d+ (?:violated|stuck|crashed)|FAILED \(\w+\) in round|# A rule is broken|# Given up|not caught: |chaos can't run"
-    r"|dev: |bench/run.py: ).*"
+    r"|.*no seed reached |FAIL [a-z-]+: |dev: |bench/run.py: ).*"
 )
 FAILED_TEST = r"^ *\d+/\d+ (?:.* )?(\S+/\S+) +(?:FAIL|TIMEOUT|ERROR) "
 
@@ -127,12 +136,13 @@ def minutes_since(began):
     return "%d:%02d" % divmod(time.monotonic() - began, 60)
 
 
-def run(row):
+def run(row, directory):
     """Returns whether the row has passed, and the row with its new result."""
-    log, began, before = ROOT / LOGS / f"{row.name}.log", time.monotonic(), commit()
+    log, began, before = directory / f"{row.name}.log", time.monotonic(), commit()
     seed = str(first_seed())
+    state = shlex.quote(str(directory / f"{row.name}-{seed}.state"))
     with open(log, "w") as out:
-        command = ["bash", "-c", row.command.replace("$FIRST_SEED", seed)]
+        command = ["bash", "-c", row.command.replace("$FIRST_SEED", seed).replace("$STATE", state)]
         process = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
     try:
         while process.poll() is None:
@@ -151,28 +161,43 @@ def run(row):
     row = row._replace(result=result, when=f"{time.strftime('%Y-%m-%d', time.gmtime())} {before}")
     if not before.endswith("-dirty") and not has_code_of(before):
         row = row._replace(when=f"{row.when}-dirty")
-    print(f"    {minutes_since(began)} {result}" + ("" if passed else f"\n    see {log.relative_to(ROOT)}"), flush=True)
+    print(f"    {minutes_since(began)} {result}" + ("" if passed else f"\n    see {log}"), flush=True)
     return passed, row
 
 
-def save_pending(results):
-    new = ROOT / f"{PENDING}.new"
-    new.write_text(json.dumps(results))
-    new.replace(ROOT / PENDING)
+def save(row, directory):
+    new = directory / f"{row.name}.new"
+    new.write_text(json.dumps(row))
+    new.replace(new.with_suffix(".json"))
 
 
-def load_pending():
-    path = ROOT / PENDING
-    return {name: Row(*row) for name, row in json.loads(path.read_text()).items()} if path.exists() else {}
+def load(directory):
+    return {path.stem: Row(*json.loads(path.read_text())) for path in directory.glob("*.json")}
 
 
-def write(results):
+def write(directory):
+    """Writes the saved results into the page. Only the clone's own directory forgets them then: others may be in use elsewhere."""
+    results = load(directory)
+
     def renew(line):
         row = results.get(line[1])
         return line[0] if row is None else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
 
     (ROOT / PAGE).write_text(ROW.sub(renew, (ROOT / PAGE).read_text()))
-    (ROOT / PENDING).unlink(missing_ok=True)
+    if directory == OWN_DIRECTORY:
+        for name in results:
+            (directory / f"{name}.json").unlink()
+    print(f"wrote {len(results)} results into {PAGE}")
+
+
+def lock_clone():
+    """Returns whether this is the only run in this clone. Two would share their builds and the logs of their tests."""
+    OWN_DIRECTORY.mkdir(parents=True, exist_ok=True)
+    try:
+        fcntl.flock(os.open(OWN_DIRECTORY / "lock", os.O_CREAT | os.O_WRONLY, 0o666), fcntl.LOCK_EX | fcntl.LOCK_NB)  # until the process exits
+    except BlockingIOError:
+        return False
+    return True
 
 
 def main():
@@ -182,34 +207,46 @@ def main():
     parser.add_argument("names", nargs="*", metavar="NAME", help="run only these rows, also long ones")
     parser.add_argument("--all", action="store_true", help="run all rows, or the named ones, unless they have passed with the current code")
     parser.add_argument("--dry-run", action="store_true", help="only list the rows that would run")
+    parser.add_argument("--results", metavar="DIR", type=pathlib.Path, help="keep results, logs and progress in DIR, and don't change the page")
+    parser.add_argument("--write", action="store_true", help="run nothing, and write the results that are kept into the page")
     options = parser.parse_args()
+    directory = options.results.resolve() if options.results else OWN_DIRECTORY
+    if options.write:
+        if options.names or options.all or options.dry_run:
+            parser.error("--write only goes with --results")
+        write(directory)
+        return 0
     names = options.names or [row.name for row in rows.values() if options.all or not row.long]
     for name in names:
         if name not in rows:
             parser.error(f"there is no row {name}; --help lists them")
-    results = load_pending()
     if options.all:
+        results = load(directory)
         names = [name for name in names if not is_current(results.get(name, rows[name]))]
     if options.dry_run:
         print("".join(f"{name}\n" for name in names), end="")
         return 0
+    if not lock_clone():
+        parser.error("another run is using this clone; use a second clone, and give both runs the same --results")
     if commit().endswith("-dirty"):
         print("There are changes that aren't committed, so the results will be marked as dirty.")
-    (ROOT / LOGS).mkdir(parents=True, exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     for ending in (signal.SIGINT, signal.SIGTERM):  # a shell's background job would ignore SIGINT, and so would the rows
         signal.signal(ending, signal.default_int_handler)
     failed, began = [], time.monotonic()
     try:
         for number, name in enumerate(names, 1):
             print(f"[{number}/{len(names)}, after {minutes_since(began)}] {name}: {rows[name].command}", flush=True)
-            passed, results[name] = run(rows[name])
-            save_pending(results)
+            passed, row = run(rows[name], directory)
+            save(row, directory)
             failed += [] if passed else [name]
     except KeyboardInterrupt:
         return 130
     finally:
-        write(results)  # not earlier: the simulator embeds its commit, and would be rebuilt as dirty
-        print(f"wrote {len(results)} results into {PAGE}" + (f"; failed: {' '.join(failed)}" if failed else ""))
+        if not options.results:
+            write(directory)  # not earlier: the simulator embeds its commit, and would be rebuilt as dirty
+        if failed:
+            print("failed:", *failed)
     return 1 if failed else 0
 
 

@@ -83,7 +83,7 @@ Some text.
 | bad | `./dev test bad` | b | old | |
 | silent | `./dev chaos` | c | old | 2020-01-01 1234 |
 | stuck (long) | `./dev sim` | d | old | 2020-01-01 1234 |
-| seeds (long) | `./dev sim --first=$FIRST_SEED` | f | no run is on record | |
+| seeds (long) | `./dev sim --first=$FIRST_SEED --state=$STATE` | f | no run is on record | |
 | fuzz (long) | `./dev fuzz a` | g | no run is on record | |
 | endless (long) | `./dev test endless` | e | old | 2020-01-01 1234 |
 """
@@ -94,7 +94,7 @@ case "$*" in
 'test bad') printf ' 2/2 coracle:e2e / e2e/b    FAIL    1.2s   exit status 1\\n6 passed, 1 failed\\n'; exit 1 ;;
 'test endless') [ -e build/begun ] || { echo $$ >build/begun; exec sleep 1000; }; echo '1 passed, 0 failed' ;;
 'fuzz a') echo 'Ok:   2  ' ;;
-'sim --first='[0-9]*) echo '9 seeds, 90 simulated s in 1.0 s (90 times as fast' ;;
+'sim --first='[0-9]*) echo >>"${3#--state=}"; echo '9 seeds, 90 simulated s in 1.0 s (90 times as fast' ;;
 sim) printf 'seed 7 stuck: no leader\\n9 seeds, 90 simulated s in 1.0 s (90 times as fast\\n'; exit 4 ;;
 esac
 """
@@ -173,6 +173,26 @@ esac
             seeds.append(int(self.results()["seeds"][0].rpartition("from seed ")[2]))
         self.assertEqual(seeds[0], seeds[1])
         self.assertNotEqual(seeds[1], seeds[2])
+        runs = {path.name: len(path.read_text()) for path in self.root.glob("build/evidence/*.state")}
+        self.assertEqual(runs, {f"seeds-{seeds[0]}.state": 2, f"seeds-{seeds[2]}.state": 1})
+
+    def test_two_clones_run_at_once_and_share_their_results(self):
+        other, shared = self.directory() / "other", f"--results={self.directory()}/with space"
+        e2e.run("git", "clone", self.root, other)
+        with subprocess.Popen([*self.tool, shared, "seeds", "endless"], stdout=subprocess.DEVNULL) as process:
+            try:
+                e2e.wait_until((self.root / "build/begun").exists, "the second row")
+                self.assertEqual(self.evidence(shared, "good"), 2)
+                e2e.run(sys.executable, "-B", other / "tools/evidence.py", shared, "good")
+            finally:
+                process.terminate()
+        for clone in self.root, other:
+            self.assertEqual(e2e.run("git", "-C", clone, "status", "--porcelain"), "")
+
+        self.assertEqual(self.evidence(shared, "--write"), 0)
+        self.assertEqual([name for name, (_, commit) in self.results().items() if commit == self.commit], ["good", "seeds"])
+        left = e2e.run(sys.executable, "-B", other / "tools/evidence.py", shared, "--all", "--dry-run").split()
+        self.assertEqual(left, ["bad", "silent", "stuck", "fuzz", "endless"])
 
     def test_a_wrong_name_runs_nothing(self):
         self.assertEqual(self.evidence("good", "god"), 2)

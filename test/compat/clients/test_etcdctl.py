@@ -16,7 +16,7 @@ class Etcdctl(tour.TestCase):
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": "/usr/bin/etcdctl"})
 
     def newest(self, **options):
-        etcdctl = tour.BUILD / "etcdctl"
+        etcdctl = tour.coracle.e2e.REPOSITORY / "build/etcd-programs/etcdctl"
         self.program(["go", "build", "-o", etcdctl, "go.etcd.io/etcd/etcdctl/v3"], tour.coracle.HERE, {})
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": str(etcdctl)}, **options)
 

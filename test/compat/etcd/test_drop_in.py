@@ -8,7 +8,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[1] / "e2e"))
@@ -19,9 +18,7 @@ import cluster as e2e  # noqa: E402
 class Place(e2e.TestCase):
     @classmethod
     def setUpClass(cls):
-        place = tempfile.TemporaryDirectory()
-        cls.addClassCleanup(place.cleanup)
-        cls.etcd = pathlib.Path(place.name) / "etcd"
+        cls.etcd = e2e.REPOSITORY / "build/etcd-programs/etcd"
         subprocess.run(["go", "build", "-o", str(cls.etcd), "go.etcd.io/etcd/server/v3"], cwd=HERE, check=True)
         done = subprocess.run([cls.etcd, "--help"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
         cls.help = done.stdout

@@ -464,7 +464,7 @@ class Etcdctl(coracle.TestCase):
         super().setUpClass()
         cls.programs = tempfile.TemporaryDirectory()
         cls.addClassCleanup(cls.programs.cleanup)
-        cls.theirs, cls.ours = pathlib.Path(cls.programs.name, "theirs"), pathlib.Path(cls.programs.name, "etcdctl")
+        cls.theirs, cls.ours = coracle.e2e.REPOSITORY / "build/etcd-programs/etcdctl", pathlib.Path(cls.programs.name, "etcdctl")
         cls.ours.symlink_to(pathlib.Path(coracle.e2e.BINARY).resolve())
         subprocess.run(["go", "build", "-o", cls.theirs, "go.etcd.io/etcd/etcdctl/v3"], cwd=coracle.HERE, check=True)
 

@@ -27,7 +27,7 @@ def schemathesis():
     program = folder / "bin" / "schemathesis"
     if not program.exists():
         subprocess.run([sys.executable, "-m", "venv", "--clear", folder], check=True)
-        subprocess.run([folder / "bin" / "pip", "install", "--quiet", SCHEMATHESIS], check=True)
+        subprocess.run([folder / "bin" / "pip", "install", "--quiet", "--no-compile", SCHEMATHESIS], check=True)
     return program
 
 

@@ -152,7 +152,7 @@ class ExitCodes(unittest.TestCase):
 
 class SameSeedSameRun(unittest.TestCase):
     def test_the_job_count_changes_nothing(self):
-        options = ["--seeds=12", "--seconds=10", "--once", "--json"]
+        options = ["--seeds=12", f"--seconds={2 if simulator.QUICK else 10}", "--once", "--json"]
         one = stats(sim(*options, "--jobs=1"))
         self.assertEqual(one["seeds"], 12)
         for jobs in [2, 5, 30]:
@@ -161,7 +161,7 @@ class SameSeedSameRun(unittest.TestCase):
     def test_the_first_that_fails_is_reported_for_any_job_count(self):
         options = ["--first=1", "--seeds=40", "--mutant=VOTES_TWICE", "--json", "--quiet"]
         reported = []
-        for jobs in [1, 2, 7]:
+        for jobs in [1, 7] if simulator.QUICK else [1, 2, 7]:
             outcome = sim(*options, f"--jobs={jobs}")
             self.assertIn(outcome.code, (VIOLATED, STUCK), outcome)
             failures = outcome.json()["failures"]
@@ -264,7 +264,7 @@ class SeedFiles(unittest.TestCase):
 
 class States(unittest.TestCase):
     def test_an_interrupted_run_resumes(self):
-        options = ["--seeds=1200", "--seconds=1", "--load=0", "--nodes=1", "--once", "--json"]
+        options = [f"--seeds={700 if simulator.QUICK else 1200}", "--seconds=1", "--load=0", "--nodes=1", "--once", "--json"]
         with tempfile.TemporaryDirectory() as scratch:
             state = pathlib.Path(scratch) / "state"
             process = subprocess.Popen(
@@ -278,9 +278,10 @@ class States(unittest.TestCase):
             process.wait()
             finished = int(re.search(r"(?m)^finished (\d+)$", state.read_text())[1])
             self.assertGreater(finished, 0)
-            self.assertEqual(stats(sim(*options, f"--state={state}")), stats(sim(*options)))
+            uninterrupted = stats(sim(*options))
+            self.assertEqual(stats(sim(*options, f"--state={state}")), uninterrupted)
             # The saved state is complete, so there is nothing left to do.
-            self.assertEqual(stats(sim(*options, f"--state={state}")), stats(sim(*options)))
+            self.assertEqual(stats(sim(*options, f"--state={state}")), uninterrupted)
             other = sim("--seeds=1300", f"--state={state}")
             self.assertEqual(other.code, USAGE)
             self.assertIn("with other options", other.err)

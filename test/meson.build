@@ -49,6 +49,7 @@ if unit_tests
             'charts',
             'cli',
             'compare',
+            'compatibility',
             'compression',
             'config',
             'console',

@@ -147,9 +147,11 @@ def charts(results):
 
 
 def main():
-    for name, svg in charts(json.loads(RESULTS.read_text())).items():
+    results = json.loads(RESULTS.read_text())
+    drawn = charts(results)
+    for name, svg in drawn.items():
         (IMAGES / name).write_text(svg, encoding="utf-8")
-        print(f"wrote {(IMAGES / name).relative_to(ROOT)}")
+    print(f"drew {len(drawn)} charts; other programs used {results['machine']['busy_percent']} % of the cores")
 
 
 if __name__ == "__main__":

@@ -63,6 +63,7 @@ RESULTS = {
     "mutants": [(r"^\d+ of \d+ mutants are caught$", r"\g<0>")],
     "chaos": [(r"^clean: .*", r"\g<0>"), (r"^\d+ operations", r"\g<0>")],
     "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 in flight: \3"), ETCD],
+    "charts": [(r"^drew \d+ charts.*", r"\g<0>"), ETCD],
     "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],
@@ -223,6 +224,7 @@ def main():
     if options.all:
         results = load(directory)
         names = [name for name in names if not is_current(results.get(name, rows[name]))]
+    names.sort(key=lambda name: name == "charts")  # last, since it changes docs/images, and other rows need a clean tree
     if options.dry_run:
         print("".join(f"{name}\n" for name in names), end="")
         return 0

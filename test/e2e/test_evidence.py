@@ -51,7 +51,7 @@ class PageTest(unittest.TestCase):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
         tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
-        sections = re.findall(r'"([\w-]+)": (?:Bench|kubernetes)\.', read("bench/run.py"))
+        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py"))
         parsers = {
             "sim": "test/sim/program/sim_options.c",
             "sweeps": "test/sim/program/sweeps.c",

@@ -231,14 +231,21 @@ static void test_bad_bodies(void **state)
 
 /* ---- limits ---- */
 
+static void append_letters(struct buffer *out, size_t count)
+{
+    buffer_reserve(out, count);
+    memset(out->data + out->size, 'A', count);
+    out->size += count;
+}
+
 static const char *put_of(struct buffer *request, const char *key_name, size_t key_bytes, const char *value_name,
                           size_t value_bytes)
 {
     struct buffer body = {0};
     buffer_append_format(&body, "{\"%s\":\"", key_name);
-    for (size_t i = 0; i < key_bytes; i++) buffer_append_byte(&body, 'A');
+    append_letters(&body, key_bytes);
     buffer_append_format(&body, "\",\"%s\":\"", value_name);
-    for (size_t i = 0; i < value_bytes; i++) buffer_append_byte(&body, 'A');
+    append_letters(&body, value_bytes);
     buffer_append_string(&body, "\"}");
     buffer_clear(request);
     buffer_append_format(request, "POST /v1/data HTTP/1.1\r\nHost: h\r\nContent-Length: %zu\r\n\r\n", body.size);

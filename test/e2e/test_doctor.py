@@ -49,7 +49,11 @@ class DoctorTest(test_cli.CommandLine):
         self.wait_for_level("note", other.nodes[0], f"--endpoints={other.endpoints()}")
         self.assertIn("The only member serves.", self.run_ok("doctor", f"--endpoints={alone.endpoint()},{other.endpoints()}"))
         alone.kill()
-        self.run_failing(4, "Start a node, or try others with --endpoints.", "doctor")
+        for flags in [], ["--user=root:secret"]:
+            done = e2e.coracle("doctor", "--timeout=200", *flags, environment=self.environment)
+            self.assertEqual(done.returncode, 4, done.stderr)
+            self.assertIn("Start the nodes that are down, or try others with --endpoints.", done.stderr)
+            self.assertEqual("If the password was changed" in done.stderr, bool(flags), done.stderr)
         self.run_failing(2, "require --bundle", "doctor", "--log=/dev/null")
 
     def test_commands_fit_the_platform(self):

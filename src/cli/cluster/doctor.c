@@ -311,6 +311,14 @@ static const char *advice_without_nodes(void)
            "shows why not.\n";
 }
 
+static bool has_user(const struct remote_options *remote)
+{
+    for (int source = 0; source < CREDENTIALS_SOURCE_COUNT; source++) {
+        if (remote->credentials.from[source].user != NULL) return true;
+    }
+    return false;
+}
+
 static int diagnose(struct call_run *run)
 {
     struct session *session = run->session;
@@ -320,11 +328,13 @@ static int diagnose(struct call_run *run)
     if (response == NULL) {
         exit_code = remote_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
-            fprintf(
-                stderr,
-                "Start a node, or try others with --endpoints. If the password was changed recently, a node without\n"
-                "a quorum might still expect the old one; see `coracle recover`.\n%s",
-                advice_without_nodes());
+            fputs("Start the nodes that are down, or try others with --endpoints.\n", stderr);
+            if (has_user(&run->remote)) {
+                fputs("If the password was changed recently, a node without a quorum might still expect the old one;\n"
+                      "see `coracle recover`.\n",
+                      stderr);
+            }
+            fputs(advice_without_nodes(), stderr);
         }
     } else {
         exit_code = strcmp(json_get_text(response, "level"), "note") == 0 ? CLI_OK : CLI_FAILED;

@@ -339,7 +339,8 @@ enum error restore_check_destination(const struct config *config, char text[stat
     if (!used) return ERR_OK;
 
     return error_format(text, ERR_EXISTS,
-                        "a node's data already exists (%s, %s, %s); move it away, or use another --data-dir",
+                        "a node's data already exists (%s, %s, %s); stop the node and move its data away, or use "
+                        "another --data-dir",
                         config->raft_state_file, config->log_directory, config->snapshot_directory);
 }
 

@@ -150,7 +150,8 @@ class Migration(coracle.TestCase):
                 revision = int(reply["header"]["revision"])
 
     def test_the_guides(self):
-        """Moves one etcd three times: without TLS and users, from its files, and with both. Then moves back."""
+        """Moves one etcd three times: without TLS and users, from its files, and with both. Then moves back.
+        Last, the nodes take over etcd's port, and serve without TLS."""
         page = Page(self, "guides/from-etcd")
         self.hosts = Hosts(self)
         self.computer, self.machines = computer, machines = self.hosts.three_machines(users=False)
@@ -174,9 +175,10 @@ class Migration(coracle.TestCase):
         computer.paste("umask 077; echo secret >etcd.password")
         computer.paste(page.block("--endpoints=https://"))
         for machine in machines:
-            machine.paste(page.block("trusted_ca_file"))
-        computer.paste(page.block("etcd.password"))
+            machine.paste(page.block("install -m 644"))
+        computer.paste(page.block("--password-file=etcd.password"))
         self.move(page)
+        self.assertEqual(page.block("systemctl disable"), "systemctl disable --now etcd\n")  # this etcd is no service
         old.end()
 
         # A client keeps its certificate, its password and its permissions.
@@ -184,6 +186,23 @@ class Migration(coracle.TestCase):
         computer.paste(f"coracle put /app/key moved {ann}")
         self.assertIn("permission_denied", computer.paste(f"coracle put /other 1 {ann}", status=1))
         self.move_back()
+        self.keep_the_settings_of_the_clients(page)
+
+    def keep_the_settings_of_the_clients(self, page):
+        old, new = ([self.hosts.port(f"{machine.address}:{port}") for machine in self.machines] for port in (7777, 2379))
+        # Each machine has its own ports here.
+        ports = "s/:7777/:2379/g", "; ".join(rf"s/:{before}\b/:{after}/g" for before, after in zip(old, new))
+        for machine in self.machines:
+            machine.paste(page.block("/etc/coracle/cluster.json").replace(*ports))
+        self.computer.paste(page.block("cluster.json admin.env").replace(*ports))
+        self.assertIn("moved", self.computer.paste("coracle get /app/key"))
+
+        for machine in self.machines:
+            machine.paste(page.block("client_cert_auth"))
+        self.computer.paste(page.block("CORACLE_PASSWORD_FILE"))
+        self.assertIn("ann", self.computer.paste("coracle user list"))
+        for port in new:
+            self.assertIn("moved", self.run_text(f"etcdctl --endpoints=127.0.0.1:{port} --user=ann:word get /app/key"))
 
     def start_with_tls(self, etcd, certificates):
         etcd.command = [str(word).replace(f"http://{etcd.endpoint}", f"https://{etcd.endpoint}") for word in etcd.command]

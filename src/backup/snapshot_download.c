@@ -69,7 +69,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
     if (!written || (!ended && session_signal(session) != 0)) return ERR_IO;
     if (!ended) return error_format(download->text, ERR_TIMEOUT, "the node sent nothing for ten minutes");
     if (session_error(session) != ERR_OK) {
-        session_explain_error(session, "the snapshot is incomplete", download->text);
+        session_explain_error(session, "can't download the snapshot", download->text);
         return session_error(session);
     }
     if (check.matches) return ERR_OK;

@@ -90,6 +90,12 @@ struct remote_options remote_for_second_cluster(const struct remote_options *opt
     return second;
 }
 
+struct remote_options remote_without_local_cluster(const struct remote_options *options)
+{
+    bool is_local = options->origin == REMOTE_FROM_LOCAL_CLUSTER || options->origin == REMOTE_FROM_UNUSABLE_CLUSTER;
+    return is_local ? remote_for_second_cluster(options, default_endpoints) : *options;
+}
+
 bool remote_is_secured(const struct remote_options *options)
 {
     const struct remote_tls *tls = &options->tls;

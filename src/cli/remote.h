@@ -82,13 +82,16 @@ struct remote_options {
 struct remote_options remote_options_default(void);
 
 /* Call this once the flags are parsed. Sets `origin`. If no flag or variable has set the endpoints, selects the local
-   cluster, if there is one, with those of its TLS files that the user hasn't replaced. These strings are valid until the
-   next call. An unusable cluster is reported only on connecting, because some commands can work without nodes. */
+   cluster, if there is one, with those of its TLS files that the user hasn't replaced. These strings are valid until
+   the next call. An unusable cluster is reported only on connecting, because some commands can work without nodes. */
 void remote_choose_endpoints(struct remote_options *options);
 
 /* Returns the options for a second cluster at `endpoints` (borrowed). It gets the user's flags, but none of the local
    cluster's TLS files. */
 struct remote_options remote_for_second_cluster(const struct remote_options *options, const char *endpoints);
+
+/* Returns the options as they would be if there were no local cluster. */
+struct remote_options remote_without_local_cluster(const struct remote_options *options);
 
 /* Returns the name of the environment variable that sets the endpoints, or NULL. */
 const char *remote_endpoints_variable(void);

@@ -620,7 +620,8 @@ static int run_recover(struct call_run *run)
 {
     struct recover_run *recovery = mem_alloc_zero(sizeof *recovery);
     const char *directory = local_directory(&run->remote);
-    recovery->remote = run->remote;
+    /* A local cluster is read from its files, and must not be mistaken for the nodes that flags select. */
+    recovery->remote = remote_without_local_cluster(&run->remote);
     recovery->is_local = directory != NULL && local_cluster_open(directory, &recovery->local);
     int exit_code = directory != NULL && !recovery->is_local ? CLI_FAILED : plan_recovery(recovery);
     if (recovery->is_local) local_cluster_close(&recovery->local);

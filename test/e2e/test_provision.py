@@ -249,6 +249,16 @@ class ProvisionTest(AccessTest):
         self.assertEqual(self.quotas().keys(), {"/kept/"})
         self.assertEqual(status_of(node, "kept:secret", "GET", "/v1/data//app/key"), 404)
 
+        # The file may have dropped this user for a reason, so each run names it while it exists.
+        def warnings():
+            done = e2e.coracle("provision", self.write("access.json", "{}"), "--timeout=30000", environment=self.environment)
+            self.assertEqual(done.returncode, 0, done)
+            return set(re.findall(r'warning: user "(\w+)" isn.t declared', done.stderr))
+
+        self.assertEqual(warnings(), {"kept"})
+        self.coracle("user", "delete", "kept")
+        self.assertEqual(warnings(), set())
+
 
 if __name__ == "__main__":
     e2e.main()

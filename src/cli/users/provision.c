@@ -332,6 +332,23 @@ static bool prune_role(struct provision *provision, const char *user)
     return true;
 }
 
+/* A restore may bring back a user that the file has dropped since the backup. */
+static bool warn_about_restored_user(struct provision *provision, const char *name)
+{
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    request.name = (char *)name;
+    if (request_state(provision, ETCD_USER_GET, &request.base) == NULL)
+        return session_error(provision->session) == ERR_USER_NOT_FOUND;
+
+    struct buffer text = {0};
+    buffer_append_string(&text, "coracle: warning: user ");
+    buffer_append_quoted(&text, bytes_of_string(name));
+    buffer_append_string(&text, " isn't declared, but came with restored data; `coracle user delete` removes it\n");
+    cli_print_error(buffer_bytes(&text));
+    buffer_free(&text);
+    return true;
+}
+
 /* Deletes what an entry of this cluster records, unless it is declared. Adopts another cluster's entry if it is. */
 static bool prune_entry(struct provision *provision, const Authpb__Permission *entry)
 {
@@ -358,6 +375,7 @@ static bool prune_entry(struct provision *provision, const Authpb__Permission *e
         if (!is_own && is_declared)
             return add_to_inventory(provision, kinds[i].kind, name) &&
                    revoke_permission(provision, INVENTORY_ROLE, entry);
+        if (!is_own && kinds[i].prune == prune_user) return warn_about_restored_user(provision, name);
     }
     return true;
 }

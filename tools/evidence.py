@@ -4,7 +4,7 @@
 Without names, runs all rows that aren't marked as long. That takes about half an hour on two idle cores, after the builds. Some rows
 need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
 
-With --all, runs all rows that haven't passed with the current code, also the long ones. That takes many hours. Changes of the
+With --all, runs all rows that haven't passed with the current code and command, also the long ones. That takes many hours. Other changes of the
 docs don't count as changes of the code. After any interruption, the same command continues with the row that was running, and the
 long simulations repeat at most 500 seeds. No other row takes more than 100 minutes on two cores. After a small change, name the
 rows that it can affect: each row has its own commit.
@@ -121,10 +121,14 @@ def has_code_of(revision):
     return not differs and not commit().endswith("-dirty")
 
 
-def is_current(row):
-    """Returns whether the row has passed with the current code."""
-    recorded = re.fullmatch(r"\S+ ([0-9a-f]+)", row.when)
-    return bool(recorded) and not row.result.startswith("**") and has_code_of(recorded[1])
+def is_current(row, saved):
+    """Returns whether the row has passed with the current code and command. `saved` is its result outside the page, or None."""
+    last = saved or row
+    recorded = re.fullmatch(r"\S+ ([0-9a-f]+)", last.when)
+    if not recorded or last.result.startswith("**") or not has_code_of(recorded[1]):
+        return False
+    candidates = [saved] if saved else rows_of(git("show", f"{recorded[1]}:{PAGE}"))
+    return any((one.name, one.command) == (row.name, row.command) for one in candidates)
 
 
 def first_seed():
@@ -182,7 +186,7 @@ def write(directory):
 
     def renew(line):
         row = results.get(line[1])
-        return line[0] if row is None else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
+        return line[0] if row is None or row.command != line[3] else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
 
     (ROOT / PAGE).write_text(ROW.sub(renew, (ROOT / PAGE).read_text()))
     if directory == OWN_DIRECTORY:
@@ -223,7 +227,7 @@ def main():
             parser.error(f"there is no row {name}; --help lists them")
     if options.all:
         results = load(directory)
-        names = [name for name in names if not is_current(results.get(name, rows[name]))]
+        names = [name for name in names if not is_current(rows[name], results.get(name))]
     names.sort(key=lambda name: name == "charts")  # last, since it changes docs/images, and other rows need a clean tree
     if options.dry_run:
         print("".join(f"{name}\n" for name in names), end="")

@@ -165,6 +165,15 @@ esac
         self.change("tools/b")
         self.assertEqual(self.left(), everything)
 
+    def test_a_result_is_not_kept_for_another_command(self):
+        page, shared = self.root / evidence.PAGE, f"--results={self.directory()}"
+        self.assertEqual((self.evidence("good"), self.evidence(shared, "fuzz")), (0, 0))
+        self.assertNotIn("good", self.left())
+        page.write_text(page.read_text().replace("test good", "test better").replace("fuzz a", "fuzz b"))
+        self.assertEqual(e2e.run(*self.tool, shared, "--all", "--dry-run", "good", "fuzz").split(), ["good", "fuzz"])
+        self.assertEqual(self.evidence(shared, "--write"), 0)
+        self.assertEqual(self.results()["fuzz"], ("no run is on record", ""))
+
     def test_seeds_are_fresh_when_the_simulated_code_has_changed(self):
         seeds = []
         for name in "src/a.c", "tools/b", "src/b.c":

@@ -152,7 +152,7 @@ if unit_tests
         'chaos/replays/tigerbeetle': with_lossyfs + ' binary:coracle-next',
         'e2e/embed': 'binary:all',
         'packaging/install/image': 'binary:coracle release:coracle',
-        'packaging/install/package': 'binary:coracle release:all',
+        'packaging/install/package': 'binary:coracle release:all release:coracle-next',
         'chaos': with_lossyfs + ' chaos:test/chaos/chaos_judge sim:coracle',
         'packaging/release': 'binary:coracle dist:all',
         'packaging/release/baseline': 'binary:coracle',

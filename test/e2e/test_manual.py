@@ -111,7 +111,7 @@ class TextTest(TestCase):
         self.assert_none(lambda _, text: faults_of_markdown(text), pages())
 
     def test_a_test_runs_each_guide(self):
-        tested = {f"docs/{name}.md" for name in re.findall(r'Page\(self, "([\w/-]+)"\)', sources("test/"))}
+        tested = {f"docs/{name}.md" for name in re.findall(r'Page\(self(?:\.test)?, "([\w/-]+)"\)', sources("test/"))}
         with_commands = {name for name, text in pages("docs/start/", "docs/guides/").items() if "sh" in dict(fenced_blocks(text))}
         self.assertGreater(len(with_commands), 20)
         self.assertEqual(with_commands - tested, set())

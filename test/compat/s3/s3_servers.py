@@ -76,7 +76,7 @@ def create_bucket(settings, name, locked=False):
         request(settings, "PUT", f"/{name}", "object-lock=", body.encode())
 
 
-def start_process(command, port, log_file, **options):
+def start_process(command, port, log_file, host="127.0.0.1", **options):
     """Returns a server's process, once it listens."""
     with open(log_file, "ab") as log:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
@@ -85,7 +85,7 @@ def start_process(command, port, log_file, **options):
     def listens():
         assert process.poll() is None, log_file.read_text()[-4000:]
         with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", port)) == 0
+            return probe.connect_ex((host, port)) == 0
 
     e2e.wait_until(listens, "the S3 server")
     return process
@@ -137,20 +137,20 @@ class TargetTest(e2e.TestCase):
 class Server:
     """Has the bucket "backups", whose objects are the files below `self.bucket`. Stops when the test ends."""
 
-    def __init__(self, test, flags=(), scheme="http", backend_flags=()):
-        self.directory = test.directory()
+    def __init__(self, test, flags=(), scheme="http", backend_flags=(), host="127.0.0.1"):
+        self.directory, self.host = test.directory(), host
         self.bucket = self.directory / "buckets/backups"
         self.bucket.mkdir(parents=True)
         (self.port,) = e2e.free_ports(1)
         self.flags = [*flags, "posix", *backend_flags]
-        self.environment = environment(f"{scheme}://127.0.0.1:{self.port}")
+        self.environment = environment(f"{scheme}://{host}:{self.port}")
         self.start()
         test.addCleanup(self.kill)
 
     def start(self):
-        flags = [f"--access={KEY_ID}", f"--secret={SECRET}", f"--region={REGION}", f"--port=127.0.0.1:{self.port}", "--quiet"]
+        flags = [f"--access={KEY_ID}", f"--secret={SECRET}", f"--region={REGION}", f"--port={self.host}:{self.port}", "--quiet"]
         command = [server_program(), *flags, *self.flags, self.bucket.parent]
-        self.process = start_process(command, self.port, self.directory / "log")
+        self.process = start_process(command, self.port, self.directory / "log", self.host)
 
     def kill(self):
         self.process.kill()

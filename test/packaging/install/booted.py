@@ -20,6 +20,7 @@ mount --bind "$0" "$0" && cd "$0"
 mount -t proc none proc && mount --bind -o ro proc/sys proc/sys
 mount -t sysfs -o ro none sys && mount -t cgroup2 none sys/fs/cgroup
 mount -t tmpfs none run
+[ -z "$1" ] || mount --bind "$1" mnt
 mkdir run/old && pivot_root . run/old && umount --lazy run/old
 exec env -i container=test setpriv --bounding-set=-sys_module,-sys_time,-sys_rawio,-syslog /lib/systemd/systemd
 """
@@ -48,10 +49,13 @@ def copy_root(system, root):
 
 
 class Booted:
-    """Runs a copy of `system`, with `packages` in /root. Its only network is its own loopback."""
+    """Runs a copy of `system`, with `packages` in /root. Its only network is its own loopback.
 
-    def __init__(self, test, system, packages):
-        self.root = test.directory() / "root"
+    A machine with a `namespace` has that network instead. It also needs its `root`, and sees the directory around it as /mnt.
+    """
+
+    def __init__(self, test, system, packages, root=None, namespace=None):
+        self.root = root or test.directory() / "root"
         copy_root(system, self.root)
         for package in packages:
             shutil.copy(package, self.root / "root")
@@ -61,8 +65,10 @@ class Booted:
             (self.root / "etc/systemd/system" / unit).symlink_to("/dev/null")
         group = pathlib.Path(tempfile.mkdtemp(prefix="coracle-test-", dir=CGROUPS[0]))
         test.addCleanup(self.remove_group, group)
-        namespaces = ["unshare", "--cgroup", "--ipc", "--mount", "--net", "--pid", "--uts", "--kill-child"]
-        command = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group, *namespaces, "sh", "-ec", BOOT, self.root]
+        network = ["nsenter", f"--net=/run/netns/{namespace}"] if namespace else ["unshare", "--net"]
+        namespaces = [*network, "unshare", "--cgroup", "--ipc", "--mount", "--pid", "--uts", "--kill-child"]
+        boot = ["sh", "-ec", BOOT, self.root, self.root.parent if namespace else ""]
+        command = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group, *namespaces, *boot]
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True)
         e2e.kill_at_exit(process)
         test.addCleanup(process.wait)
@@ -79,9 +85,10 @@ class Booted:
         for directory, _, _ in os.walk(group, topdown=False):
             os.rmdir(directory)
 
-    def attempt(self, script):
+    def attempt(self, script, shell="sh"):
         inside = ["nsenter", f"--target={self.pid}", "--all", "env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"]
-        return subprocess.run([*inside, "sh", "-ec", f"cd; {script}"], capture_output=True, text=True, timeout=e2e.WAIT_S)
+        command = [*inside, shell, "-ec", f"cd; {script}"]
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=e2e.WAIT_S)
 
     def run(self, script):
         done = self.attempt(script)

@@ -158,7 +158,7 @@ class Operator:
         secrets = self.computer.paste("cat cluster.secret certs/*.key")
         self.computer.paste(page.block("cert init"))
         self.test.assertEqual(self.computer.paste("cat cluster.secret certs/*.key"), secrets)
-        with self.nodes[0].short_timeouts():
+        with self.nodes[0].short_election_timeout():
             self.nodes[0].paste(page.block("systemctl start"))  # returns without the others, so one terminal is enough
         self.nodes[0].paste_until(page.block("journalctl"), "waiting for the other initial members to bootstrap the cluster")
         at_once(self.nodes[1:], page.block("systemctl start"))

@@ -158,7 +158,7 @@ class Operator:
         secrets = self.computer.paste("cat cluster.secret certs/*.key")
         self.computer.paste(page.block("cert init"))
         self.test.assertEqual(self.computer.paste("cat cluster.secret certs/*.key"), secrets)
-        with self.nodes[0].short_election_timeout():
+        with self.nodes[0].short_timeouts():
             self.nodes[0].paste(page.block("systemctl start"))  # returns without the others, so one terminal is enough
         self.nodes[0].paste_until(page.block("journalctl"), "waiting for the other initial members to bootstrap the cluster")
         at_once(self.nodes[1:], page.block("systemctl start"))
@@ -170,7 +170,11 @@ class Operator:
 
     def back_up(self):
         page = Page(self.test, "guides/backup")
-        self.computer.paste(page.block("first.snap"))
+        self.computer.paste(page.block("backup first.snap"))
+        self.put_color("changed-after-the-backup")
+        self.test.assertRegex(self.computer.paste(page.block("coracle serve")), r"(?ms)^restored test: 1 key .*^blue$")
+        self.assert_color("changed-after-the-backup")
+        self.put_color("blue")
         self.computer.paste(page.block("user add backup"))
         for shown in at_once(self.nodes, page.block("coracle-backup.timer")):
             self.test.assertRegex(shown, r"day\.snap")

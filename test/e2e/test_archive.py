@@ -63,7 +63,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(contents(then), before)
         self.assertEqual(call(then, "lease/timetolive", {"ID": lease})["grantedTTL"], "777")
         self.assertIn("ends before the recovery target", self.failed_restore(self.target, f"--revision={revision + 3}"))
-        self.assertIn("no intact base backup from before", self.failed_restore(self.target, "--at=-1h"))
+        self.assertRegex(self.failed_restore(self.target, "--at=-1h"), r"begins after the recovery target, at \d{4}-.* with revision \d+;")
 
         self.assertIn("add --archive=TARGET", e2e.coracle("get", "app/old", "--at=-1h", f"--endpoints={self.endpoints}").stderr)
         archive = f"--archive={self.target}"

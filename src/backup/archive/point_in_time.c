@@ -433,10 +433,18 @@ static bool replay_best_backup(struct replay *replay, struct buffer *problem)
         observer_warn(archive->observer, "%s; looking for an older base backup, whose users and roles may differ",
                       archive->text);
     }
-    buffer_append_format(problem,
-                         "%s has no intact base backup from before the recovery target; "
-                         "`coracle archive check` lists the restorable ranges\n",
-                         archive->location);
+
+    const struct base_backup *oldest = archive->catalog.count > 0 ? &archive->catalog.backups[0] : NULL;
+    if (oldest != NULL && !replay->has_skipped_backup &&
+        (oldest->finished_ms >= replay->before_ms || oldest->revision > replay->revision_max)) {
+        char time[CALENDAR_TEXT_BYTES];
+        buffer_append_format(problem, "%s begins after the recovery target, at %s with revision %" PRIu64,
+                             archive->location, format_time_ms(oldest->finished_ms, time), oldest->revision);
+    } else {
+        buffer_append_format(problem, "%s has no intact base backup from before the recovery target",
+                             archive->location);
+    }
+    buffer_append_string(problem, "; `coracle archive check` lists the restorable ranges\n");
     return false;
 }
 

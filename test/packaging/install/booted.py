@@ -36,6 +36,8 @@ def make_root(test_class, suite, packages, variant="apt"):
     test_class.addClassCleanup(shutil.rmtree, directory)
     root = pathlib.Path(directory, "root")
     options = ("--mode=root", f"--variant={variant}", "--dpkgopt=force-unsafe-io", f"--include={','.join(sorted(packages))}")
+    if (suite, variant) == ("bookworm", "apt"):  # Debian 12 would otherwise install all of Perl, only to merge /usr
+        options += ("--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr",)
     e2e.run("mmdebstrap", *options, suite, root)
     return root
 

@@ -148,7 +148,7 @@ class ReportTest(Checkout):
         (self.root / "spin.py").write_text("import time\nwhile time.process_time() < 0.3:\n    pass\n")
         done = self.run_command("./dev", "test", "sim/", "e2e/")
         self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertRegex(done.stdout, r"(?s) s  computing-tests\n.*--- sim/spin: FAIL, exit code 1\nIn all: .*\n1 passed, 1 failed\n$")
+        self.assertRegex(done.stdout, r"(?s) s  computing-tests\n.*--- sim/spin: FAIL, exit code 1\n+In all: .*\n1 passed, 1 failed\n$")
         times = re.findall(r"(\S+) s  \S*/spin$", (self.root / "build/test-times.txt").read_text(), re.MULTILINE)
         self.assertEqual([float(seconds) >= 0.3 for seconds in times], [True, True])
 

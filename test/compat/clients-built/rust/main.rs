@@ -17,7 +17,7 @@ fn equal<T: PartialEq + Debug>(what: &str, got: T, want: T) {
     assert_eq!(got, want, "{what}");
 }
 
-fn rejected<T: Debug>(what: &str, text: &str, reply: Result<T>) {
+fn expect_error<T: Debug>(what: &str, text: &str, reply: Result<T>) {
     let rejection = reply.expect_err(what).to_string();
     println!("  {what}: {rejection}");
     assert!(rejection.contains(text), "{what}: '{text}' was expected");

@@ -1,7 +1,6 @@
 """The cases that every S3 server must pass. The tests in this directory download large servers, so `./dev test --all` omits
 them."""
 
-import concurrent.futures
 import pathlib
 import random
 import re
@@ -57,12 +56,9 @@ class Checks:
 
     def test_pages_and_batches(self):
         names = [f"a-{number:04}" for number in range(1050)]
-
-        def put(name):
+        # One at a time: SeaweedFS 4 may fail concurrent writes to a new bucket with 500 (seaweedfs/seaweedfs#11031).
+        for name in [*names, "a-0500%20%26%3C", "b"]:
             s3_servers.request(self.environment, "PUT", f"/backups/of/prod/{name}", body=f"{name} ".encode())
-
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            list(pool.map(put, [*names, "a-0500%20%26%3C", "b"]))
         self.assertEqual(self.call("list", "a-", "a-0009").split()[::2], names[10:])
         self.assertEqual(self.call("read_all", "a-00", "").split(), names[:100])
 

@@ -260,10 +260,10 @@ BOAT_DEFINITION = named(
 class Programs(tour.TestCase):
     """Builds and starts the programs of Kubernetes."""
 
-    def build(self, *more):
+    def build(self):
         folder = tour.BUILD / "control_plane"
         folder.mkdir(parents=True, exist_ok=True)
-        packages = [f"k8s.io/kubernetes/cmd/{program}" for program in (*PROGRAMS, *more)]
+        packages = [f"k8s.io/kubernetes/cmd/{program}" for program in PROGRAMS]
         command = ["nice", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", f"{folder}/", *packages]
         self.program(command, HERE, {"CGO_ENABLED": "0"})
         return folder

@@ -2,9 +2,10 @@
 """Under a real API server, a controller that creates objects without end stops at its prefix quota. Pods and leases are written
 as before, and kubectl cleans up.
 
-The first run builds the programs, which takes long. CORACLE_KUBERNETES_BIN may name a directory that has them already."""
+The first run builds the API server, which takes long. kubectl comes from conda-forge, because go.mod lacks the modules that it needs.
+CORACLE_KUBERNETES_BIN may name a directory that has both already."""
 
-# needs: go
+# needs: go python3-venv ca-certificates
 
 import itertools
 import os
@@ -13,6 +14,7 @@ import unittest
 from pathlib import Path
 
 import test_control_plane as plane
+from real_cluster import fetch_programs
 from test_control_plane import CORE, e2e, named
 
 LIMIT = 200_000
@@ -23,18 +25,19 @@ REJECTION = f'prefix quota exceeded: "/registry/configmaps/" is limited to {LIMI
 
 class Quota(plane.Programs):
     def kubectl(self, *arguments):
-        command = [self.programs / "kubectl", f"--kubeconfig={self.home}/access-1", f"--cache-dir={self.home}/cache", "-n", "runaway"]
+        command = [self.kubectl_program, f"--kubeconfig={self.home}/access-1", f"--cache-dir={self.home}/cache", "-n", "runaway"]
         return subprocess.run([*command, *arguments], capture_output=True, text=True)
 
     def test_a_runaway_controller_stops_at_its_quota(self):
         given = os.environ.get("CORACLE_KUBERNETES_BIN")
-        self.programs, self.home = Path(given) if given else self.build("kubectl"), self.directory()
+        programs, self.home = Path(given) if given else self.build(), self.directory()
+        self.kubectl_program = (programs if given else fetch_programs()) / "kubectl"
         cluster = self.cluster(1, plane.tour.coracle.SETTINGS).start()
         cluster.wait_until_writable()
         (node,) = cluster.nodes
         for prefix, size in (("/registry/*/", "1GiB"), ("/registry/configmaps/", LIMIT)):
             self.assertEqual(e2e.coracle("quota", "set", prefix, f"--bytes={size}", f"--endpoints={node.endpoint()}").returncode, 0)
-        self.start(self.home, self.programs, [f"--etcd-servers=http://{node.endpoint()}"], machines=1, has_managers=False)
+        self.start(self.home, programs, [f"--etcd-servers=http://{node.endpoint()}"], machines=1, has_managers=False)
         api = self.api()
         api.create(f"{CORE}/namespaces", named("runaway"))
         api.create(f"{CORE}/namespaces/runaway/serviceaccounts", named("default"))

@@ -13,7 +13,9 @@ static void check_url(const char *text)
     char formatted[AWS_URL_BYTES];
     if (!aws_url_parse(text, &url)) return;
     CHECK(strpbrk(url.host, "@/\\?# ") == NULL);
-    CHECK(aws_url_parse(aws_url_format(&url, formatted), &again) && memcmp(&url, &again, sizeof url) == 0);
+    CHECK(aws_url_parse(aws_url_format(&url, formatted), &again));
+    CHECK(url.is_https == again.is_https && strcmp(url.host, again.host) == 0 && strcmp(url.port, again.port) == 0 &&
+          strcmp(url.path, again.path) == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -21,7 +21,7 @@ import history
 import peer
 from workload import VALUE_BYTES, Keys, Worker, read_everything
 
-ROUNDS = int(os.environ.get("CORACLE_TEST_ROUNDS", 20 if e2e.QUICK else 50))
+ROUNDS = int(os.environ.get("CORACLE_TEST_ROUNDS", 12 if e2e.QUICK else 50))
 CLIENTS = 8
 
 FAST = {"election-timeout": 300, "heartbeat": 50, "rpc-timeout": 500}

@@ -285,8 +285,8 @@ class LocalClusterTest(Certificates):
         cluster("init", "--secure", "--cluster-size=1", *flags)
         output = cluster("up", "--detach", "--cluster-dir=local")
 
-        # The printed variables must be enough for a command.
-        access = dict(line.split()[1].split("=", 1) for line in output.splitlines() if line.startswith("  export "))
+        # The printed variable must be enough for a command.
+        access = dict([output.partition(": export ")[2].splitlines()[0].split("=", 1)])
         self.assertEqual(e2e.coracle("put", "a", "b", environment=access).stdout, "ok\n")
         self.assertIn("ok", cluster("status", "--cluster-dir=local"))  # the write has waited for the node to catch up
         self.assertIn("leader    node-1", e2e.coracle("status", environment=access).stdout)
@@ -299,8 +299,7 @@ class LocalClusterTest(Certificates):
             self.assertEqual(result.returncode, 0, result)
         self.assertEqual(e2e.coracle("put", "a", "c", environment=access).stdout, "ok\n")
         self.assertIn("permission_denied", e2e.coracle("put", "a", "d", environment=alice).stderr)
-        del access["CORACLE_CERT"], access["CORACLE_KEY"]
-        result = e2e.coracle("get", "a", "--timeout=2000", environment=access)
+        result = e2e.coracle("get", "a", "--timeout=2000", f"--endpoints=https://127.0.0.1:{client}", f"--cacert={certs}/ca.crt")
         self.assertEqual(result.returncode, 4, result)
 
         # A client's certificate is from the same CA, but must not be accepted on the peer port.

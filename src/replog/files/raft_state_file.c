@@ -65,7 +65,7 @@ enum error state_file_load(struct state_file *file, struct raft_state *out, char
     }
     if (error == ERR_OK && file->slots.slots_differ) {
         PROBE(STATE_SLOT_CORRUPT);
-        slot_file_warn(&file->slots, file->logger, "one slot of the raft state is corrupt or outdated");
+        slot_file_report(&file->slots, file->logger);
     }
     mem_free(data);
     return error;

@@ -73,11 +73,15 @@ enum error slot_file_make_durable(struct slot_file *file, struct disk *disk)
     return error;
 }
 
-void slot_file_warn(const struct slot_file *file, struct logger *logger, const char *event)
+void slot_file_report(const struct slot_file *file, struct logger *logger)
 {
     if (!file->slots_differ) return;
-    logger_warn(logger, event, "file=%s offset=%u remedy=\"the next save repairs it\"", file->path,
-                file->first_slot * SLOT_BYTES);
+    if (file->slot_corrupt) {
+        logger_warn(logger, "one of a file's two slots is corrupt",
+                    "file=%s offset=%u remedy=\"the next save repairs it\"", file->path, file->first_slot * SLOT_BYTES);
+    } else {
+        logger_info(logger, "the last save of a file was interrupted; using its newer slot", "file=%s", file->path);
+    }
 }
 
 uint64_t slot_file_begin(struct slot_file *file, struct slot_save *save)

@@ -49,9 +49,9 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
 /* Syncs the file and its directory. Errors are described in disk->error_text. */
 enum error slot_file_make_durable(struct slot_file *file, struct disk *disk);
 
-/* Logs `event` as a warning, with the path and offset, if slot_file_load found one slot corrupt or outdated. Call it
-   only after slot_file_load has succeeded. */
-void slot_file_warn(const struct slot_file *file, struct logger *logger, const char *event);
+/* Logs a warning if slot_file_load found one slot corrupt. An outdated slot is normal after a crash, and is logged at
+   the level INFO. Call it only after slot_file_load has succeeded. */
+void slot_file_report(const struct slot_file *file, struct logger *logger);
 
 /* A self-contained save request, which the writer thread can execute without accessing the slot_file. */
 struct slot_save {

@@ -105,9 +105,7 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
         return ERR_OK;
     }
     if (error != ERR_OK) disk_text_copy(recovery->text, text);
-    if (error == ERR_OK) {
-        slot_file_warn(&wal->metadata_file, wal->config.logger, "one slot of the WAL metadata is corrupt or outdated");
-    }
+    if (error == ERR_OK) slot_file_report(&wal->metadata_file, wal->config.logger);
     /* If the files were copied from a running member, the metadata may list newer segments than the copy contains.
        Lower last_segment so that those segments aren't reported as missing. */
     uint64_t last = last_file_number(recovery);

@@ -293,8 +293,7 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
         goto out;
     }
     if (metadata_error == ERR_OK) {
-        slot_file_warn(&store->metadata_file, store->config.logger,
-                       "one slot of the snapshot metadata is corrupt or outdated");
+        slot_file_report(&store->metadata_file, store->config.logger);
     } else if (metadata_error == ERR_CORRUPT_FILE) {
         logger_error(store->config.logger, "snapshot metadata is corrupt", "cause=\"%s\"", text);
         disk_text_copy(corruption, text);

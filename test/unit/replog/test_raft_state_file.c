@@ -298,6 +298,25 @@ static void test_a_corrupt_slot(void **unused)
     }
 }
 
+/* A process that is killed between the two writes of a save leaves an outdated slot, which is no cause for alarm. */
+static void test_an_outdated_slot(void **unused)
+{
+    (void)unused;
+    uint8_t outdated[SLOT_BYTES];
+    set_up(1);
+    assert_int_equal(save_now(1), ERR_OK);
+    disk_fixture_read(&fixture, PATH, SLOT_BYTES, outdated, sizeof outdated);
+    assert_int_equal(save_now(2), ERR_OK);
+    disk_fixture_write(&fixture, PATH, SLOT_BYTES, outdated, sizeof outdated);
+    restart(false);
+
+    fixture.logger.level = LOGGER_LEVEL_INFO;
+    assert_int_equal(load(), 2);
+    assert_true(disk_fixture_logged(&fixture, "the last save of a file was interrupted"));
+    assert_false(disk_fixture_logged(&fixture, "corrupt"));
+    tear_down();
+}
+
 static void test_what_cannot_be_loaded(void **unused)
 {
     (void)unused;
@@ -436,6 +455,7 @@ int main(void)
         cmocka_unit_test(test_a_failure_at_every_operation),
         cmocka_unit_test(test_a_process_exit_followed_by_a_power_loss),
         cmocka_unit_test(test_a_corrupt_slot),
+        cmocka_unit_test(test_an_outdated_slot),
         cmocka_unit_test(test_what_cannot_be_loaded),
         cmocka_unit_test(test_what_cannot_be_read),
         cmocka_unit_test(test_a_slot_is_repaired),

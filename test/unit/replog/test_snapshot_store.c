@@ -325,8 +325,7 @@ static void test_corrupt_metadata(void **state)
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 5);
     assert_true(disk_fixture_logged(&a.disk_fixture,
-                                    "one slot of the snapshot metadata is corrupt or outdated: file=" DIRECTORY
-                                    "/metadata offset=0 "));
+                                    "one of a file's two slots is corrupt: file=" DIRECTORY "/metadata offset=0 "));
     /* The slot is repaired at once, so the other one may then be lost. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     node_restart(&a, true);

@@ -683,10 +683,9 @@ static void test_other_files(void **state)
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         disk_fixture_flip(&fixture.disk_fixture, LOG_METADATA, slot * SLOT_BYTES + 40, 1);
         restart(WAL_CLEAN);
-        assert_true(disk_fixture_logged(
-            &fixture.disk_fixture, slot == 0 ? "one slot of the WAL metadata is corrupt or outdated: file=" LOG_METADATA
-                                               " offset=0 "
-                                             : "corrupt or outdated: file=" LOG_METADATA " offset=8192 "));
+        assert_true(disk_fixture_logged(&fixture.disk_fixture,
+                                        slot == 0 ? "two slots is corrupt: file=" LOG_METADATA " offset=0 "
+                                                  : "two slots is corrupt: file=" LOG_METADATA " offset=8192 "));
         assert_int_equal(metadata().last_segment, 2);
     }
     /* Files of an incomplete removal are deleted. Foreign files are kept. */

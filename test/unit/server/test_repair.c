@@ -352,7 +352,7 @@ static void test_found_by_the_scrub(void **state)
             assert_healthy();
             assert_int_equal(count_logged("recovery finished: the log has caught up with the leader"),
                              0); /* no node was recovering */
-            assert_int_equal(count_logged("one slot of the raft state is corrupt or outdated"), 0);
+            assert_int_equal(count_logged("two slots is corrupt"), 0);
             run_for(3 * TIME_NS_PER_S);
             assert_int_equal(count_logged("repaired corruption"), repaired);
             end();

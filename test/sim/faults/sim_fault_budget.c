@@ -898,12 +898,12 @@ unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
 
 /* ---- corrupting all replicas ---- */
 
-/* Returns true if the node has no state yet, or is an initial member that is still waiting for the bootstrap. */
-static bool awaits_bootstrap(const struct sim_disk *disk)
+/* Returns true if the node has no state yet, waits for the bootstrap, or waits to rejoin after losing its identity. */
+static bool is_in_no_cluster(const struct sim_disk *disk)
 {
     struct raft_state state;
     if (sim_corruption_sectors(disk, STATE_FILE) == 0) return true;
-    return device_state(disk, &state) && state.cluster_id == 0 && state.bootstrap_nonce != 0;
+    return device_state(disk, &state) && state.cluster_id == 0;
 }
 
 static void set_all_corrupt(struct sim_fault_budget *budget)
@@ -915,7 +915,7 @@ static void set_all_corrupt(struct sim_fault_budget *budget)
         struct replog_status status;
         bool waits_to_join =
             node->joins && node->state == SIM_NODE_UP && !sim_cluster_status(budget->cluster, i, &status);
-        budget->nodes[i].was_empty = waits_to_join || awaits_bootstrap(disk_of(budget, i));
+        budget->nodes[i].was_empty = waits_to_join || is_in_no_cluster(disk_of(budget, i));
     }
 }
 

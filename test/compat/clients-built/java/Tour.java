@@ -6,6 +6,8 @@ import io.etcd.jetcd.KV;
 import io.etcd.jetcd.KeyValue;
 import io.etcd.jetcd.Watch;
 import io.etcd.jetcd.common.exception.CompactedException;
+import io.etcd.jetcd.common.exception.ErrorCode;
+import io.etcd.jetcd.common.exception.EtcdException;
 import io.etcd.jetcd.election.LeaderResponse;
 import io.etcd.jetcd.kv.TxnResponse;
 import io.etcd.jetcd.lease.LeaseKeepAliveResponse;
@@ -139,7 +141,13 @@ public class Tour {
         client.getWatchClient().watch(bytes(key), options.build(), Watch.listener(response -> response.getEvents().forEach(event -> {
             String before = event.getPrevKV().getModRevision() == 0 ? "" : " before: " + event.getPrevKV().getValue();
             told.add(event.getEventType() + " " + pairs(List.of(event.getKeyValue())) + before);
-        }), error -> told.add(error instanceof CompactedException compacted ? "compacted at " + compacted.getCompactedRevision() : error.toString())));
+        }), error -> {
+            if (error instanceof EtcdException lost && lost.getErrorCode() == ErrorCode.UNAVAILABLE) {
+                System.out.println("  the watch resumes after " + error); // jetcd reports a lost connection, and then reconnects
+            } else {
+                told.add(error instanceof CompactedException compacted ? "compacted at " + compacted.getCompactedRevision() : error.toString());
+            }
+        }));
         return told;
     }
 

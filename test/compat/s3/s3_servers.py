@@ -3,6 +3,7 @@ shared by the tests of all servers."""
 
 import base64
 import contextlib
+import fcntl
 import functools
 import hashlib
 import hmac
@@ -27,8 +28,10 @@ TOOL = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", e2e.REPOSITORY / "build/
 
 @functools.cache
 def server_program():
-    """Builds the server if Go's cache doesn't have it."""
-    return e2e.run("go", "-C", HERE, "tool", "-n", "versitygw").strip()
+    """Builds the server if Go's cache doesn't have it. Tests that run at the same time would each do that, so they take a lock."""
+    with open(__file__) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return e2e.run("go", "-C", HERE, "tool", "-n", "versitygw").strip()
 
 
 def environment(url):

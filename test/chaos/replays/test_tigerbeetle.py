@@ -101,7 +101,8 @@ class Servers(Replay):
             self.assertEqual(flip(corrupt.data / name, SLOT_BYTES - 1), 0)
         corrupt.start()
         self.assert_hold(nodes, written)
-        for found in ("WAL segment is corrupt", "slot of the raft state is corrupt", "slot of the WAL metadata is corrupt", "repaired corruption"):
+        slots = [f"two slots is corrupt file={corrupt.data / name} " for name in ("state", "log/metadata")]
+        for found in ("WAL segment is corrupt", *slots, "repaired corruption"):
             wait_for_log(corrupt, found)
 
     def test_all_disks_corrupt_while_serving(self):

@@ -187,6 +187,8 @@ class Crashes(Replay):
             put(other, "color", "old")
             self.assertEqual(get(old, "color"), "old")
             old.pause()
+            for _ in range(16):  # so it learns the read index long before it has the last write
+                put(other, "ballast", e2e.incompressible(1_000_000))
             put(other, "color", "new")
             with send(old, "GET /v1/data/color") as waiting:
                 old.resume()

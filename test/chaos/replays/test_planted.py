@@ -8,7 +8,7 @@ import sys
 from replay import ROOT, e2e
 
 PROGRAM = os.environ.get("CORACLE_BINARY_MUTANTS", str(ROOT / "build/sim/coracle"))
-ATTEMPTS = 5  # some bugs only do harm if the timing is right
+ATTEMPTS = 8  # some bugs only do harm if the timing is right; each replay finds its bug in at least four of five runs
 
 
 class Planted(e2e.TestCase):

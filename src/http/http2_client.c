@@ -146,7 +146,9 @@ static struct http2_client_outcome http2_call_outcome(const struct http2_client_
                                                       bool closing)
 {
     struct http2_client_outcome outcome = {.text = buffer_bytes(&call->text)};
-    if (call->status >= 0) {
+    /* nghttp2 delivers fields one by one. If the trailers were cut short, the status may lack its message, which
+       decides whether the call can be retried. */
+    if (call->failed || (call->status >= 0 && call->stream->ended)) {
         outcome.status = (enum grpc_status)call->status;
         outcome.responded = !call->failed;
     } else if (closing) {

@@ -285,6 +285,31 @@ static void test_connection_lost(void **state)
     end(&fixture);
 }
 
+static void test_connection_lost_in_the_trailers(void **state)
+{
+    (void)state;
+    bool is_complete = false;
+    for (size_t received = 1; !is_complete; received++) {
+        struct client_fixture fixture;
+        struct buffer response = {0};
+        begin(&fixture);
+        carry(&fixture);
+        unary(&fixture, "/t/Fail", "a", bytes_of_string("x"));
+        http2_out(fixture.client, &fixture.server.in, SIZE_MAX, 0);
+        feed_server(&fixture.server);
+        http2_out(fixture.server.grpc, &response, SIZE_MAX, fixture.server.now);
+        is_complete = received == response.size;
+
+        http2_feed(fixture.client, bytes_of(response.data, received), UINT64_MAX, 0);
+        http2_client_free(fixture.client);
+        fixture.client = NULL;
+        expect(&fixture, is_complete ? "closed a 5 responded: no: 100% \303\274ber\n"
+                                     : "closed a 14: the connection was closed\n");
+        buffer_free(&response);
+        end(&fixture);
+    }
+}
+
 static void test_ping(void **state)
 {
     (void)state;
@@ -482,6 +507,7 @@ int main(void)
         cmocka_unit_test(test_more_streams_than_the_server_allows),
         cmocka_unit_test(test_graceful_shutdown),
         cmocka_unit_test(test_connection_lost),
+        cmocka_unit_test(test_connection_lost_in_the_trailers),
         cmocka_unit_test(test_ping),
         cmocka_unit_test(test_unusual_responses),
         cmocka_unit_test(test_goaway_in_the_middle),

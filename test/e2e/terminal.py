@@ -1,6 +1,7 @@
 """Runs a command on a pseudo-terminal, and slows it down with SIGSTOP and SIGCONT, so that even a short operation takes long."""
 
 import fcntl
+import itertools
 import os
 import pty
 import select
@@ -12,12 +13,27 @@ import time
 
 import cluster as e2e
 
+SHORT_PAUSE_S = 0.04
+LONG_PAUSE_S = 0.35  # longer than PROGRESS_DELAY, so an operation shows a bar if it is paused even once
+
+
+def run_until_bar(arguments, is_wanted, what, **named):
+    """Returns a SlowRun that has shown a wanted bar. `arguments` is called before each run. On a fast machine, an operation may
+    end within a few pauses, so every other run has long ones."""
+    pauses = itertools.cycle((SHORT_PAUSE_S, LONG_PAUSE_S))
+
+    def attempt():
+        run = SlowRun(*arguments(), pause_s=next(pauses), **named)
+        return run if any(map(is_wanted, run.bars())) else None
+
+    return e2e.wait_until(attempt, what)
+
 
 class SlowRun:
     """`shown` has what the command wrote to stdout and stderr. Once that contains `until`, or after `seconds`, the command
     gets `typed` and runs at full speed."""
 
-    def __init__(self, *arguments, until, typed=b"", columns=80, term="xterm", pipe=False, seconds=e2e.WAIT_S):
+    def __init__(self, *arguments, until, typed=b"", columns=80, term="xterm", pipe=False, seconds=e2e.WAIT_S, pause_s=SHORT_PAUSE_S):
         self.reader, writer = os.pipe() if pipe else pty.openpty()
         if not pipe:
             fcntl.ioctl(writer, termios.TIOCSWINSZ, struct.pack("4H", 24, columns, 0, 0))
@@ -35,12 +51,12 @@ class SlowRun:
         try:
             end = time.monotonic() + seconds
             while until not in self.shown and process.poll() is None and time.monotonic() < end:
-                process.send_signal(signal.SIGSTOP)
-                time.sleep(0.04)
+                os.killpg(process.pid, signal.SIGSTOP)  # a drill's worker, too
+                time.sleep(pause_s)
                 self.read(0)
                 if typed and until in self.shown:
                     os.write(self.reader, typed)
-                process.send_signal(signal.SIGCONT)
+                os.killpg(process.pid, signal.SIGCONT)
                 time.sleep(0.001)
             while self.read(e2e.WAIT_S):
                 continue

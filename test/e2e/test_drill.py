@@ -17,7 +17,7 @@ import unittest
 import archiver
 import cluster as e2e
 from archiver import Archiver, call, encoded, put
-from terminal import SlowRun
+from terminal import run_until_bar
 
 
 def process_status(pid):
@@ -272,8 +272,7 @@ class SafetyTest(DrillCase):
 
     def test_it_shows_progress_on_a_terminal(self):
         self.archive_large_data()
-        run = SlowRun(*self.arguments(), until="\x1b[K")
-        self.assertTrue(run.bars(), run.shown)
+        run = run_until_bar(self.arguments, bool, "a bar", until="\x1b[K")
         self.assertRegex(run.screen(), r"\Arestore drill passed")
 
     @unittest.skipIf(e2e.SANITIZED, "sanitizers don't start under a memory limit")

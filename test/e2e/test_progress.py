@@ -5,7 +5,7 @@ import signal
 import archiver
 import cluster as e2e
 from archiver import call, encoded
-from terminal import SlowRun
+from terminal import SlowRun, run_until_bar
 
 FULL_BAR = r"^[a-z ]+ \[=*>? *\] +\d+%  [\d.]+.*/[\d.]+.*  [\d.]+.*/s  \d+:\d\d left$"
 
@@ -21,13 +21,10 @@ class ProgressTest(archiver.TestCase):
         self.file = self.directory() / "saved.snap"
 
     def with_bar(self, phase, arguments, **named):
-        """Repeats the command if it was too fast to be caught. `arguments` is called before each run."""
+        def is_wanted(bar):
+            return bar.startswith(phase) and bar.endswith(" left")
 
-        def attempt():
-            run = SlowRun(*arguments(), until=" left", **named)
-            return run if any(bar.startswith(phase) and bar.endswith(" left") for bar in run.bars()) else None
-
-        return e2e.wait_until(attempt, f"a bar for {phase or 'any phase'}")
+        return run_until_bar(arguments, is_wanted, f"a bar for {phase or 'any phase'}", until=" left", **named)
 
     def assert_bar(self, phase, arguments, output):
         run = self.with_bar(phase, arguments)

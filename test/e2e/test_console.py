@@ -175,12 +175,13 @@ class Proxied(Console):
     def test_below_a_sub_path(self):
         node = self.begin(1).nodes[0]
         self.put(node, "app/color", "blue")
-        proxy = self.proxy(node, "/admin/coracle/")
-        root = f"http://localhost:{proxy.port}/admin/coracle/"
+        prefix = "/admin/coracle/"
+        proxy = self.proxy(node, prefix)
+        root = f"http://localhost:{proxy.port}{prefix}"
         for path in ("", "console"):
             self.browser.open(root + path)
             self.browser.wait_for("The only member serves.", "h1")
-            self.assertEqual(self.browser.run("return location.pathname"), "/admin/coracle/console/")
+            self.assertEqual(self.browser.run("return location.pathname"), prefix + "console/")
         self.browser.open(root + "console/#/keys/app/?key=app/color")
         self.browser.wait_for("blue")
         self.browser.open(root + "console/#/live")

@@ -840,13 +840,16 @@ void membership_log_recovery_status(struct membership *membership, const struct 
 }
 
 /* Warns if this member rejects its peers' public keys as unknown, or if they reject its key. This happens to a member
-   that was down while all the others were replaced. */
+   that was down while all the others were replaced, and to a new member whose join token expired before a leader had
+   pinned its key. */
 static void advise_on_unknown_keys(struct membership *membership, const struct replog *replog,
                                    const struct peers *peers, time_ns now)
 {
     time_ns seen_at = peers_unknown_key_seen_at(peers);
     bool rejects = seen_at != 0 && now < seen_at + REJECTION_LIFETIME;
-    bool is_rejected = membership->rejected.reason == ERR_PEER_UNAUTHENTICATED && is_rejected_for(membership, 0);
+    enum error reason = membership->rejected.reason;
+    bool is_rejected =
+        (reason == ERR_PEER_UNAUTHENTICATED || reason == ERR_JOIN_TOKEN_EXPIRED) && is_rejected_for(membership, 0);
     if (now < membership->advise_at || !(rejects || is_rejected)) return;
 
     membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;

@@ -22,6 +22,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct fuzz_owner {
     struct http2 *grpc;
     struct buffer events;
+    /* The `closed` events. A reset stream is closed when http2_feed returns, so their position among the other events
+       depends on the pieces. */
+    struct buffer closures;
     uint32_t open;
     bool run_interleaved;
     uint8_t choice;
@@ -98,6 +101,7 @@ static void on_message(void *user, struct http2_stream *call, struct bytes messa
 static void on_half_closed(void *user, struct http2_stream *call)
 {
     struct fuzz_owner *owner = user;
+    CHECK(http2_stream_user(call) == owner);
     describe(owner, "half_closed", call->id, (struct bytes){0});
     grpc_finish(call, GRPC_OK, (struct bytes){0});
 }
@@ -115,7 +119,9 @@ static void on_closed(void *user, struct http2_stream *call, uint32_t error)
     (void)error;
     CHECK(owner->open > 0 && http2_stream_user(call) != NULL);
     owner->open--;
-    describe(owner, http2_stream_user(call) == owner ? "closed" : "http_closed", call->id, (struct bytes){0});
+    buffer_append_format(&owner->closures, "%s %d\n", http2_stream_user(call) == owner ? "closed" : "http_closed",
+                         call->id);
+    http2_stream_set_user(call, NULL); /* so that any later event fails its check */
 }
 
 static void on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
@@ -165,6 +171,8 @@ static void end(struct fuzz_owner *owner)
 {
     http2_free(owner->grpc);
     CHECK(owner->open == 0);
+    if (owner->closures.size > 0) buffer_append(&owner->events, owner->closures.data, owner->closures.size);
+    buffer_free(&owner->closures);
 }
 
 static void feed(struct fuzz_owner *owner, struct bytes bytes, time_ns now)

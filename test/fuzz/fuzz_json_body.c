@@ -121,9 +121,14 @@ static void get_back(struct api *api, const struct put_request *put)
     buffer_free(&value_storage);
 }
 
+/* The fixture is replaced after this many puts, long before its history is compacted. LeakSanitizer would report
+   compacted versions as leaks, because it can't follow the packed links between records. */
+#define FIXTURE_PUTS_MAX 100
+
 static void put_body(struct bytes body)
 {
     static struct fixture fixture;
+    static unsigned put_count;
     if (fixture.kv == NULL) fixture_open(&fixture);
     fixture.host.value_bytes_max = 100000;
     struct api_call call = {0};
@@ -148,9 +153,15 @@ static void put_body(struct bytes body)
         struct entry *delete = command_delete(command.put.key);
         fixture_apply(&fixture, delete);
         entry_unref(delete);
+        put_count++;
     }
     api_call_free(&call);
     buffer_free(&out);
+    if (put_count == FIXTURE_PUTS_MAX) {
+        fixture_close(&fixture);
+        fixture_open(&fixture);
+        put_count = 0;
+    }
 }
 
 static void write_and_read(struct bytes text)

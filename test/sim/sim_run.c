@@ -208,13 +208,14 @@ static void draw_priorities(struct sim_cluster *cluster)
 /* Share of seeds with an attacker. */
 #define ATTACKED_PER_MILLE 600u
 
+static const struct private_key secret = {"the simulated cluster's secret"};
+
 /* Draws the admission setup and returns its description. Without a cluster secret, enabling authentication changes the
    policy to CREDENTIALS. Unless every node has the secret, some need an operator who issues join tokens. */
 static const char *draw_admission(struct run *run, time_ns duration, bool has_operator)
 {
     struct sim_cluster *cluster = &run->cluster;
     run->secret_change_at = TIME_NS_NEVER;
-    static const struct private_key secret = {"the simulated cluster's secret"};
     struct random random;
     sim_world_random(cluster->world, "admission", 0, &random);
     uint64_t percent = has_operator ? random_below(&random, 100) : 99;
@@ -630,6 +631,38 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
     }
 }
 
+/* Returns true if other members are running, and this one has none of their keys: they all joined while it was away. */
+static bool knows_no_member(const struct sim_cluster *cluster, unsigned node)
+{
+    struct replog_status own, other;
+    if (cluster->nodes[node].absent || !sim_cluster_status(cluster, node, &own)) return false;
+    unsigned unknown = 0;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (i == node || cluster->nodes[i].absent || !sim_cluster_status(cluster, i, &other)) continue;
+        const struct configured_member *known = configuration_find(own.members, other.self);
+        const struct configured_member *actual = configuration_find(other.members, other.self);
+        if (known != NULL && (actual == NULL || public_key_equal(&known->key, &actual->key))) return false;
+        unknown++;
+    }
+    return unknown > 0;
+}
+
+/* If a quorum needs a member that knows no other, only a shared secret can admit them. The members' logs advise that,
+   and the operator follows. Returns false if that isn't the case. */
+static bool restart_with_secret(struct run *run)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    bool needed = false;
+    for (unsigned i = 0; i < cluster->node_count; i++) needed |= knows_no_member(cluster, i);
+    if (!needed || (cluster->config.member.secret != NULL && cluster->without_secret == 0)) return false;
+
+    sim_world_note(&run->world, SIM_NO_PROCESS, "all nodes restart with the secret");
+    cluster->config.member.secret = &secret;
+    cluster->without_secret = 0;
+    for (unsigned i = 0; i < cluster->node_count; i++) sim_cluster_crash(cluster, i, false, 0);
+    return true;
+}
+
 static void run_phases(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
                        struct random *random)
 {
@@ -683,6 +716,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
         return;
     }
     bool led = run_until(run, LEADER_WITHIN_S * TIME_NS_PER_S, has_leader);
+    if (!led && restart_with_secret(run)) led = run_until(run, LEADER_WITHIN_S * TIME_NS_PER_S, has_leader);
     if (violated(run, report)) return;
     if (!led) {
         report_stuck(report, "no leader %d s after the faults ended", LEADER_WITHIN_S);

@@ -749,7 +749,9 @@ static void check_copy(struct sim_fault_budget *budget, bool started)
     struct sim_cluster *cluster = budget->cluster;
     const struct sim_node *copy = &cluster->nodes[cluster->node_count];
     if (!started) {
-        if (!copy->disk.dead) sim_checker_violated(&cluster->checker, "a copy of the only node failed to start");
+        /* A copy that began before the bootstrap may pair a raft state without a cluster with a later log. */
+        if (!copy->disk.dead && budget->copied_index > 0)
+            sim_checker_violated(&cluster->checker, "a copy of the only node failed to start");
         return;
     }
     const struct replog *log = server_replog(copy->server);

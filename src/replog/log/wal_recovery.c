@@ -536,7 +536,10 @@ static enum error select_spare(struct wal_recovery *recovery, const struct wal_s
         if (wal->spare.file.number != 0) {
             char *path = wal_segment_path(wal, wal->spare.file);
             error = disk_remove(disk, path);
+            if (error == ERR_OK) error = disk_sync_parent(disk, path);
             mem_free(path);
+            /* Reuse its number. A later recovery would report a hole in the numbers as a missing segment. */
+            wal->next_number = (last->file.number > named ? last->file.number : named) + 1;
         }
         wal->spare = (struct wal_spare){.file = last->file};
         if (last->file.number <= named) {
@@ -703,6 +706,8 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
             result->outcome = WAL_UNCERTAIN;
         } else {
             error = truncate_at_gap(recovery, &result->gap);
+            /* Reuse the numbers of the quarantined files, for the same reason as in select_spare. */
+            result->next_segment_number = result->gap.segment_number + (result->gap.offset != 0);
         }
     }
     if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);

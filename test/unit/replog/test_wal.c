@@ -129,6 +129,26 @@ static void test_an_append_does_not_wait_for_a_spare(void **state)
     wal_fixture_free(&fixture);
 }
 
+/* A crash left an unfinished file after the spare, which recovery removes. No later recovery may miss that file. */
+static void test_a_file_after_the_spare_leaves_no_hole(void **state)
+{
+    (void)state;
+    start(128 * KIB);
+    wal_fixture_append(&fixture, 1, 10);
+    assert_int_equal(metadata().last_segment, 2);
+    struct disk *disk = &fixture.disk_fixture.disk.disk;
+    struct disk_file *file;
+    assert_int_equal(disk_open(disk, wal_fixture_segment(3), DISK_WRITE | DISK_CREATE, &file), ERR_OK);
+    disk_close(disk, file);
+    assert_int_equal(disk_sync_directory(disk, LOG_DIRECTORY), ERR_OK);
+
+    restart(WAL_CLEAN);
+    assert_false(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(3)));
+    while (metadata().last_segment == 2) wal_fixture_append(&fixture, 1, 10 * KIB);
+    restart(WAL_CLEAN);
+    wal_fixture_free(&fixture);
+}
+
 static void test_large_batches(void **state)
 {
     (void)state;
@@ -910,6 +930,7 @@ int main(void)
         cmocka_unit_test(test_one_write_and_one_sync),
         cmocka_unit_test(test_segments_grow),
         cmocka_unit_test(test_an_append_does_not_wait_for_a_spare),
+        cmocka_unit_test(test_a_file_after_the_spare_leaves_no_hole),
         cmocka_unit_test(test_large_batches),
         cmocka_unit_test(test_conflicts),
         cmocka_unit_test(test_reads_back),

@@ -149,6 +149,28 @@ static void test_the_next_segment_is_copied_later(void **state)
     end();
 }
 
+/* Power fails at each step of the copy's first append. No later recovery may miss the segment that was quarantined. */
+static void test_a_crash_after_a_segment_was_quarantined(void **state)
+{
+    (void)state;
+    for (unsigned steps = 0, run = 0; run + 1 >= steps; steps++) {
+        begin(2, 3);
+        copy_file(wal_fixture_segment(1));
+        fill_segment();
+        wal_fixture_append(&fixture, 1, 100);
+        copy_the_rest();
+        assert_int_equal(start_copy(true), ERR_OK);
+        assert_int_equal(files_aside(), 1);
+
+        fixture.log = fixture.next = fixture.found;
+        wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 100);
+        for (run = 0; run < steps && disk_fixture_run_one(&fixture.disk_fixture);) run++;
+        wal_fixture_restart(&fixture, true);
+        wal_fixture_recover_ok(&fixture, WAL_TORN);
+        end();
+    }
+}
+
 /* The header of the spare is read before the spare is used, and the rest later. */
 static void test_a_segment_without_its_header(void **state)
 {
@@ -369,6 +391,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_batch_is_missing),
         cmocka_unit_test(test_the_next_segment_is_copied_later),
+        cmocka_unit_test(test_a_crash_after_a_segment_was_quarantined),
         cmocka_unit_test(test_a_segment_without_its_header),
         cmocka_unit_test(test_new_segments_are_missing),
         cmocka_unit_test(test_corruption_that_a_copy_cannot_explain),

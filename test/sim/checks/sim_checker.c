@@ -734,7 +734,8 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
             checker, "node-%u has inconsistent indexes: applied %llu, commit %llu, durable %llu, last %llu", node + 1,
             number(raft->applied), number(raft->commit), number(raft->durable_index), number(raft->last_index));
     }
-    if (raft->recovering) checked->stale_undetected = false;
+    /* A crash can undo the detection until it is durable, and only then does the node respond to a leader. */
+    if (raft->recovering && raft->leader != 0) checked->stale_undetected = false;
     bool more_durable = checked->restarted || raft->durable_index > checked->last.durable_index;
     if (checked->restarted) {
         check_restart(checker, node, raft);

@@ -342,6 +342,7 @@ static void set_suspect(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_cluster *cluster = budget->cluster;
     budget->nodes[number].suspect = true;
+    budget->nodes[number].only_wiped = false;
     budget->nodes[number].starts = cluster->nodes[number].starts;
     cluster->nodes[number].corrupt = true;
     sim_checker_corrupt(&cluster->checker, number, 1, true);
@@ -636,7 +637,7 @@ static void wipe_node(struct sim_fault_budget *budget, unsigned number, time_ns 
     sim_world_note(cluster->world, number, "disk wiped");
     reset_disk(budget, number);
     set_suspect(budget, number);
-    budget->nodes[number].votes_lost = true;
+    budget->nodes[number].votes_lost = budget->nodes[number].only_wiped = true;
     budget->wipes++;
     if (!node->stay_down) {
         sim_world_schedule(cluster->world, &node->start, cluster->world->now + down_for);
@@ -813,8 +814,9 @@ bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned number
     struct replog_status status;
     if (!sim_cluster_status(budget->cluster, number, &status) || status.raft.leader == 0) return false;
     if (api_vote_problem(&status) != NULL) return false;
-    /* A node only detects corruption at startup, so its readiness says nothing about corruption injected since. */
-    if (budget->cluster->nodes[number].starts != budget->nodes[number].starts) set_healthy(budget, number);
+    /* Readiness says nothing about corruption: a node detects it only at startup, and persists the end of its recovery
+       only with the next batch. */
+    if (budget->nodes[number].only_wiped) set_healthy(budget, number);
     return true;
 }
 

@@ -70,6 +70,7 @@ enum sim_budget_rule {
 struct sim_budget_node {
     bool suspect;
     bool votes_lost; /* it may have lost its term and vote */
+    bool only_wiped; /* nothing was corrupted since its disk was wiped */
     /* Its files may lack an incarnation; lasts until all others have persisted its current one. */
     bool incarnation_lost;
     uint64_t starts;          /* number of starts when the last corruption happened */
@@ -118,7 +119,7 @@ bool sim_budget_replace(struct sim_fault_budget *budget, unsigned node, time_ns 
    false if the cluster may need that disk. */
 bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned node);
 /* Trusts the node's readiness check, as an orchestrator does: the node stops being suspect, unless it was corrupted
-   again after its last start. Returns false if the node isn't ready yet (api_vote_problem). */
+   after the wipe. Returns false if the node isn't ready yet (api_vote_problem). */
 bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned node);
 /* Gives an absent node an empty disk. The node then joins as a new member. */
 void sim_budget_new_node(struct sim_fault_budget *budget, unsigned node);

@@ -115,9 +115,8 @@ static void test_a_minority_may_be_suspect(void **state)
     }
 }
 
-/* A running node reports ready because it hasn't read the corrupt data. Its readiness is trusted only after its next
-   start. */
-static void test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen(void **state)
+/* A corrupt node reports ready before it has read the corrupt data, and before the end of its recovery is durable. */
+static void test_readiness_is_trusted_only_after_a_wipe(void **state)
 {
     (void)state;
     set_up(3, 3);
@@ -126,6 +125,10 @@ static void test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen(voi
     assert_true(sim_budget_trust_readiness(&budget, 0));
     assert_true(corrupt_state_is_rejected(1));
     restart(0, true);
+    while (!sim_budget_trust_readiness(&budget, 0)) run_for(TIME_NS_PER_MS);
+    assert_true(corrupt_state_is_rejected(1));
+
+    assert_true(sim_budget_wipe(&budget, 0, TIME_NS_PER_MS));
     while (!sim_budget_trust_readiness(&budget, 0)) run_for(TIME_NS_PER_MS);
     assert_false(corrupt_state_is_rejected(1));
     tear_down();
@@ -335,7 +338,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_there_is_no_corruption_before_bootstrap),
         cmocka_unit_test(test_a_minority_may_be_suspect),
-        cmocka_unit_test(test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen),
+        cmocka_unit_test(test_readiness_is_trusted_only_after_a_wipe),
         cmocka_unit_test(test_a_member_becomes_healthy),
         cmocka_unit_test(test_disks_are_wiped_one_at_a_time),
         cmocka_unit_test(test_zeroed_sectors_leave_evidence),

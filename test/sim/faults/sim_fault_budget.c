@@ -893,9 +893,10 @@ unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
         if (is_absent(budget, i)) continue;
         struct replog_status status;
         bool recovering = sim_cluster_status(budget->cluster, i, &status) && status.raft.recovering;
+        bool awaits_bootstrap = !budget->cluster->nodes[i].joins && !budget->cluster->checker.nodes[i].known;
         used += budget->nodes[i].suspect;
         /* A member that lost its vote must hear from every other member, and so must a late initial member. */
-        if (budget->nodes[i].votes_lost || (recovering && !budget->nodes[i].suspect)) return 0;
+        if (budget->nodes[i].votes_lost || awaits_bootstrap || (recovering && !budget->nodes[i].suspect)) return 0;
     }
     return used < limit ? limit - used : 0;
 }

@@ -584,6 +584,8 @@ static void reading(void *user, unsigned node, const char *path, uint64_t offset
     if (!sim_corruption_read(disk, source.path, source.sector, content) ||
         !is_content_allowed(disk, &location, content))
         return;
+    /* Zeros may be what a corrupt sector used to contain. The read would then hide the corruption for one start. */
+    if (budget->cluster->checker.nodes[node].corrupt && wal_block_is_zero(content)) return;
     set_suspect(budget, node);
     budget->nodes[node].misread_armed = false;
     if (strcmp(path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;

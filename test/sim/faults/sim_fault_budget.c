@@ -971,7 +971,8 @@ void sim_budget_corrupt_all(struct sim_fault_budget *budget)
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node)
 {
     const struct sim_node *host = &budget->cluster->nodes[node];
-    return host->corruption_log[0] == 0 && budget->nodes[node].was_empty ? host->waiting_log : host->corruption_log;
+    bool was_empty = budget->nodes[node].was_empty || budget->nodes[node].only_wiped;
+    return host->corruption_log[0] == 0 && was_empty ? host->waiting_log : host->corruption_log;
 }
 
 void sim_budget_end(struct sim_fault_budget *budget)

@@ -631,14 +631,14 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
     }
 }
 
-/* Returns true if other members are running, and this one has none of their keys: they all joined while it was away. */
+/* Returns true if other members are reachable, and this one has none of their keys: they joined while it was away. */
 static bool knows_no_member(const struct sim_cluster *cluster, unsigned node)
 {
     struct replog_status own, other;
-    if (cluster->nodes[node].absent || !sim_cluster_status(cluster, node, &own)) return false;
+    if (cluster->nodes[node].stay_down || !sim_cluster_status(cluster, node, &own)) return false;
     unsigned unknown = 0;
     for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (i == node || cluster->nodes[i].absent || !sim_cluster_status(cluster, i, &other)) continue;
+        if (i == node || cluster->nodes[i].stay_down || !sim_cluster_status(cluster, i, &other)) continue;
         const struct configured_member *known = configuration_find(own.members, other.self);
         const struct configured_member *actual = configuration_find(other.members, other.self);
         if (known != NULL && (actual == NULL || public_key_equal(&known->key, &actual->key))) return false;

@@ -365,8 +365,22 @@ static bool never(struct run *run)
     return false;
 }
 
+/* Returns a bit mask of the nodes that must accept writes. */
+static uint32_t serving_nodes(const struct run *run)
+{
+    uint32_t nodes = 0;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        member_id self = run->cluster.checker.nodes[i].self;
+        /* A removed node may not have exited yet. */
+        bool removed = self != 0 && configuration_find(&run->cluster.checker.newest_members, self) == NULL;
+        if (!run->cluster.nodes[i].stay_down && !removed && !run->cluster.nodes[i].witness) nodes |= 1u << i;
+    }
+    return nodes;
+}
+
 static bool has_written_through(struct run *run)
 {
+    run->workload.write_through &= serving_nodes(run); /* a removal that timed out may still commit */
     return sim_workload_has_written_through(&run->workload);
 }
 
@@ -733,14 +747,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
         return;
     }
     sim_workload_quiet(&run->workload);
-    uint32_t nodes = 0;
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        member_id self = run->cluster.checker.nodes[i].self;
-        /* A removed node may not have exited yet. */
-        bool removed = self != 0 && configuration_find(&run->cluster.checker.newest_members, self) == NULL;
-        if (!run->cluster.nodes[i].stay_down && !removed && !run->cluster.nodes[i].witness) nodes |= 1u << i;
-    }
-    sim_workload_write_through(&run->workload, nodes);
+    sim_workload_write_through(&run->workload, serving_nodes(run));
     bool written = run_until(run, WRITE_WITHIN_S * TIME_NS_PER_S, has_written_through);
     if (violated(run, report)) return;
     if (!written) {

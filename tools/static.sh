@@ -77,7 +77,7 @@ build_libcurl() {
 build_libisal() {
     dpkg-source --no-copy --extract "$DOWNLOADS"/libisal_*.dsc "$place/isal"
     make --silent -C "$place/isal" -f Makefile.unx lib units=crc host_cpu="$cpu" have_threads=n CC="$triple-gcc" AR="$triple-ar" \
-        CPPFLAGS="${flags[*]}"
+        CPPFLAGS="${flags[*]}" ASFLAGS_aarch64="-c ${flags[*]}"
     cp "$place/isal/bin/isa-l.a" "$libraries/libisal.a"
     install -D -m 644 "$place/isal/include/crc.h" "$sysroot/usr/include/isa-l/crc.h"
     install -D -m 644 "$place/isal/LICENSE" "$sysroot/usr/share/doc/libisal/copyright"

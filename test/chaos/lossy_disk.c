@@ -49,6 +49,8 @@ bool lossy_disk_fails(struct lossy_disk *disk, enum lossy_call call, const char 
 {
     struct lossy_fault *fault = &disk->faults[call];
     if (fault->left == 0 || strstr(path, fault->part) == NULL) return false;
+    /* A node ignores an error when it writes its process id to its lock file, so a test couldn't expect it to exit. */
+    if (call == LOSSY_CALL_WRITE && strstr(path, ".lock") != NULL) return false;
     fault->left--;
     disk->failed[call]++;
     return true;

@@ -12,7 +12,7 @@
  *   cut                      cuts the power: from now on every call fails with EIO, also a sync that is in progress
  *   fail CALL COUNT [PART]   makes the next COUNT calls fail on files whose path contains PART. CALL is one of read,
  *                            write, sync (of files), syncdir, name (create, rename, remove), which fail with EIO, or
- *                            short, which makes a write write only half of its data
+ *                            short, which makes a write write only half of its data. A write to a .lock file never fails
  *   heal                     cancels all `fail` commands
  *   limit BYTES              sets the disk's size. Growing beyond it fails with ENOSPC. 0 means no limit
  *   slow MILLISECONDS        makes each sync take this long; 0 disables the delay

@@ -279,7 +279,9 @@ class LossyTest(unittest.TestCase):
 
     def test_injected_errors_match_count_and_path(self):
         a, b = self.durable_file("a", b"x"), self.durable_file("b", b"x")
+        lock = self.durable_file("b.lock", b"x")
         self.disk.command("fail", "write", 2, "/b")
+        self.assertEqual(write(lock, b"y"), 1)
         self.assertEqual(write(a, b"y"), 1)
         self.assert_errno(errno.EIO, write, b, b"y")
         self.assert_errno(errno.EIO, write, b, b"y")

@@ -455,6 +455,12 @@ static bool witness_has_dropped(struct run *run)
     return is_short;
 }
 
+/* Entries can be committed while the witness compacts its log, and the stores can only be compared at the same index. */
+static bool has_settled(struct run *run)
+{
+    return witness_has_dropped(run) && has_converged(run);
+}
+
 /* Writes, for example, " members 1 2 (3) 4". Learners are in parentheses. 0 is a member that hasn't started yet, or not
    since its disk was wiped. */
 static size_t describe_members(struct run *run, const struct configuration *members, char *out, size_t size)
@@ -780,7 +786,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
         describe_nodes(run, report);
         return;
     }
-    bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, witness_has_dropped);
+    bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, has_settled);
     if (violated(run, report)) return;
     if (!dropped) {
         report_stuck(report, "the witness still retains entries that all data members have, %d s after the last write",

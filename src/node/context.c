@@ -40,8 +40,9 @@
 /* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */
 #define CONNECTIONS_ADVISED_COUNT 10000u
 
-/* Prefaulting runs up to 32 MiB ahead of the heap, which a lower memory limit can't spare. */
-#define PREFAULT_LIMIT_BYTES_MIN (512ull * 1024 * 1024)
+/* A lower memory limit has no headroom for heap tuning. Prefaulting runs up to 32 MiB ahead of the heap. With huge
+   pages, a single page fault takes 2 MiB, and the memory guard keeps only 4 % of the limit free. */
+#define HEAP_TUNING_LIMIT_BYTES_MIN (512ull * 1024 * 1024)
 
 struct context {
     const struct config *config;
@@ -224,6 +225,8 @@ static enum error context_start_limits(void *user, char text[static ERROR_TEXT_B
     struct context *context = user;
     if (context_is_witness(context)) os_keep_heap_small();
     memory_budget_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
+    uint64_t limit_bytes = context->server_config.memory_limit_bytes;
+    if (limit_bytes > 0 && limit_bytes < HEAP_TUNING_LIMIT_BYTES_MIN) os_disable_huge_pages();
     return apply_open_files_limit(context, text);
 }
 
@@ -625,7 +628,7 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     static const struct server_handler handler = {
         .ended = context_on_server_exit, .ready = context_on_server_ready, .waits = context_on_server_waiting};
     context->server = server_new(&context->server_config, &ports, &handler, context);
-    struct heap_prefault *ahead = limit_bytes >= PREFAULT_LIMIT_BYTES_MIN ? heap_prefault_begin() : NULL;
+    struct heap_prefault *ahead = limit_bytes >= HEAP_TUNING_LIMIT_BYTES_MIN ? heap_prefault_begin() : NULL;
     error = server_start(context->server, text);
     if (ahead != NULL) heap_prefault_end(ahead);
     if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);

@@ -387,9 +387,14 @@ void os_prefer_huge_pages(char **arguments)
     unsetenv(TUNABLES);
 }
 
-void os_keep_heap_small(void)
+void os_disable_huge_pages(void)
 {
     prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+}
+
+void os_keep_heap_small(void)
+{
+    os_disable_huge_pages();
     mallopt(M_ARENA_MAX, 1);
     mallopt(M_MMAP_THRESHOLD, SMALL_THRESHOLD_BYTES);
     mallopt(M_TRIM_THRESHOLD, 2 * SMALL_THRESHOLD_BYTES);

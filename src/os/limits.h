@@ -82,6 +82,9 @@ uint64_t os_available_bytes(void);
  */
 void os_prefer_huge_pages(char **arguments);
 
+/* From now on, the process and its children get no transparent huge pages, whatever the system's setting is. */
+void os_disable_huge_pages(void);
+
 /* Minimizes the memory footprint: disables huge pages, and makes malloc return freed memory promptly. */
 void os_keep_heap_small(void);
 

@@ -147,6 +147,15 @@ class MemoryTest(e2e.TestCase):
         self.assertGreater(self.fill(node) * VALUE_BYTES, LIMIT * 2 / 3)
         self.assert_peak_fits(node)
 
+    def test_a_low_limit_disables_huge_pages(self):
+        """One huge page could take all the memory that is left when a node must stop."""
+
+        def setting(pid):
+            return re.search(r"THP_enabled:\s*(\d)", pathlib.Path(f"/proc/{pid}/status").read_text())[1]
+
+        nodes = self.started([511 * MIB, 512 * MIB, None]).nodes
+        self.assertEqual([setting(node.process.pid) for node in nodes], ["0", setting("self"), setting("self")])
+
     def test_an_export_to_etcd_needs_memory(self):
         (node,) = self.started([LIMIT * 3 // 8], {"max-txn-ops": 2000}).nodes
         with node.client() as client:

@@ -86,13 +86,13 @@ def counts_of(output, good):
 
 
 def results(logs):
-    """Yields each test's name and Meson's record of it, to which "cpu" is added: the seconds according to timed.sh, or 0 after a timeout."""
+    """Yields each test's name and Meson's record of it, to which "cpu" is added: the seconds according to run_test.py, or 0 after a timeout."""
     for path in logs:
         with open(path, encoding="utf-8") as log:
             for test in map(json.loads, log):
                 if times := re.search(r"CPU time: (\S+) s user, (\S+) s system\n\Z", test.get("stderr", "")):
                     test["stderr"] = test["stderr"][: times.start()]
-                test["cpu"] = sum(float(seconds.replace(",", ".")) for seconds in times.groups()) if times else 0
+                test["cpu"] = sum(map(float, times.groups())) if times else 0
                 yield test["name"].split(" / ")[-1], test
 
 

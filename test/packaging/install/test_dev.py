@@ -29,6 +29,18 @@ foreach group : ['sim/', 'e2e/']
 endforeach
 """
 
+ORPHANS = """
+project('small')
+foreach name, script : {
+    'leak': 'setsid sh -c "sleep 1000 & echo \\$! >../../pid; wait" &',
+    'late': 'sleep 0.5 &',
+    'reaped': 'pid=$(sleep 0.1 & echo $!); while kill -0 $pid; do sleep 0.1; done',
+    'crash': 'kill -PIPE $$',
+}
+    test('e2e/' + name, find_program('sh'), args: ['-c', script], timeout: 300)
+endforeach
+"""
+
 # The warning appears only with LTO, so only in the build that ./dev test shares with ./dev build and ./dev run.
 NEWER_COMPILER = """#!/bin/sh
 echo "$*" >>"$0.log"
@@ -151,6 +163,16 @@ class ReportTest(Checkout):
         self.assertRegex(done.stdout, r"(?s) s  computing-tests\n.*--- sim/spin: FAIL, exit code 1\n+In all: .*\n1 passed, 1 failed\n$")
         times = re.findall(r"(\S+) s  \S*/spin$", (self.root / "build/test-times.txt").read_text(), re.MULTILINE)
         self.assertEqual([float(seconds) >= 0.3 for seconds in times], [True, True])
+
+    def test_a_leaked_process_is_killed_and_fails_its_test(self):
+        (self.root / "build/llhttp/usr/share/llhttp").mkdir(parents=True)
+        (self.root / "meson.build").write_text(ORPHANS)
+        done = self.run_command("./dev", "test", "e2e/")
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertRegex(done.stdout, r"--- e2e/leak: FAIL, exit code 1\nthe test leaked a process, .*: sh -c .*\n.*: sleep 1000\n")
+        self.assertIn("--- e2e/crash: FAIL, exit code 141\n", done.stdout)
+        self.assertRegex(done.stdout, r"\n2 passed, 2 failed\n$")
+        self.assertFalse(pathlib.Path("/proc", (self.root / "pid").read_text().strip()).exists())
 
 
 class WarningsTest(Checkout):

@@ -164,10 +164,12 @@ class Program:
         e2e.wait_until(lambda: subprocess.run(alive, capture_output=True).returncode == 1, "all processes have exited", interval=0.1)
 
     def signal_all(self, number):
-        subprocess.run(["pkill", f"-{number}", "--session", str(self.process.pid)])
+        """Signals the process group atomically. pkill would miss a child that is forked while it runs."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, number)
 
     def close(self):
-        self.signal_all(signal.SIGKILL.value)
+        self.signal_all(signal.SIGKILL)
         self.process.wait()
         self.process.stdin.close()
 
@@ -280,12 +282,12 @@ class Together(Scenarios):
         self.assertEqual(last.lines(), [])
 
         # The holder is paused, and loses the lock. It must not overwrite the next holder's report.
-        robbed.signal_all(signal.SIGSTOP.value)
+        robbed.signal_all(signal.SIGSTOP)
         line = ask(self.nodes, "kv/range", key=encoded("locks/report/"), range_end=encoded("locks/report0"), sort_target="CREATE")
         ask(self.nodes, "kv/deleterange", key=line["kvs"][0]["key"])
         tokens.append(int(last.says("token ")))
         last.type(AWKWARD).ends()
-        robbed.type("stale").signal_all(signal.SIGCONT.value)
+        robbed.type("stale").signal_all(signal.SIGCONT)
         robbed.ends(well=False)
         self.assertEqual(self.keys("report"), {"": AWKWARD})
         self.assertTrue(tokens[0] < tokens[1] < tokens[2], tokens)
@@ -384,7 +386,7 @@ class All(Together):
         orders = [[AWKWARD, *(f"{name}{i}" for i in range(5))] for name in "abc"]
         killed, *others = (self.start("counter", *own) for own in orders)
         e2e.wait_until(lambda: self.keys("invoices/of/"), "the first number")
-        killed.signal_all(signal.SIGKILL.value)
+        killed.signal_all(signal.SIGKILL)
         self.kill_leader()
         printed = [line for program in (*others, self.start("counter", *orders[0])) for line in program.ends()] + killed.lines()
         numbers = self.keys("invoices/of/")

@@ -168,7 +168,7 @@ if unit_tests
     # The longest tests would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
     # several tests would each do that at the same time.
     first = ['packaging/install/package', 'compat/etcd/beside', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
-    python = find_program('python3')
+    python = find_program('/usr/bin/python3', 'python3') # the modules that ./dev installs belong to the system's Python
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     foreach directory, names : python_tests
         foreach name : names

@@ -60,7 +60,6 @@ die() {
 has() {
     case $1 in
     *:*) command -v "${1%%:*}" >/dev/null ;;
-    python3-venv) python3 -c 'import ensurepip' 2>/dev/null ;;
     *) [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ] ;;
     esac
 }

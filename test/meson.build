@@ -165,9 +165,8 @@ if unit_tests
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
     without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
-    # The longest tests would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
-    # several tests would each do that at the same time.
-    first = ['packaging/install/package', 'compat/etcd/beside', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
+    # The longest tests would otherwise still run when all others have finished.
+    first = ['packaging/install/package', 'chaos/run', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
     python = find_program('/usr/bin/python3', 'python3') # the modules that ./dev installs belong to the system's Python
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     foreach directory, names : python_tests

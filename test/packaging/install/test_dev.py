@@ -133,6 +133,9 @@ class PackageNamesTest(unittest.TestCase):
         self.assertLessEqual({"libclang-rt-dev", "wrk", "chromium"}, set(packages))
         self.assertEqual([name for name in packages if re.search(r"-\d+(-dev|-jdk.*)?$|\d\.\d|t64$", name)], [])
 
+    def test_each_name_is_valid(self):
+        self.assertEqual([name for name in bare.packages_of_all_commands() if not re.fullmatch(r"[a-z0-9][a-z0-9+.-]+", name)], [])
+
 
 class DigestTest(Checkout):
     def test_each_failure_is_explained_in_few_lines(self):

@@ -174,7 +174,7 @@ need_go() {
     local directory=$PWD/build/go-$GO_VERSION oldest architecture module log=build/go.log
     export GOTOOLCHAIN=local
     if [ ! -x "$directory/bin/go" ]; then
-        need go:golang-go
+        need go:golang-go ca-certificates gcc libc6-dev # without a C compiler, Go would fill its cache with other variants
         oldest=$(printf '%s\n' "$GO_VERSION" "$(go env GOVERSION | sed 's/^go//')" | sort -V | sed -n 1p)
         [ "$oldest" != $GO_VERSION ] || return 0
         architecture=$(go env GOARCH)

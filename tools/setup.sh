@@ -56,6 +56,11 @@ die() {
     exit 1
 }
 
+# Prints the path of the Python to which the system's packages belong. The first one in PATH may be a version manager's slow shim.
+system_python() {
+    PATH=/usr/bin:$PATH command -v python3
+}
+
 # has PACKAGE: succeeds if the package is installed. COMMAND:PACKAGE succeeds if the command exists, wherever it comes from.
 has() {
     case $1 in
@@ -222,7 +227,7 @@ need_actionlint() {
 need_ruff() {
     [ "$(build/ruff/bin/ruff --version 2>/dev/null)" != "ruff $RUFF_VERSION" ] || return 0
     say "fetching ruff $RUFF_VERSION"
-    python3 -m venv --clear build/ruff
+    "$(system_python)" -m venv --clear build/ruff
     build/ruff/bin/pip install --quiet --disable-pip-version-check "ruff==$RUFF_VERSION" || die "could not fetch ruff from PyPI"
 }
 
@@ -231,7 +236,7 @@ need_mkdocs() {
     [ "$(cat build/mkdocs/installed 2>/dev/null)" != "${MKDOCS_PACKAGES[*]}" ] || return 0
     need python3 python3-venv
     say "fetching MkDocs"
-    python3 -m venv --clear build/mkdocs
+    "$(system_python)" -m venv --clear build/mkdocs
     build/mkdocs/bin/pip install --quiet --disable-pip-version-check --no-compile "${MKDOCS_PACKAGES[@]}" || die "could not fetch MkDocs from PyPI"
     say "${MKDOCS_PACKAGES[*]}" >build/mkdocs/installed
 }

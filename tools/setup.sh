@@ -3,7 +3,8 @@
 
 readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
-readonly MKDOCS_PACKAGES=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==14.0.1 pygments==2.21.1)
+# Later versions of pymdown-extensions need a newer Python than Debian 12 has.
+readonly MKDOCS_PACKAGES=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
 readonly GO_VERSION=1.26.0 # etcd's modules require it

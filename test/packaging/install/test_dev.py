@@ -102,7 +102,7 @@ class WithoutAptTest(Checkout):
         self.assertEqual(re.findall(r"^  (\S+)", output, re.MULTILINE), ["curl", "jansson", "libnghttp2", "protoc-c"])
         self.assertIn("Fedora: dnf install curl jansson-devel libnghttp2-devel protobuf-c-compiler\n", output)
         self.assertIn("Alpine: apk add curl jansson-dev nghttp2-dev protobuf-c-compiler\n", output)
-        self.assertIn("Alpine: apk add cmocka-dev jansson-dev nghttp2-dev protobuf-c-compiler\n", self.missing("test"))
+        self.assertIn("Alpine: apk add curl cmocka-dev jansson-dev nghttp2-dev protobuf-c-compiler\n", self.missing("test"))
 
     def test_a_library_that_is_too_old(self):
         self.hide(["apt-get"], ["jansson"])

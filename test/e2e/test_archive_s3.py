@@ -29,6 +29,7 @@ import s3_servers  # noqa: E402
 TARGET = "s3://backups/prod"
 KILL_SECONDS = 15 if e2e.QUICK else 60 * float(os.environ.get("CORACLE_TEST_MINUTES", "60"))
 PROMISE_S = 2
+KEEP_S = 120
 BATCH = 100  # puts with the same prefix
 
 Put = collections.namedtuple("Put", "key value revision sent acknowledged")
@@ -214,6 +215,7 @@ class ArchiveTest(e2e.TestCase):
         """Returns True if a restore to this second has every put that was acknowledged at least PROMISE_S earlier."""
         revision, errors = self.restore(time.strftime("--at=%Y-%m-%dT%H:%M:%SZ", time.gmtime(second)))
         if not revision:
+            self.assertLess(time.time() - second, KEEP_S, f"the machine is too busy: the checks fell behind the retention period\n{errors}")
             self.assertIn("no archiver was connected to the cluster", errors)
             return False
         index = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
@@ -244,7 +246,7 @@ class ArchiveTest(e2e.TestCase):
         """Restores each acknowledged put by revision, and each second by time. The recovery point objective of two seconds needs a host that keeps up, so
         only the long version enforces it."""
         self.start_cluster(3)
-        self.flags = ["--keep=2m", f"--copy-every={5 if e2e.QUICK else 30}s"]
+        self.flags = [f"--keep={KEEP_S}s", f"--copy-every={5 if e2e.QUICK else 30}s"]
         self.start_archiver(*self.flags)
         self.wait_until_safe(self.put("first", "1"))
         self.front.choose = lambda *_: random.choice(s3_servers.PASSING_FAULTS) if random.random() < 0.04 else None

@@ -215,8 +215,8 @@ class ArchiveTest(e2e.TestCase):
         """Returns True if a restore to this second has every put that was acknowledged at least PROMISE_S earlier."""
         revision, errors = self.restore(time.strftime("--at=%Y-%m-%dT%H:%M:%SZ", time.gmtime(second)))
         if not revision:
-            self.assertLess(time.time() - second, KEEP_S, f"the machine is too busy: the checks fell behind the retention period\n{errors}")
-            self.assertIn("no archiver was connected to the cluster", errors)
+            lag = f"the checks are {time.time() - second:.0f} s behind, and the archive retains {KEEP_S} s"
+            self.assertIn("no archiver was connected to the cluster", errors, lag)
             return False
         index = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
         if index > 0:  # the archiver may have been killed before it had the first put

@@ -585,6 +585,7 @@ struct member *member_new(struct member_config *config, const struct member_port
         .config = config, .ports = &member->ports, .state = &member->state, .state_file = state_file};
     struct wal_config wal = {.directory = config->log_directory,
                              .fill_bytes = config->log_fill_bytes,
+                             .buffer_bytes = config->log_buffer_bytes,
                              .metadata_file = config->log_metadata_file,
                              .identity = &member->state,
                              .segment_bytes = config->segment_bytes,

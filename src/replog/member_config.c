@@ -1,5 +1,7 @@
 #include "replog/member_config.h"
 
+#include "replog/log/wal.h"
+
 #include "base/check.h"
 #include "base/release.h"
 
@@ -79,6 +81,7 @@ void member_config_defaults(struct member_config *config)
         .log_tail_bytes = 64ull * 1024 * 1024,
         .witness_log_bytes_max = 64ull * 1024 * 1024,
         .log_fill_bytes = 128 * 1024, /* writing this much takes about half a millisecond */
+        .log_buffer_bytes = WAL_BUFFER_BYTES_MAX,
         .append_bytes_max = 512ull * 1024,
         .inflight_bytes_max = 4ull * 1024 * 1024,
         .unapplied_bytes_max = 64ull * 1024 * 1024,

@@ -44,6 +44,7 @@ struct member_config {
     uint64_t log_tail_bytes;        /* how much WAL from before the latest snapshot is kept for lagging peers */
     uint64_t witness_log_bytes_max; /* a witness with a larger WAL requests a snapshot */
     size_t log_fill_bytes;          /* see wal.h */
+    size_t log_buffer_bytes;        /* buffer_bytes in wal.h, and write_bytes_max in raft.h */
     uint64_t append_bytes_max, inflight_bytes_max; /* limits for log records sent to a peer, see raft.h */
     uint64_t unapplied_bytes_max;                  /* see raft.h */
     uint64_t apply_work_max;                       /* apply_work_max and memory_budget: see replog_config in replog.h */

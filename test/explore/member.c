@@ -92,6 +92,7 @@ static void start(struct member *member, struct raft_effects *effects)
                                  .heartbeat_interval = HEARTBEAT_INTERVAL,
                                  .append_bytes_max = bounds->single_entries ? 1 : 1 << 20,
                                  .inflight_bytes_max = 4 << 20,
+                                 .write_bytes_max = 4 << 20,
                                  .cache_bytes_max = 1 << 20,
                                  .unapplied_bytes_max = 4 << 20};
     const struct log_disk *disk = &member->disk;

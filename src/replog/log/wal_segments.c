@@ -92,8 +92,6 @@ uint64_t wal_bytes(const struct wal *wal)
 
 /* ---- Background maintenance ---- */
 
-/* Bytes to preallocate or verify per step while an append is waiting for the segment. */
-#define URGENT_STEP_BYTES (4u * 1024 * 1024)
 /* Bytes to read per step when a file is verified before recycling. */
 #define VERIFY_STEP_BYTES (512u * 1024)
 
@@ -488,7 +486,7 @@ static void submit_clean_up(struct wal *wal, bool outdated)
    used in that case. */
 static size_t urgent_step_bytes(const struct wal *wal)
 {
-    return wal->config.segment_bytes > URGENT_STEP_BYTES ? URGENT_STEP_BYTES : VERIFY_STEP_BYTES;
+    return wal->config.segment_bytes > wal->config.buffer_bytes ? wal->config.buffer_bytes : VERIFY_STEP_BYTES;
 }
 
 static void submit_verify_retired(struct wal *wal)

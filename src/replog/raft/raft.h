@@ -106,6 +106,7 @@ struct raft_config {
     time_ns listen_time;
     uint64_t seed;               /* for the randomized timeouts */
     uint64_t append_bytes_max;   /* record bytes per append; a single record may exceed it */
+    uint64_t write_bytes_max;    /* likewise, per write of the log */
     uint64_t inflight_bytes_max; /* unacknowledged record bytes per follower; a quarter of this for a witness */
     uint64_t cache_bytes_max;    /* record bytes that a leader caches for lagging peers */
     /* Proposals are rejected with ERR_OVERLOADED while more than this many bytes are unapplied, or not yet durable
@@ -204,9 +205,6 @@ struct raft_event {
         } lost;
     };
 };
-
-/* The limit on record bytes per write; a single record may exceed it. */
-#define RAFT_WRITE_BYTES_MAX (4ull * 1024 * 1024)
 
 /* One write of the log: `entry_count` entries from first_index on, which may replace entries at and after
    first_index. */

@@ -139,7 +139,7 @@ void raft_issue_write(struct raft *raft, struct raft_effects *effects)
     if (log->write_pending || raft->installing || log->unwritten_first > log->last_index) return;
     uint64_t bytes = 0;
     raft_index first = log->unwritten_first;
-    uint32_t count = raft_log_count_that_fits(log, first, RAFT_WRITE_BYTES_MAX, &bytes);
+    uint32_t count = raft_log_count_that_fits(log, first, raft->config.write_bytes_max, &bytes);
     struct raft_write *write = &effects->write;
     CHECK(write->entry_count == 0);
     write->number = ++log->write_number;

@@ -348,6 +348,7 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     raft->listen_time = config->election_timeout;
     raft->seed = random_nonzero(startup);
     raft->append_bytes_max = config->append_bytes_max;
+    raft->write_bytes_max = config->log_buffer_bytes;
     raft->inflight_bytes_max = config->inflight_bytes_max;
     raft->cache_bytes_max = config->cache_bytes_max;
     raft->unapplied_bytes_max = config->unapplied_bytes_max;

@@ -48,6 +48,7 @@ static void open_log(struct fixture *fixture)
                  .heartbeat_interval = ELECTION_TIMEOUT / 10,
                  .append_bytes_max = 1 << 20,
                  .inflight_bytes_max = 1 << 20,
+                 .write_bytes_max = 4 << 20,
                  .unapplied_bytes_max = 64 << 20},
         .incarnation = 1,
         .snapshot_log_bytes_min = UINT64_MAX / 2,

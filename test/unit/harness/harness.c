@@ -29,6 +29,7 @@ static void fill_in(struct harness_options *options)
     if (options->snapshot_state_percent == 0) options->snapshot_state_percent = 50;
     if (options->append_bytes_max == 0) options->append_bytes_max = 1 << 20;
     if (options->inflight_bytes_max == 0) options->inflight_bytes_max = 4 << 20;
+    if (options->write_bytes_max == 0) options->write_bytes_max = 4 << 20;
     if (options->cache_bytes_max == 0) options->cache_bytes_max = 1 << 20;
     if (options->unapplied_bytes_max == 0) options->unapplied_bytes_max = 4 << 20;
     /* Scrubs often, but few keys at a time, so that a scrub is nearly always in progress. */
@@ -49,6 +50,7 @@ static void configure(struct harness *harness, struct harness_member *member)
                  .heartbeat_interval = HARNESS_HEARTBEAT,
                  .append_bytes_max = options->append_bytes_max,
                  .inflight_bytes_max = options->inflight_bytes_max,
+                 .write_bytes_max = options->write_bytes_max,
                  .cache_bytes_max = options->cache_bytes_max,
                  .unapplied_bytes_max = options->unapplied_bytes_max},
         .cluster_id = HARNESS_CLUSTER_ID,

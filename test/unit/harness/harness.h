@@ -46,7 +46,7 @@ struct harness_options {
     time_ns request_timeout, forward_timeout;
     uint64_t snapshot_log_bytes_min;
     uint32_t snapshot_state_percent;
-    uint64_t append_bytes_max, inflight_bytes_max, cache_bytes_max, unapplied_bytes_max;
+    uint64_t append_bytes_max, write_bytes_max, inflight_bytes_max, cache_bytes_max, unapplied_bytes_max;
     uint64_t history_bytes_budget; /* replaces KV_HISTORY_BYTES_BUDGET */
     struct content_scrub_limits content_scrub;
     uint64_t apply_cost_max;

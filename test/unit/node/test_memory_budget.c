@@ -62,6 +62,7 @@ static void a_large_machine_has_the_defaults(void **state)
     server_config_defaults(&defaults);
     assert_int_equal(server.quota_bytes, defaults.quota_bytes);
     assert_int_equal(server.member.memory_budget, defaults.member.memory_budget);
+    assert_int_equal(server.member.log_buffer_bytes, defaults.member.log_buffer_bytes);
     assert_int_equal(server.connection_memory_max, defaults.connection_memory_max);
 }
 
@@ -98,6 +99,7 @@ static void a_waiting_follower_has_space_for_its_entries(void **state)
     for (uint64_t limit_bytes = 64 * MIB; limit_bytes <= 4 * GIB; limit_bytes *= 2) {
         struct member_config member = share(NULL, limit_bytes).member;
         assert_true(member.unapplied_bytes_max + member.inflight_bytes_max <= limit_bytes / 16);
+        assert_in_range(member.log_buffer_bytes, MIB / 4, limit_bytes / 256);
     }
 }
 

@@ -247,6 +247,7 @@ static inline void open_node(struct node *node)
                                                 .heartbeat_interval = 1,
                                                 .append_bytes_max = MIB,
                                                 .inflight_bytes_max = MIB,
+                                                .write_bytes_max = 4 << 20,
                                                 .cache_bytes_max = MIB,
                                                 .unapplied_bytes_max = MIB},
                                        .cluster_id = 7,

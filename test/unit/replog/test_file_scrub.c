@@ -141,6 +141,7 @@ static void start_log(bool fresh, raft_index index, raft_term term, uint32_t cha
         .written = written, .full = full, .failed = failed, .corrupt = nothing};
     struct wal_config log = {.directory = LOG,
                              .fill_bytes = 1024 * 1024,
+                             .buffer_bytes = WAL_BUFFER_BYTES_MAX,
                              .metadata_file = LOG_METADATA,
                              .identity = &state,
                              .segment_bytes = 512 * KIB,

@@ -99,6 +99,7 @@ static void open_files(void)
                                           &m.disk_fixture.logger, &state_handler, NULL);
     struct wal_config log = {.directory = LOG,
                              .fill_bytes = 1024 * 1024,
+                             .buffer_bytes = WAL_BUFFER_BYTES_MAX,
                              .metadata_file = LOG_METADATA,
                              .identity = &m.state,
                              .segment_bytes = 64 * 1024,

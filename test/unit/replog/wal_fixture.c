@@ -52,6 +52,7 @@ static void open_manager(struct wal_fixture *fixture)
     size_t fill_bytes = fixture->segment_bytes < 4096 * 1024 ? (size_t)fixture->segment_bytes / 4 : 1024 * 1024;
     struct wal_config config = {.directory = LOG_DIRECTORY,
                                 .fill_bytes = fill_bytes,
+                                .buffer_bytes = WAL_BUFFER_BYTES_MAX,
                                 .metadata_file = LOG_METADATA,
                                 .segment_bytes = fixture->segment_bytes,
                                 .compresses = fixture->compresses,

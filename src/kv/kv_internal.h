@@ -162,7 +162,8 @@ struct memory_guard {
     struct appended_puts older, newer;
     raft_index older_index;
 
-    uint64_t awaited_bytes; /* the copies for which the next entry waits, or 0 */
+    uint64_t awaited_bytes;        /* the copies for which the next entry waits, or 0 */
+    uint64_t unmeasured_log_bytes; /* what memory_guard_can_allocate has allowed since it last measured */
 
     /* Returning memory to the system */
     uint64_t peak_store_bytes; /* since the last release */

@@ -221,4 +221,5 @@ const struct replog_machine kv_machine = {
               .deadline = kv_deadline},
     .authorize_change = kv_authorize_change,
     .check_memory = memory_guard_check,
+    .can_allocate = memory_guard_can_allocate,
 };

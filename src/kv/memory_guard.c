@@ -22,6 +22,11 @@
 #define MARGIN_PROCESS 110u
 #define MARGIN_REUSE 10u
 
+/* An allocation must leave 1/HEADROOM_SHARE of the limit free. The kernel's memory and the network buffers don't shrink
+   with the limit, so a low limit leaves HEADROOM_BYTES, but at most twice that share. */
+#define HEADROOM_SHARE 50u
+#define HEADROOM_BYTES (2 * MIB)
+
 /* The process may grow by MARGIN_REUSE again each time 1/REUSE_SHARE of the limit is deleted and freed. Compacted
    history alone doesn't count, or updates would let the process creep upward. */
 #define REUSE_SHARE 20u
@@ -253,6 +258,15 @@ static bool guard_must_wait(const struct kv *kv, uint64_t store_bytes, uint64_t 
            (kv->compaction_pending || kv->writes_snapshot) && kv->load_store == NULL && guard_unfreed_bytes(kv) > 0;
 }
 
+static void guard_log_exhaustion(const struct kv *kv, uint64_t data_bytes, const struct memory_measurement *measured)
+{
+    PROBE(MEMORY_EXHAUSTED);
+    logger_error(kv->logger, "the data doesn't fit into this member's memory",
+                 "data_bytes=%" PRIu64 " resident_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
+                 (uint64_t)(data_bytes / MIB * MIB), (uint64_t)(measured->resident_bytes / MIB * MIB),
+                 measured->limit_bytes);
+}
+
 /* Decides what to do with an entry that will allocate `added_bytes`. */
 static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_bytes, uint64_t added_bytes)
 {
@@ -262,11 +276,7 @@ static enum memory_action guard_choose_action(struct kv *kv, uint64_t store_byte
 
     guard_release(kv, store_bytes);
     if (guard_pressure_after(guard, store_bytes, added_bytes) < PRESSURE_STOP) return MEMORY_APPLY;
-    PROBE(MEMORY_EXHAUSTED);
-    logger_error(kv->logger, "the data doesn't fit into this member's memory",
-                 "data_bytes=%" PRIu64 " resident_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
-                 (uint64_t)((store_bytes + added_bytes) / MIB * MIB),
-                 (uint64_t)(guard->measured.resident_bytes / MIB * MIB), guard->measured.limit_bytes);
+    guard_log_exhaustion(kv, store_bytes + added_bytes, &guard->measured);
     return MEMORY_STOP;
 }
 
@@ -422,6 +432,36 @@ uint64_t kv_spare_memory_bytes(const struct kv *kv)
     if (measured->limit_bytes == 0) return UINT64_MAX;
     return excess_over(measured->limit_bytes * (PRESSURE_WAIT + MARGIN_PROCESS) / 1000,
                        MAX(measured->resident_bytes, guard_store_bytes(kv)));
+}
+
+/* ---- large allocations ---- */
+
+static bool allocation_fits(const struct memory_measurement *measured, uint64_t bytes)
+{
+    uint64_t share_bytes = measured->limit_bytes / HEADROOM_SHARE;
+    uint64_t headroom_bytes = MIN(MAX(share_bytes, HEADROOM_BYTES), 2 * share_bytes);
+    return measured->resident_bytes == 0 || measured->resident_bytes + bytes + headroom_bytes <= measured->limit_bytes;
+}
+
+/* This doesn't update guard->measured, which would postpone the next evaluation of the level. */
+bool memory_guard_can_allocate(void *machine, uint64_t bytes)
+{
+    struct kv *kv = machine;
+    struct memory_guard *guard = &kv->memory_guard;
+    const struct kv_memory_host *host = &kv->config.memory;
+    if (host->measure == NULL) return true;
+    guard->unmeasured_log_bytes += bytes;
+    if (guard->unmeasured_log_bytes <= guard->measured.limit_bytes / MEASURE_SHARE) return true;
+
+    guard->unmeasured_log_bytes = 0;
+    struct memory_measurement measured = host->measure(host->user);
+    if (!allocation_fits(&measured, bytes) && host->release != NULL) {
+        host->release(host->user);
+        measured = host->measure(host->user);
+    }
+    if (allocation_fits(&measured, bytes)) return true;
+    guard_log_exhaustion(kv, guard_store_bytes(kv) + bytes, &measured);
+    return false;
 }
 
 /* ---- applying an entry ---- */

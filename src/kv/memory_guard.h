@@ -32,6 +32,9 @@
  * appends it only if that copy and all unapplied ones leave its own pressure below 75 %. A smaller member
  * counts a transaction's copies before it applies it, so that it stops instead of being killed.
  *
+ * Entries take memory before they are applied, in amounts that a larger leader or an earlier run has chosen. So the
+ * member also stops if an append, a snapshot chunk or a batch of its WAL doesn't fit (memory_guard_can_allocate).
+ *
  * The leader acts on its own level, and on that of the voters that it needs for a quorum (replog_cluster_memory). A
  * learner or a minority therefore can't block writes. It stops once the data doesn't fit.
  *
@@ -48,6 +51,10 @@
 /* Returns this member's state, for replog_machine.check_memory. Measures the process when that is due, and returns
    freed memory to the system. */
 struct replog_memory memory_guard_check(void *machine, const void *next_command);
+
+/* For replog_machine.can_allocate. Returns false if `bytes` more would leave less than 2 % of the limit free, or
+   up to 4 % of a low limit. */
+bool memory_guard_can_allocate(void *machine, uint64_t bytes);
 
 /* Leader only. Checks a command before it is appended. Errors: ERR_NO_MEMORY. For a command that keeps a value, also
    ERR_OVERLOADED if it may fit once earlier entries are applied, and ERR_NO_LEADER until the leader has applied an

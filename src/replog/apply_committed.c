@@ -151,6 +151,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
             break;
         }
         if (replog_check_memory(replog, apply_is_duplicate(replog, entry) ? NULL : command) != MEMORY_APPLY) break;
+        if (!replog_can_allocate(replog, entry->record_bytes)) break;
         apply_one_entry(replog, entry, readable, command);
     }
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_APPLIED, .index = replog->current.applied}, effects);

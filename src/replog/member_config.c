@@ -1,9 +1,8 @@
 #include "replog/member_config.h"
 
-#include "replog/log/wal.h"
-
 #include "base/check.h"
 #include "base/release.h"
+#include "replog/log/wal.h"
 
 #include <stdio.h>
 

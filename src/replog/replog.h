@@ -242,6 +242,9 @@ struct replog_machine {
        decoded command that is about to be applied, or NULL. Its cost is already charged to the apply budget. If it must
        wait, calls without a command must return MEMORY_WAIT too, until it is worth trying again. */
     struct replog_memory (*check_memory)(void *machine, const void *next_command);
+    /* Called before about `bytes` are allocated: for a received append or snapshot chunk, a replayed batch, or the
+       result of applying an entry. False means that they don't fit, and has the effect of MEMORY_STOP. */
+    bool (*can_allocate)(void *machine, uint64_t bytes);
 };
 
 /* ---- settings, events, effects ---- */
@@ -395,6 +398,8 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot);
 void replog_recover_entry(struct replog *replog, struct entry *entry);
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes);
 void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
+/* Returns true if there is memory for `bytes` more. Otherwise the member is at MEMORY_STOP. */
+bool replog_can_allocate(struct replog *replog, uint64_t bytes);
 
 void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);
 time_ns replog_deadline(const struct replog *replog);

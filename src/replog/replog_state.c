@@ -66,6 +66,14 @@ enum memory_action replog_check_memory(struct replog *replog, const void *next_c
     return memory->action;
 }
 
+bool replog_can_allocate(struct replog *replog, uint64_t bytes)
+{
+    if (replog->current.memory.action == MEMORY_STOP) return false;
+    if (replog->functions->can_allocate == NULL || replog->functions->can_allocate(replog->machine, bytes)) return true;
+    replog->current.memory.action = MEMORY_STOP;
+    return false;
+}
+
 void replog_sync_peer_views(struct replog *replog)
 {
     const struct configuration *members = raft_members(replog->raft);

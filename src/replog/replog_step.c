@@ -93,6 +93,13 @@ void replog_set_recovering(struct replog *replog, const struct raft_uncertainty 
 
 /* ---- events ---- */
 
+static uint64_t message_payload_bytes(const struct peer_message *message)
+{
+    uint64_t bytes = message->type == PEER_SNAPSHOT ? message->data.size : 0;
+    for (uint32_t i = 0; i < message->entry_count; i++) bytes += message->entries[i]->record_bytes;
+    return bytes;
+}
+
 static void replog_on_message(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
     const struct replog_machine *functions = replog->functions;
@@ -116,6 +123,9 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
         if (functions->requests.receive != NULL) functions->requests.receive(replog->machine, message, effects);
         return;
     }
+    /* Entries and snapshot chunks are copied on their way to the disk. */
+    uint64_t payload_bytes = message_payload_bytes(message);
+    if (payload_bytes > 0 && !replog_can_allocate(replog, payload_bytes)) return;
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_MESSAGE, .message = message}, effects);
     witness_receive(replog, message);
     if (message->type == PEER_APPEND_REPLY) {

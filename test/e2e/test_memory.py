@@ -181,6 +181,25 @@ class MemoryTest(e2e.TestCase):
         small.start()
         self.assert_stops(small, 1)
 
+    def test_replay_stops_before_a_large_batch(self):
+        """The node had more memory when it wrote its WAL. The last batches are much larger than the others."""
+        (node,) = self.started([None], {"max-request-bytes": "5MiB"}).nodes
+        sizes = [VALUE_BYTES] * 300 + [4 * MIB] * 5
+        with node.client() as client:
+            for key, size in enumerate(sizes):
+                self.assertEqual(client.request("PUT", f"/v1/data/{key}", os.urandom(size)).status, 200)
+        node.kill()
+
+        for starts, limit_mib in enumerate(range(30, 48, 2), 1):
+            self.limit(node, limit_mib * MIB)
+            node.start()
+            self.assert_stops(node, starts)
+
+        self.limit(node, None)
+        node.start()
+        e2e.wait_until_writable(node)
+        self.assertEqual(node.metrics()["etcd_debugging_mvcc_keys_total"], len(sizes) + 1)
+
     def test_a_minority_stops(self):
         """It runs out of memory while it applies entries, while it replays its log, and while it loads the leader's snapshot."""
         limit_bytes = LIMIT // 2

@@ -208,6 +208,22 @@ static void test_a_minority_stops(void **state)
     }
 }
 
+static void test_a_member_stops_before_an_append_that_does_not_fit(void **state)
+{
+    (void)state;
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, LARGE, SMALL / 2});
+    hosts[3].measurement.resident_bytes = SMALL / 200 * 93;
+    assert_int_equal(put(harness, 1, 0, VALUE_BYTES), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_APPLY);
+
+    raft_index last_index = harness->members[3].status.raft.last_index;
+    assert_int_equal(put(harness, 1, 1, 2 * VALUE_BYTES), ERR_OK);
+    assert_int_equal(action_of(harness, 3), MEMORY_STOP);
+    assert_int_equal(harness->members[3].status.raft.last_index, last_index);
+    harness_crash(harness, 3, true); /* requests_end compares the stores */
+    requests_end(harness);
+}
+
 static void test_a_member_that_the_quorum_needs(void **state)
 {
     (void)state;
@@ -519,6 +535,7 @@ int main(void)
         cmocka_unit_test(test_history_gives_way_first),
         cmocka_unit_test(test_tombstones_fit),
         cmocka_unit_test(test_a_minority_stops),
+        cmocka_unit_test(test_a_member_stops_before_an_append_that_does_not_fit),
         cmocka_unit_test(test_a_member_that_the_quorum_needs),
         cmocka_unit_test(test_a_small_leader_hands_over),
         cmocka_unit_test(test_resident_memory_counts),

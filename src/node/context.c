@@ -220,13 +220,18 @@ static bool context_is_witness(const struct context *context)
     return member_config_self(&context->server_config.member)->witness;
 }
 
+static bool context_has_low_limit(const struct context *context)
+{
+    uint64_t limit_bytes = context->server_config.memory_limit_bytes;
+    return limit_bytes > 0 && limit_bytes < HEAP_TUNING_LIMIT_BYTES_MIN;
+}
+
 static enum error context_start_limits(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
     if (context_is_witness(context)) os_keep_heap_small();
     memory_budget_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
-    uint64_t limit_bytes = context->server_config.memory_limit_bytes;
-    if (limit_bytes > 0 && limit_bytes < HEAP_TUNING_LIMIT_BYTES_MIN) os_disable_huge_pages();
+    if (context_has_low_limit(context)) os_disable_huge_pages();
     return apply_open_files_limit(context, text);
 }
 
@@ -380,8 +385,8 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
     context->writer_disk.waits_for_files = true;
-    /* A witness should use little memory, so it does without read-ahead, which needs 4 MB. */
-    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context);
+    /* Read-ahead takes 4 MiB, which is too much for a witness or a low memory limit. */
+    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context) || context_has_low_limit(context);
     char *marker = data_dir_failed_restore_marker(context->config);
     if (marker != NULL) {
         snprintf(text, ERROR_TEXT_BYTES,

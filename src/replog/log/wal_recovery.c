@@ -7,10 +7,8 @@
 #include "replog/files/disk_tools.h"
 #include "replog/log/wal_internal.h"
 
-/* The disk prefetches up to this many sequential reads. */
-#define READ_AHEAD_COUNT 4u
-/* The largest read. Reads can be large because nothing else uses the disk during startup. */
-#define RECOVERY_READ_BYTES (WAL_BUFFER_BYTES_MAX / READ_AHEAD_COUNT)
+/* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
+#define RECOVERY_READ_BYTES (1024u * 1024)
 
 /* A segment file found in the directory. */
 struct found_file {
@@ -179,10 +177,9 @@ static enum error read_segment_file(struct wal_recovery *recovery, struct found_
     struct disk_unreadable unreadable = {0};
     error = disk_size(disk, file, &found->size_bytes);
     uint64_t offset = 0;
-    size_t read_bytes = recovery->wal->config.buffer_bytes / READ_AHEAD_COUNT;
     while (error == ERR_OK && slice != NULL && offset < found->size_bytes) {
         size_t got;
-        error = disk_read_tolerant(disk, file, offset, recovery->slice, read_bytes, &got, &unreadable);
+        error = disk_read_tolerant(disk, file, offset, recovery->slice, RECOVERY_READ_BYTES, &got, &unreadable);
         if (error != ERR_OK || got == 0) break;
         slice(recovery, found, offset, recovery->slice, got);
         offset += got;
@@ -788,7 +785,7 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
 
 struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user)
 {
-    CHECK(config->buffer_bytes >= WAL_BUFFER_BYTES_MIN && config->buffer_bytes <= WAL_BUFFER_BYTES_MAX);
+    CHECK(config->buffer_bytes > 0 && config->buffer_bytes % WAL_BUFFER_BYTES_MIN == 0);
     struct wal *wal = mem_alloc_zero(sizeof *wal);
     wal->config = *config;
     wal->callbacks = *callbacks;

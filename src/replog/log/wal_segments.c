@@ -486,7 +486,8 @@ static void submit_clean_up(struct wal *wal, bool outdated)
    used in that case. */
 static size_t urgent_step_bytes(const struct wal *wal)
 {
-    return wal->config.segment_bytes > wal->config.buffer_bytes ? wal->config.buffer_bytes : VERIFY_STEP_BYTES;
+    size_t bytes = wal->config.buffer_bytes;
+    return wal->config.segment_bytes <= WAL_BUFFER_BYTES_MAX && bytes > VERIFY_STEP_BYTES ? VERIFY_STEP_BYTES : bytes;
 }
 
 static void submit_verify_retired(struct wal *wal)

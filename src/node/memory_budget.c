@@ -1,7 +1,6 @@
 #include "node/config.h"
 
 #include "os/limits.h"
-#include "replog/log/wal.h"
 #include "server/server_config.h"
 #include <inttypes.h>
 #include <sys/param.h>
@@ -17,6 +16,7 @@
 #define INFLIGHT_SHARE 128u
 #define CACHE_SHARE 64u
 #define LOG_BUFFER_SHARE 256u
+#define LOG_BUFFER_UNIT_BYTES (256u * KIB)
 
 static bool is_setting_given(const struct config *config, enum setting_id id)
 {
@@ -67,7 +67,7 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
         MIN(member->unapplied_bytes_max, MAX(limit_bytes / UNAPPLIED_SHARE, 2 * server->value_bytes_max));
     member->inflight_bytes_max = MIN(member->inflight_bytes_max, MAX(limit_bytes / INFLIGHT_SHARE, MIB));
     /* Several of these buffers may be allocated between two measurements, and must fit into the last 4 %. */
-    uint64_t buffer_bytes = roundup(limit_bytes / LOG_BUFFER_SHARE, WAL_BUFFER_BYTES_MIN);
+    uint64_t buffer_bytes = roundup(limit_bytes / LOG_BUFFER_SHARE, LOG_BUFFER_UNIT_BYTES);
     member->log_buffer_bytes = MIN(member->log_buffer_bytes, buffer_bytes);
     if (!is_setting_given(config, SETTING_CACHE_BYTES))
         member->cache_bytes_max = MIN(member->cache_bytes_max, limit_bytes / CACHE_SHARE);

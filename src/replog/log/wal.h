@@ -66,8 +66,7 @@
 
 #define WAL_FIRST_SEGMENT_BYTES (1024u * 1024)
 
-/* The bounds of wal_config.buffer_bytes. */
-#define WAL_BUFFER_BYTES_MIN (256u * 1024)
+/* The largest useful wal_config.buffer_bytes. */
 #define WAL_BUFFER_BYTES_MAX (4u * 1024 * 1024)
 
 #define WAL_SPACE_RETRY (1 * TIME_NS_PER_S)
@@ -84,7 +83,7 @@ struct wal_config {
     const struct raft_state *identity;
     uint64_t segment_bytes;
     size_t fill_bytes; /* bytes of a segment to preallocate per disk job; an append may have to wait for one such job */
-    /* The memory for a step of maintenance that an append waits for. A multiple of WAL_BUFFER_BYTES_MIN. */
+    /* The memory for a step of maintenance that an append waits for. A multiple of DISK_ALIGNMENT. */
     size_t buffer_bytes;
     bool compresses;   /* compress new batches where that pays; compressed batches are read in either case */
     struct disk *disk; /* used by wal_recover, and by wal_free to close files */

@@ -785,7 +785,7 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
 
 struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user)
 {
-    CHECK(config->buffer_bytes > 0 && config->buffer_bytes % WAL_BUFFER_BYTES_MIN == 0);
+    CHECK(config->buffer_bytes > 0 && config->buffer_bytes % DISK_ALIGNMENT == 0);
     struct wal *wal = mem_alloc_zero(sizeof *wal);
     wal->config = *config;
     wal->callbacks = *callbacks;

@@ -86,7 +86,8 @@ static uint64_t digest_peer(const struct raft *raft, const struct progress *peer
     bool wiped = raft->recovering && raft->no_vote_before_term > 0;
     if (wiped || raft->now < raft->listen_until) digest = DIGEST(digest, peer->term_known, peer->first_term);
     if (raft->role == RAFT_LEADER) return DIGEST(digest, digest_progress(raft, peer));
-    return raft->role == RAFT_FOLLOWER ? digest : DIGEST(digest, peer->granted, peer->rejected);
+    if (raft->role == RAFT_FOLLOWER) return digest;
+    return DIGEST(digest, peer->granted, peer->rejected, raft->is_vote_open && peer->voted);
 }
 
 static uint64_t digest_leader(const struct raft *raft, const member_id *names)
@@ -122,12 +123,12 @@ uint64_t raft_digest(const struct raft *raft, const member_id *names)
     bool learns = raft->number < MEMBERS_MAX && !configuration_is_voter(raft_members(raft), raft->config.self);
     uint32_t idle_timeouts =
         raft->idle_timeouts < LEARNER_CAMPAIGN_TIMEOUTS ? raft->idle_timeouts : LEARNER_CAMPAIGN_TIMEOUTS;
-    uint64_t digest =
-        DIGEST(names[raft->config.self], raft->config.witness, raft->role, raft->term, names[raft->vote],
-               names[raft->leader], raft->commit, raft->applied, raft->begun, raft->state_dirty, raft->save_pending,
-               raft->no_vote_before_term, raft->now < raft->listen_until, raft->contradicted_index,
-               election_is_sticky(raft), raft->leader_crashed, learns ? idle_timeouts : 0, raft->is_ahead,
-               raft->must_not_lead, raft->ack_due, raft->installing, raft->read_round, digest_log(&raft->log));
+    uint64_t digest = DIGEST(
+        names[raft->config.self], raft->config.witness, raft->role, raft->term, names[raft->vote], names[raft->leader],
+        raft->commit, raft->applied, raft->begun, raft->state_dirty, raft->saved_number < raft->save_number,
+        raft_state_durable(raft), raft->is_vote_open, raft->no_vote_before_term, raft->now < raft->listen_until,
+        raft->contradicted_index, election_is_sticky(raft), raft->leader_crashed, learns ? idle_timeouts : 0,
+        raft->is_ahead, raft->must_not_lead, raft->ack_due, raft->installing, raft->read_round, digest_log(&raft->log));
     if (raft->recovering) digest = DIGEST(digest, digest_recovering(raft));
     if (raft->leader != 0) {
         digest = DIGEST(digest, raft->role == RAFT_LEADER ? digest_leader(raft, names) : digest_follower(raft));

@@ -2,6 +2,7 @@
 #include "replog/raft/raft_internal.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/probe.h"
 
@@ -11,6 +12,8 @@
    has granted a pre-vote also waits at least this long before it campaigns itself. */
 #define QUICK_RETRY (30 * TIME_NS_PER_MS)
 #define QUICK_TRIES_MAX 10u
+/* The waits of an election double with each term from the third that has no leader, this many times at most. */
+#define BACKOFF_DOUBLINGS_MAX 4u
 
 /* Returns true during the wait after startup in which this member neither votes nor campaigns
    (raft_config.listen_time). */
@@ -32,15 +35,32 @@ void election_start_timer(struct raft *raft)
     raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 5 * QUICK_RETRY);
 }
 
+/* Sets the election timer to a random time from `low` to `high` from now, or later after failed elections. */
+static void set_timer_with_backoff(struct raft *raft, time_ns low, time_ns high)
+{
+    uint32_t doublings = raft->leaderless_terms > 2 ? MIN(raft->leaderless_terms - 2, BACKOFF_DOUBLINGS_MAX) : 0;
+    raft->election_deadline = raft->now + (raft_random_time(raft, low, high) << doublings);
+}
+
 static void reset_retry_timer(struct raft *raft)
 {
     time_ns timeout = raft->config.election_timeout;
     if (raft->leader_crashed && raft->quick_tries < QUICK_TRIES_MAX) {
-        raft->quick_tries++;
-        raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 3 * QUICK_RETRY);
+        set_timer_with_backoff(raft, QUICK_RETRY, 3 * QUICK_RETRY);
     } else {
-        raft->election_deadline = raft->now + raft_random_time(raft, timeout / 4, timeout / 2);
+        set_timer_with_backoff(raft, timeout / 4, timeout / 2);
     }
+}
+
+static void cast_vote(struct raft *raft, raft_term term, member_id candidate)
+{
+    raft->leaderless_terms += term != raft->term || raft->vote == 0;
+    raft_set_vote(raft, term, candidate);
+}
+
+bool election_is_paused(const struct raft *raft)
+{
+    return raft->vote != 0 && raft->leader == 0 && !raft_state_durable(raft);
 }
 
 /* Returns true if a candidate whose last entry is (index, term) has a log at least as up-to-date as this member's
@@ -87,8 +107,10 @@ static enum vote_decision decide_vote(const struct raft *raft, const struct peer
     return check_candidate(raft, request);
 }
 
-static void clear_campaign(struct raft *raft)
+static void begin_round(struct raft *raft)
 {
+    reset_retry_timer(raft);
+    raft->quick_tries += raft->leader_crashed && raft->quick_tries < QUICK_TRIES_MAX;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         raft->peers[i].granted = false;
         raft->peers[i].rejected = false;
@@ -109,12 +131,13 @@ static void election_request_votes(struct raft *raft, enum peer_message_type typ
     }
 }
 
-/* Returns true if a quorum, counting this member's own vote, has voted for this member. */
-static bool election_is_won(const struct raft *raft)
+/* Returns true if a quorum, counting this member, has granted its vote or its pre-vote, as `request` says. */
+static bool election_is_won(const struct raft *raft, enum peer_message_type request)
 {
     member_set granted = 1u << raft->number;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
-        granted |= (member_set)raft->peers[i].granted << raft->peers[i].number;
+        const struct progress *peer = &raft->peers[i];
+        granted |= (member_set)(request == PEER_VOTE ? peer->voted : peer->granted) << peer->number;
     }
     return configuration_is_quorum(raft_members(raft), granted);
 }
@@ -128,11 +151,17 @@ static bool election_is_lost(const struct raft *raft)
     return configuration_is_quorum(raft_members(raft), rejected);
 }
 
-void election_tally_votes(struct raft *raft, struct raft_effects *effects)
+/* Becomes the leader if a quorum has voted for this member, and its vote for itself is durable. */
+static void election_tally_votes(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role == RAFT_CANDIDATE && raft_state_durable(raft) && election_is_won(raft)) {
-        leader_begin(raft, effects);
-    }
+    if (raft->is_vote_open && raft_state_durable(raft) && election_is_won(raft, PEER_VOTE)) leader_begin(raft, effects);
+}
+
+void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
+{
+    if (raft->vote == 0 || raft->leader != 0) return;
+    raft->election_deadline += raft->now - raft->unsaved_since;
+    election_tally_votes(raft, effects);
 }
 
 /* Returns true if this member is a voter. A member that is being removed remains a voter until the removal is
@@ -172,9 +201,10 @@ void election_campaign(struct raft *raft, bool transfer, struct raft_effects *ef
     raft->leader = 0;
     raft->transfer_campaign = transfer;
     raft->verified = 0;
-    raft_set_vote(raft, raft->term + 1, raft->config.self);
-    clear_campaign(raft);
-    reset_retry_timer(raft);
+    cast_vote(raft, raft->term + 1, raft->config.self);
+    raft->is_vote_open = true;
+    for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].voted = false;
+    begin_round(raft);
     effects->role_changed = true;
     logger_debug(raft->logger, "campaigning", "term=%" PRIu64 " last_index=%" PRIu64, raft->term, raft->log.last_index);
     election_request_votes(raft, PEER_VOTE, raft->term, effects);
@@ -191,14 +221,13 @@ static void begin_prevote(struct raft *raft, struct raft_effects *effects)
     raft->role = RAFT_PRE_CANDIDATE;
     raft->leader = 0;
     raft->transfer_campaign = false;
-    clear_campaign(raft);
-    reset_retry_timer(raft);
+    begin_round(raft);
     election_request_votes(raft, PEER_PREVOTE, raft->term + 1, effects);
 }
 
 void election_tick(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role == RAFT_LEADER || raft->now < raft->election_deadline) return;
+    if (raft->role == RAFT_LEADER || raft->now < raft->election_deadline || election_is_paused(raft)) return;
     if (!may_campaign(raft) || raft->installing) {
         if (raft->leader != 0) {
             raft_become_follower(raft, raft->term, 0, effects);
@@ -237,6 +266,7 @@ static void witness_check_candidate(struct raft *raft, const struct peer_message
 
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    if (election_is_paused(raft)) return; /* the response would have to wait for the save, and be outdated by then */
     witness_check_candidate(raft, message);
     enum vote_decision decision = decide_prevote(raft, message);
     bool granted = decision == VOTE_GRANTED;
@@ -261,7 +291,7 @@ void election_on_prevote_reply(struct raft *raft, const struct peer_message *mes
     }
     if (message->term != raft->term + 1) return;
     peer->granted = true;
-    if (election_is_won(raft)) election_campaign(raft, false, effects);
+    if (election_is_won(raft, PEER_PREVOTE)) election_campaign(raft, false, effects);
 }
 
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
@@ -272,10 +302,9 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
     if (!granted) raft_trace_vote_denial(raft, message, decision);
     if (decision == VOTE_DENIED_LOG_BEHIND) PROBE(VOTE_DENIED_OLDER_LOG);
     if (granted) {
-        raft_set_vote(raft, raft->term, message->from);
+        cast_vote(raft, raft->term, message->from);
         election_reset_timer(raft);
-        if (raft->leader_crashed)
-            raft->election_deadline = raft->now + raft_random_time(raft, 3 * QUICK_RETRY, 5 * QUICK_RETRY);
+        if (raft->leader_crashed) set_timer_with_backoff(raft, 3 * QUICK_RETRY, 5 * QUICK_RETRY);
     }
     election_reply(raft, message, PEER_VOTE_REPLY, raft->term, !granted, effects);
 }
@@ -283,8 +312,9 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
 void election_on_vote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     struct progress *peer = raft_peer(raft, message->from);
-    if (raft->role != RAFT_CANDIDATE || peer == NULL || message->term != raft->term) return;
+    if (!raft->is_vote_open || peer == NULL || message->term != raft->term) return;
     if (message->rejected) {
+        if (raft->role != RAFT_CANDIDATE) return;
         peer->rejected = true;
         if (election_is_lost(raft)) {
             member_id vote = raft->vote;
@@ -294,7 +324,8 @@ void election_on_vote_reply(struct raft *raft, const struct peer_message *messag
         }
         return;
     }
-    peer->granted = true;
+    if (raft->role != RAFT_CANDIDATE) PROBE(LATE_VOTE_COUNTED);
+    peer->voted = true;
     election_tally_votes(raft, effects);
 }
 

@@ -161,7 +161,7 @@ void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
     raft->recovery_read_requested = false;
     raft->recovery_read_index = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].term_known = false;
-    raft->state_dirty = true;
+    raft_require_save(raft);
 }
 
 static bool is_wiped(const struct raft *raft)
@@ -232,7 +232,7 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     if (!is_wiped(raft)) PROBE(MEMBER_RECOVERED);
     /* A wiped member has also lost its votes. So it votes only in terms in which it can't have voted before. */
     if (is_wiped(raft)) raft->no_vote_before_term = before_wipe + 1;
-    raft->state_dirty = true;
+    raft_require_save(raft);
     raft->ack_due = true;
     logger_info(raft->logger, "recovery finished: the log has caught up with the leader",
                 "index=%" PRIu64 " term=%" PRIu64, held, raft->term);

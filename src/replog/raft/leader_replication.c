@@ -16,13 +16,15 @@ static void leader_append_entry(struct raft *raft, struct entry *entry)
 
 void leader_begin(struct raft *raft, struct raft_effects *effects)
 {
-    CHECK(raft->role == RAFT_CANDIDATE && !raft->recovering);
+    CHECK(raft->is_vote_open && !raft->recovering);
+    raft->is_vote_open = false;
     raft->role = RAFT_LEADER;
     raft->leader = raft->config.self;
     if (raft->transfer_campaign) PROBE(LEADERSHIP_TRANSFERRED);
     if (raft->log.last_index > raft->commit) PROBE(LEADER_WITH_OLD_UNCOMMITTED);
     raft->leader_crashed = false;
     raft->quick_tries = 0;
+    raft->leaderless_terms = 0;
     raft->heartbeat_deadline = raft->now + raft->config.heartbeat_interval;
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
     raft->term_first_index = raft->log.last_index + 1;

@@ -31,6 +31,13 @@
  * Proposals, reads and appends are only queued. At the end of each loop iteration, the host steps RAFT_FLUSH, which
  * handles all of them with one append per follower, one log write and one read barrier round.
  *
+ * ---- Elections on slow disks ----
+ *
+ * An election needs two saves in sequence, the candidate's and a voter's, and no timeout bounds them. A member's timer
+ * doesn't run while it saves its vote, and it ignores pre-votes meanwhile. So nobody can start the next term while the
+ * voters that are needed for it are still saving. A candidate counts late votes until it hears of a newer term. If
+ * terms still pass without a leader, the waits grow.
+ *
  * ---- Recovering ----
  *
  * A member whose log is corrupt, or whose disk was wiped, is recovering: it may have lost entries that it acknowledged.
@@ -164,7 +171,9 @@ enum raft_event_type {
        election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since
        the first. The caller must send this event before any events that queued up during the pause. */
     RAFT_RESUMED,
-    RAFT_SAVE_STATE, /* forces a raft_save, because the caller has other state to save along with term and vote */
+    /* Forces a raft_save, because the caller has other state to save along with term and vote. No message waits for
+       it, so a slow disk doesn't silence the member. */
+    RAFT_SAVE_STATE,
 };
 
 struct raft_event {

@@ -60,7 +60,14 @@ void raft_effects_free(struct raft_effects *effects)
 
 bool raft_state_durable(const struct raft *raft)
 {
-    return !raft->state_dirty && !raft->save_pending;
+    return raft->saved_number >= raft->needed_number;
+}
+
+void raft_require_save(struct raft *raft)
+{
+    if (raft_state_durable(raft)) raft->unsaved_since = raft->now;
+    raft->state_dirty = true;
+    raft->needed_number = raft->save_number + 1;
 }
 
 void raft_set_vote(struct raft *raft, raft_term term, member_id vote)
@@ -69,7 +76,7 @@ void raft_set_vote(struct raft *raft, raft_term term, member_id vote)
     raft->term = term;
     raft->vote = vote;
     if (!raft->recovering && term >= raft->no_vote_before_term) raft->no_vote_before_term = 0;
-    raft->state_dirty = true;
+    raft_require_save(raft);
 }
 
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to)
@@ -84,17 +91,16 @@ void raft_send(struct raft *raft, struct peer_message *message, struct raft_effe
         return;
     }
     MEM_GROW(raft->waiting, raft->waiting_count, raft->waiting_capacity);
-    /* If term or vote has changed since the last save was issued, the message must wait for the next save. */
-    uint64_t save_number = raft->state_dirty ? raft->save_number + 1 : raft->save_number;
-    raft->waiting[raft->waiting_count++] = (struct waiting_message){.message = *message, .save_number = save_number};
+    raft->waiting[raft->waiting_count++] =
+        (struct waiting_message){.message = *message, .save_number = raft->needed_number};
     message->entries = NULL;
     message->entry_count = 0;
 }
 
 void raft_state_saved(struct raft *raft, uint64_t number, struct raft_effects *effects)
 {
-    if (!raft->save_pending || number != raft->save_number) return;
-    raft->save_pending = false;
+    if (number != raft->save_number) return;
+    raft->saved_number = number;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < raft->waiting_count; i++) {
         if (raft->waiting[i].save_number <= number) {
@@ -108,10 +114,9 @@ void raft_state_saved(struct raft *raft, uint64_t number, struct raft_effects *e
 
 void raft_issue_save(struct raft *raft, struct raft_effects *effects)
 {
-    if (!raft->state_dirty || raft->save_pending) return;
+    if (!raft->state_dirty || raft->saved_number < raft->save_number) return;
     CHECK(effects->save.number == 0);
     raft->state_dirty = false;
-    raft->save_pending = true;
     effects->save = (struct raft_save){.number = ++raft->save_number,
                                        .term = raft->term,
                                        .vote = raft->vote,

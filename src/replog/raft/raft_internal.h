@@ -142,7 +142,8 @@ struct progress {
     bool probe_has_entries;
     bool log_read_pending;  /* entries for the peer are being read from disk */
     bool recovering;        /* its acknowledgments count toward no quorum */
-    bool granted, rejected; /* the peer's vote in the current campaign */
+    bool granted, rejected; /* the peer's response to the current round of pre-votes or votes */
+    bool voted;             /* the peer has voted for this member in the current term; see raft.is_vote_open */
     bool term_known; /* the peer has reported its term since this member started; first_term is the first report */
     raft_term first_term;
     /* The term and last entry that the peer has reported since its last restart. */
@@ -205,8 +206,10 @@ struct raft {
     /* Durability of term and vote. */
     bool begun; /* replay is finished, so saves may be issued */
     bool state_dirty;
-    bool save_pending;
-    uint64_t save_number; /* of the last save issued */
+    uint64_t save_number;   /* of the last save issued */
+    uint64_t saved_number;  /* of the last save that is durable */
+    uint64_t needed_number; /* of the save that has the current term and vote; messages wait for it */
+    time_ns unsaved_since;  /* when term and vote were last durable */
     struct waiting_message *waiting;
     uint32_t waiting_count, waiting_capacity;
 
@@ -228,6 +231,10 @@ struct raft {
     bool leader_contact_since_resume; /* a leader's message has arrived since the last RAFT_RESUMED */
     bool leader_crashed; /* campaign soon: the leader's connection was reset, or this member has just started */
     uint32_t quick_tries;
+    uint32_t leaderless_terms; /* the number of terms in which this member has voted since it last knew a leader */
+    /* This member has requested votes in the current term, and may still win it. That stays true while it requests
+       pre-votes for the next term, since a voter with a slow disk responds late. */
+    bool is_vote_open;
     uint32_t idle_timeouts; /* consecutive election timeouts in which this member couldn't campaign */
     bool transfer_campaign;
     bool is_ahead;      /* this witness denied its vote to a candidate with an older log, and has had no leader since */
@@ -303,7 +310,10 @@ static inline raft_index raft_acknowledged(const struct raft *raft)
 /* ---- raft_effects.c ---- */
 void effects_add_read(struct raft_effects *effects, const struct raft_read_result *read);
 void effects_add_log_read(struct raft_effects *effects, const struct raft_read_log *read);
+/* Returns true if term, vote and the state of recovery are durable. */
 bool raft_state_durable(const struct raft *raft);
+/* Call it after one of these has changed. */
+void raft_require_save(struct raft *raft);
 void raft_set_vote(struct raft *raft, raft_term term, member_id vote);
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to);
 /* Sends the message once the current term and vote are durable (durability rule 1 in raft.h). Takes ownership of its
@@ -441,9 +451,10 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 void election_start_timer(struct raft *raft);
 void election_tick(struct raft *raft, struct raft_effects *effects);
 void election_campaign(struct raft *raft, bool transfer, struct raft_effects *effects);
-/* Becomes the leader if a quorum has voted for this member. Waits until this member's vote for itself is saved to
-   disk. */
-void election_tally_votes(struct raft *raft, struct raft_effects *effects);
+/* Returns true while this member saves its vote in an election that has no winner yet. Its timer doesn't run then. */
+bool election_is_paused(const struct raft *raft);
+/* Call it when term and vote have become durable. */
+void election_on_state_saved(struct raft *raft, struct raft_effects *effects);
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void election_on_prevote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);

@@ -18,7 +18,7 @@ static void recover_term(struct raft *raft, raft_term term)
     if (term <= raft->term) return;
     raft->term = term;
     raft->vote = 0;
-    raft->state_dirty = true;
+    raft_require_save(raft);
 }
 
 struct raft *raft_new(const struct raft_config *config, const struct raft_boot *boot, struct logger *logger)
@@ -131,6 +131,13 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
 }
 
 /* ---- the other events ---- */
+
+static void raft_on_state_saved(struct raft *raft, uint64_t number, struct raft_effects *effects)
+{
+    bool was_durable = raft_state_durable(raft);
+    raft_state_saved(raft, number, effects);
+    if (!was_durable && raft_state_durable(raft)) election_on_state_saved(raft, effects);
+}
 
 static void raft_on_log_written(struct raft *raft, uint64_t number, struct raft_effects *effects)
 {
@@ -252,8 +259,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         read_index_request(raft, 0, event->context, effects);
         break;
     case RAFT_STATE_SAVED:
-        raft_state_saved(raft, event->number, effects);
-        election_tally_votes(raft, effects);
+        raft_on_state_saved(raft, event->number, effects);
         break;
     case RAFT_LOG_WRITTEN:
         raft_on_log_written(raft, event->number, effects);
@@ -314,6 +320,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
 
 time_ns raft_deadline(const struct raft *raft)
 {
+    if (election_is_paused(raft)) return TIME_NS_NEVER;
     if (raft->role != RAFT_LEADER) return raft->election_deadline;
     time_ns deadline = raft->heartbeat_deadline;
     if (raft->quorum_deadline < deadline) deadline = raft->quorum_deadline;

@@ -31,6 +31,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
         for (uint32_t i = 0; i < raft->peer_count; i++) progress_record_acknowledged(raft, &raft->peers[i]);
     }
     if (new_term) raft_set_vote(raft, term, 0);
+    raft->is_vote_open = false;
     if (raft->role != RAFT_FOLLOWER) {
         if (raft->role == RAFT_LEADER) {
             if (new_term) PROBE(HIGHER_TERM_DEPOSED_LEADER);
@@ -175,6 +176,7 @@ bool raft_accept_leader(struct raft *raft, const struct peer_message *message, s
     raft->leader_contact_since_resume = true;
     raft->leader_crashed = false;
     raft->quick_tries = 0;
+    raft->leaderless_terms = 0;
     raft->idle_timeouts = 0;
     raft->is_ahead = false;
     election_reset_timer(raft);

@@ -14,7 +14,7 @@
 #include "base/shares.h"
 #include "http/http1.h"
 #include "kv/kv.h"
-#include "replog/running_member.h"
+#include "replog/host/running_member.h"
 
 /* etcd's default for --max-request-bytes. */
 #define API_VALUE_BYTES_MAX_DEFAULT (1536u * 1024)
@@ -263,7 +263,7 @@ enum error api_check_txn_limits(const struct api *api, const struct caller *call
 bool api_response_fits(const struct api *api, const struct txn_response *response);
 #define API_RESPONSE_UNFIT_TEXT "response is too large for this member's memory limit; read fewer keys in one request"
 /* Encodes the membership change as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. The errors
-   that the proposal can fail with are in replog/cluster/membership_change.c. */
+   that the proposal can fail with are in replog/core/membership_change.c. */
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change);
 /* Moves the awaited request out of `from`, so that the server can submit it. `wait` is the value that the handler
    returned. */

@@ -15,7 +15,7 @@
 #include "api/backup_status.h"
 #include "api/member_report.h"
 #include "kv/prefix_quota.h"
-#include "replog/running_member.h"
+#include "replog/host/running_member.h"
 
 enum diagnostic_level {
     DIAGNOSTIC_NOTE,    /* informational; no action needed */

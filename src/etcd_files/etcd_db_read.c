@@ -17,7 +17,7 @@
 #include "kv/users.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
-#include "replog/command_sessions.h"
+#include "replog/core/command_sessions.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 

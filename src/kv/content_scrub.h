@@ -51,7 +51,7 @@ static inline bool content_scrub_is_due(const struct content_scrub *scrub, raft_
 }
 /* Runs one scrub step, and advances scrub->next_key. Returns a digest that covers the next few store keys, the store's
    totals, and `window_digest`. The latter is the digest of the state that detects duplicate commands
-   (replog/command_sessions.h). */
+   (replog/core/command_sessions.h). */
 uint64_t content_scrub_step(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
 
 void content_scrub_encode(const struct content_scrub *scrub, struct buffer *out);

@@ -1,5 +1,5 @@
 /*
- * kv.h - the key-value store as a replicated state machine (replog/replog.h), with leases, users, alarms and history
+ * kv.h - the key-value store as a replicated state machine (replog/core/replog.h), with leases, users, alarms and history
  * retention.
  *
  * Each member has one struct kv, which the replicated log calls through kv_machine. The *host* is the code that runs
@@ -13,7 +13,7 @@
 #include "kv/command.h"
 #include "kv/content_scrub.h"
 #include "kv/revision_times.h"
-#include "replog/replog.h"
+#include "replog/core/replog.h"
 #include "store/store.h"
 #include "store/txn_evaluation.h"
 #include "store/watch_registry.h"
@@ -184,7 +184,7 @@ struct users *kv_users(const struct kv *kv);
    replace *entry with a new one. Sets *work to the estimated cost of applying the entry, in store keys visited. Errors:
    those of users_check and quota_admit, and ERR_TOO_LARGE. */
 enum error kv_admit(const struct kv *kv, const struct caller *caller, struct entry **entry, uint64_t *work);
-/* Returns the value for the `requester` field of a request to the replicated log (replog/replog.h): the caller's user
+/* Returns the value for the `requester` field of a request to the replicated log (replog/core/replog.h): the caller's user
    ID, or REPLOG_ANONYMOUS if the caller has no user. */
 uint64_t kv_requester(const struct caller *caller);
 /* The inverse of kv_requester. If the returned caller is denied a permission, the denial isn't logged. */

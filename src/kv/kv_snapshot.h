@@ -7,7 +7,7 @@
 #ifndef CORACLE_KV_KV_SNAPSHOT_H
 #define CORACLE_KV_KV_SNAPSHOT_H
 
-#include "replog/replog.h"
+#include "replog/core/replog.h"
 
 enum kv_chunk {
     KV_CHUNK_LEASES = 3,        /* store/store_leases.h */

@@ -33,8 +33,8 @@
 #include "os/net.h"
 #include "os/notify.h"
 #include "os/thread.h"
+#include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
-#include "replog/replog.h"
 #include "server/server.h"
 
 /* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */

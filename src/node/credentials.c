@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "node/config.h"
 #include "os/crypto.h"
-#include "replog/cluster/join_token.h"
+#include "replog/join/join_token.h"
 
 #define SECRET_FILE_BYTES_MAX 4096u
 /* The length of a release 0.4 join token, which consisted only of hexadecimal digits. */

@@ -1,6 +1,6 @@
 /*
  * credentials.h - loads the secrets named in a node's settings. The cluster secret and the join token admit the node to
- * its cluster (replog/cluster/admission.h), a private key signs JWTs, and the root password enables authentication.
+ * its cluster (replog/join/admission.h), a private key signs JWTs, and the root password enables authentication.
  */
 #ifndef CORACLE_NODE_CREDENTIALS_H
 #define CORACLE_NODE_CREDENTIALS_H
@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "node/config.h"
 #include "os/jwt_signature.h"
-#include "replog/member_config.h"
+#include "replog/configuration/member_config.h"
 
 /* The minimum length of the cluster secret, which must resist brute force. A node proves that it knows the secret to
    whichever process listens at a member's address, and an attacker could use that proof to test guesses offline. */

@@ -6,7 +6,7 @@
 #define CORACLE_NODE_JOIN_H
 
 #include "node/config.h"
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 
 /*
  * Determines the members according to the join mode. Without cluster_config_path or join, this node is the only member.

@@ -16,7 +16,7 @@
 #ifndef CORACLE_NODE_JOIN_K8S_H
 #define CORACLE_NODE_JOIN_K8S_H
 
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 
 /*
  * `labels` and `name_space` are the contents of these files. If a file couldn't be read, its data pointer is NULL,

@@ -10,7 +10,7 @@
 
 #include "node/config.h"
 #include "os/tls.h"
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 
 enum tls_port { TLS_CLIENT_PORT, TLS_PEER_PORT };
 

@@ -3,7 +3,7 @@
  * runs the same code.
  *
  *     server_config.h          settings and ports
- *     replog/running_member.h  this node's cluster member: WAL, snapshots and peer connections
+ *     replog/host/running_member.h  this node's cluster member: WAL, snapshots and peer connections
  *     connections.h            client connections and their requests
  *     authenticator.h          authentication
  *     awaited_requests.h       requests in flight to the replog, and their authorization

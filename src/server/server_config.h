@@ -9,7 +9,7 @@
 #include "api/api.h"
 #include "base/audit_sink.h"
 #include "port/crypto.h"
-#include "replog/member_config.h"
+#include "replog/configuration/member_config.h"
 #include "server/trusted_proxies.h"
 
 /* File descriptors that client connections can't use, reserved for files, peer connections and the event loop. */

@@ -1,4 +1,4 @@
-"""Tests peer admission (src/replog/cluster/admission.h): attacks on the peer port of real nodes must fail, and legitimate joins must succeed."""
+"""Tests peer admission (src/replog/join/admission.h): attacks on the peer port of real nodes must fail, and legitimate joins must succeed."""
 
 import collections
 import contextlib

@@ -677,7 +677,7 @@ class WrongPeersTest(e2e.TestCase):
             link.send(link.authenticate(self.attacker.key, self.secret), self.bootstrap_hello(cluster_token=0))
             self.assertEqual(link.receive_until("members")[-1], "members")
         members = bytearray(peer.fields(link.received[-1][1])[1])
-        struct.pack_into("<Q", members, 0, 1000)  # src/replog/cluster/configuration.h
+        struct.pack_into("<Q", members, 0, 1000)  # src/replog/configuration/configuration.h
         struct.pack_into("<Q", members, 13, 0x77)
         forged = peer.handshake("members", peer.field(1, bytes(members)))
 

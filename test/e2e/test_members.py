@@ -663,7 +663,7 @@ class OperatorTest(e2e.TestCase):
         self.assertEqual(one.request("POST", "/v1/cluster/members", body).status, 200)
         self.assertNotIn("key_id", members(one)[1])
 
-        content = key + bytes.fromhex(members(one)[0]["key_id"])  # src/replog/cluster/join_token.h
+        content = key + bytes.fromhex(members(one)[0]["key_id"])  # src/replog/join/join_token.h
         machines.join(two, "node-2", [one], "--join-token=cjt1" + (content + struct.pack("<I", peer.crc32c(content))).hex())
         two.exit_expected = True
         self.assertNotEqual(two.wait(), 0)

@@ -4,7 +4,7 @@
  * An accepted request is then applied to a configuration.
  */
 #include "base/check.h"
-#include "replog/cluster/membership_change.h"
+#include "replog/core/membership_change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

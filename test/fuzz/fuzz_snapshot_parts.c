@@ -8,7 +8,7 @@
 #include "kv/content_scrub.h"
 #include "kv/prefix_quota.h"
 #include "kv/users.h"
-#include "replog/command_sessions.h"
+#include "replog/core/command_sessions.h"
 #include "replog/snapshot/snapshot_format.h"
 #include "store/store_leases.h"
 

@@ -17,7 +17,7 @@
 #include "node/config.h"
 #include "node/join.h"
 #include "node/join_k8s.h"
-#include "replog/cluster/join_token.h"
+#include "replog/join/join_token.h"
 #include "test/sim/program/sim_seeds.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

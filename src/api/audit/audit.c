@@ -578,7 +578,7 @@ static void sweep_late(struct audit *audit, const struct replog *log)
         next = TAILQ_NEXT(proposal, in_late);
         if (replog_may_have_applied(log, &proposal->identity)) {
             log_unknown_proposal(audit, proposal, "not_seen");
-        } else if (replog_current(log)->applied_term > proposal->term) { /* see replog/proposals.c */
+        } else if (replog_current(log)->applied_term > proposal->term) { /* see replog/core/proposals.c */
             log_rejected_proposal(audit, proposal, ERR_LEADER_CHANGED);
         }
     }

@@ -165,7 +165,7 @@ static enum api_wait member_promote_begin(struct etcd_call *call)
 /* ---- the service ---- */
 
 /* Only root may change the membership. The table below still allows any caller, because the leader enforces that rule
-   (replog/cluster/membership_change.c). */
+   (replog/core/membership_change.c). */
 #define MEMBER_METHOD(rpc, json, name, who, finished)                                                                  \
     {                                                                                                                  \
         ETCD_METHOD(etcdserverpb, "Cluster/" rpc, "cluster/member/" json, name),                                       \

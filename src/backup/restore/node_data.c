@@ -13,12 +13,12 @@
 #include "kv/kv_snapshot.h"
 #include "os/disk.h"
 #include "port/disk.h"
-#include "replog/command_sessions.h"
+#include "replog/core/command_sessions.h"
+#include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
 #include "replog/log/wal_salvage.h"
-#include "replog/replog.h"
 #include "store/store_snapshot.h"
 
 /* ---- salvaging snapshots ---- */
@@ -757,7 +757,7 @@ static void replay_salvaged_log(struct node_data_reader *reading)
 }
 
 /* Returns true if the node was a witness that dropped log entries without taking a snapshot of them
-   (replog/running_member_internal.h). Its files then don't contain the data: replaying the remaining entries would
+   (replog/host/running_member_internal.h). Its files then don't contain the data: replaying the remaining entries would
    produce a state that never existed. Before returning true, records the log's last index, last term and commit index
    in the report. */
 static bool lacks_state(const struct node_data_reader *reading)

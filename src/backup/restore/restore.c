@@ -147,7 +147,7 @@ static void write_live_keys(struct restore *restore, struct bytes payload)
     buffer_free(&kept);
 }
 
-/* Rewrites the chunk that holds each member's state for deduplicating commands (replog/command_sessions.h). That state
+/* Rewrites the chunk that holds each member's state for deduplicating commands (replog/core/command_sessions.h). That state
    belongs to the old cluster's members, and is dropped. The chunk also stores the history size limit, which is kept.
    Returns false, with disk->error_text set, if the chunk's format is unknown. */
 static bool write_empty_sessions(struct restore *restore, struct bytes payload)

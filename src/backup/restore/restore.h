@@ -11,7 +11,7 @@
 #include "backup/archive/point_in_time.h"
 #include "backup/observer.h"
 #include "node/config.h"
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 
 /* Flags that control how the data is rewritten. */
 enum restore_flags {

@@ -19,7 +19,7 @@
 
 #include "cli/remote.h"
 #include "node/config.h"
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 
 #define SURVEY_NOTE_BYTES 200u
 

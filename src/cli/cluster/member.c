@@ -13,8 +13,8 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "os/crypto.h"
-#include "replog/cluster/configuration.h"
-#include "replog/cluster/join_token.h"
+#include "replog/configuration/configuration.h"
+#include "replog/join/join_token.h"
 
 #define MEMBERS_PATH "/v1/cluster/members"
 /* The default of --timeout. It is longer than the node's --api-timeout, so that the node stops working on the request

@@ -11,19 +11,19 @@
  *          24     8  log ID: random, generated with the file
  *          32     8  term
  *          40     8  vote: member ID, or 0
- *          48     8  current incarnation (replog/cluster/incarnation.h)
+ *          48     8  current incarnation (replog/configuration/incarnation.h)
  *          56     8  first term in which the member may vote; set if its record of votes was lost
  *          64     1  recovering: 1 until the member has caught up (replog/raft/raft.h, 'Recovering')
  *          65     1  stopped: 1 after a clean shutdown, when the files reflect every message that the member sent
  *          66     1  removed: 1 if the member was permanently removed from the cluster
  *          67     1  spent one-time settings (replog/recovery/recovery.h): 1 force_start, 2 force_new_cluster
- *          68     4  progress of an unfinished upgrade (replog/cluster/finish_upgrade.c): seconds waited in the low
+ *          68     4  progress of an unfinished upgrade (replog/core/finish_upgrade.c): seconds waited in the low
  *                    25 bits, and the new release modulo 128 above them; zero if there is none
  *          72     1  length of the node ID, followed by the node ID (at most 255 bytes)
  *
  * These variable-length parts follow:
  *
- * - The latest configuration known to be committed (replog/cluster/configuration.h). Each member has one peer URL,
+ * - The latest configuration known to be committed (replog/configuration/configuration.h). Each member has one peer URL,
  *   where it was last reached, and no client URLs. It is empty before bootstrap.
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
@@ -37,8 +37,8 @@
 #ifndef CORACLE_REPLOG_FILES_RAFT_STATE_H
 #define CORACLE_REPLOG_FILES_RAFT_STATE_H
 
-#include "replog/cluster/configuration.h"
-#include "replog/cluster/incarnation.h"
+#include "replog/configuration/configuration.h"
+#include "replog/configuration/incarnation.h"
 #include "replog/files/slots.h"
 #include "replog/log/entry.h"
 

@@ -84,7 +84,7 @@ static inline struct bytes entry_payload_bytes(const struct entry *entry)
    duplicates can be detected and each command is applied at most once. */
 struct entry_identity {
     member_id origin;
-    uint64_t incarnation; /* the proposer's incarnation (replog/cluster/incarnation.h) */
+    uint64_t incarnation; /* the proposer's incarnation (replog/configuration/incarnation.h) */
     uint64_t sequence;    /* starts at 1 in each incarnation */
 };
 /* Returns the entry's identity, or all zeros if it has none. */

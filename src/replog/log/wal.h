@@ -59,10 +59,10 @@
 
 #include "base/logger.h"
 #include "port/disk.h"
+#include "replog/core/replog.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/slot_file.h"
 #include "replog/log/wal_scan.h"
-#include "replog/replog.h"
 
 #define WAL_FIRST_SEGMENT_BYTES (1024u * 1024)
 

@@ -7,10 +7,10 @@
  *      pinned key     a member key that is recorded in the replicated configuration
  *      credential     what admits a node whose key isn't pinned, such as a join token or the cluster secret
  *      proof          a signature over the connection's TLS exporter, which proves possession of a private key
- *      incarnation    one run of a member's process (cluster/incarnation.h)
+ *      incarnation    one run of a member's process (configuration/incarnation.h)
  *
  * Every connection uses TLS 1.3, which the network port provides (port/net.h). TLS alone doesn't identify the peer,
- * whose certificate may be self-signed. So each side first sends proofs of its keys, and cluster/admission.h decides
+ * whose certificate may be self-signed. So each side first sends proofs of its keys, and join/admission.h decides
  * which member that makes it.
  *
  * MESSAGES (handshake_codec.h)
@@ -57,7 +57,7 @@
  * - A Hello is accepted only if the peer's credential supports the identity that it claims. Until then, no message but
  *   Reject is processed.
  * - A node that has just started cross-checks its peers before it acts on their messages
- *   (cluster/startup_verification.h).
+ *   (join/startup_verification.h).
  * - Raft messages pass only after both sides have persisted each other's incarnation, and have checked their disks
  *   against the other side's History. So no vote or acknowledgment is counted from a member whose disk is known to be
  *   stale.

@@ -10,8 +10,8 @@
 
 #include "port/crypto.h"
 #include "port/net.h"
-#include "replog/cluster/configuration.h"
-#include "replog/cluster/incarnation.h"
+#include "replog/configuration/configuration.h"
+#include "replog/configuration/incarnation.h"
 #include "replog/peers/peer_codec.h"
 
 /* ---- proofs of possession (peer_proofs.c) ---- */
@@ -81,7 +81,7 @@ struct peer_hello {
     enum peer_cluster_state cluster_state;
     union {
         struct {
-            uint64_t nonce;         /* see cluster/bootstrap.h; 0 if the sender has lost its Raft state */
+            uint64_t nonce;         /* see join/bootstrap.h; 0 if the sender has lost its Raft state */
             uint64_t cluster_token; /* a hash of the configured cluster token; 0 if there is none */
             uint64_t settings_hash; /* a hash of the initial members and the cluster secret */
         } bootstrap;

@@ -6,7 +6,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
-#include "replog/peers/peer_message.h"
+#include "replog/raft/peer_message.h"
 
 /* A frame must be able to hold a snapshot chunk, and the largest append message that Raft sends. A single large entry
    is sent even if it exceeds the size limit for append messages, so check against the largest entry. */

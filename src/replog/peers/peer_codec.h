@@ -16,7 +16,7 @@
 #ifndef CORACLE_REPLOG_PEERS_PEER_CODEC_H
 #define CORACLE_REPLOG_PEERS_PEER_CODEC_H
 
-#include "replog/peers/peer_message.h"
+#include "replog/raft/peer_message.h"
 
 #define PEER_FRAME_HEADER_BYTES 16u
 #define PEER_FRAME_BYTES_MAX (66u * 1024 * 1024)

@@ -22,7 +22,7 @@
 #define CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_H
 
 #include "base/duration_histogram.h"
-#include "replog/member_config.h"
+#include "replog/configuration/member_config.h"
 #include "replog/peers/peer_identity.h"
 
 #define PEERS_BACKOFF_MIN (10 * TIME_NS_PER_MS)

@@ -10,7 +10,7 @@
 #include "base/duration_histogram.h"
 #include "base/random.h"
 #include "replog/peers/peer_connections.h"
-#include "replog/peers/peer_message.h"
+#include "replog/raft/peer_message.h"
 
 /* How long to wait for a peer that is responsible for dialing, in multiples of rpc_timeout. If the peer doesn't
    connect, this node dials it instead, at a random time between one and two such waits. */

@@ -4,7 +4,7 @@
 #ifndef CORACLE_REPLOG_PEERS_PEER_IDENTITY_H
 #define CORACLE_REPLOG_PEERS_PEER_IDENTITY_H
 
-#include "replog/cluster/admission.h"
+#include "replog/join/admission.h"
 #include "replog/peers/handshake_codec.h"
 
 /* Ordered by progress, so states can be compared. */

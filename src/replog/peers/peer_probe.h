@@ -7,7 +7,7 @@
 #ifndef CORACLE_REPLOG_PEERS_PEER_PROBE_H
 #define CORACLE_REPLOG_PEERS_PEER_PROBE_H
 
-#include "replog/member_config.h"
+#include "replog/configuration/member_config.h"
 
 /* How long a node may take to respond once it is connected. */
 #define PEER_PROBE_TIMEOUT (5 * TIME_NS_PER_S)

@@ -92,10 +92,10 @@
 #include "base/logger.h"
 #include "base/random.h"
 #include "base/types.h"
-#include "replog/cluster/configuration.h"
-#include "replog/cluster/incarnation.h"
+#include "replog/configuration/configuration.h"
+#include "replog/configuration/incarnation.h"
 #include "replog/log/entry.h"
-#include "replog/peers/peer_message.h"
+#include "replog/raft/peer_message.h"
 
 enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 

@@ -19,7 +19,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 #include "replog/log/entry.h"
 #include "replog/raft/raft.h"
 

@@ -52,10 +52,10 @@
 #define CORACLE_REPLOG_RECOVERY_RECOVERY_H
 
 #include "base/logger.h"
+#include "replog/configuration/member_config.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/raft_state_file.h"
 #include "replog/log/wal.h"
-#include "replog/member_config.h"
 #include "replog/recovery/corruption.h"
 #include "replog/snapshot/snapshot_store.h"
 
@@ -107,7 +107,7 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
  *
  * A wiped or rolled-back disk has lost that record, so the peers are consulted, too:
  *
- * - A process started with either setting marks its incarnation as forced (cluster/incarnation.h), and its peers
+ * - A process started with either setting marks its incarnation as forced (configuration/incarnation.h), and its peers
  *   persist that (stale_disk.h). If a peer reports a forced incarnation that this disk doesn't know, the setting is
  *   left over from that incarnation, and is void.
  * - With force_new_cluster, the member first runs with its old configuration for FORCED_START_PROBE_TIMEOUTS. The

@@ -5,7 +5,7 @@
  * member has acknowledged. That is as dangerous as a wiped disk, but the files are intact, so only the peers can
  * notice:
  *
- * - Each member persists the latest incarnation (replog/cluster/incarnation.h) of every peer before it exchanges Raft
+ * - Each member persists the latest incarnation (replog/configuration/incarnation.h) of every peer before it exchanges Raft
  *   messages with that peer. It sends this record back to the peer in the handshake's History message
  *   (replog/peers/handshake.h).
  * - The peer compares the record with its own files. If they lack an incarnation, a term or an entry, it enters

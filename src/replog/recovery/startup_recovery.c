@@ -3,9 +3,9 @@
 
 #include "base/mem.h"
 #include "base/probe.h"
-#include "replog/cluster/incarnation.h"
-#include "replog/cluster/membership.h"
+#include "replog/configuration/incarnation.h"
 #include "replog/files/disk_tools.h"
+#include "replog/join/membership.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,7 +7,7 @@
  * The file is named `snapshot-<epoch>.snap`. The epoch, 16 hex digits, is a sequence number local to the member.
  *
  *      chunk 0:       SNAPSHOT_CHUNK_HEADER
- *      chunk 1:       SNAPSHOT_CHUNK_SESSIONS (replog/command_sessions.h)
+ *      chunk 1:       SNAPSHOT_CHUNK_SESSIONS (replog/core/command_sessions.h)
  *      chunks 2..n-2: the state machine's chunks, in non-decreasing order of type
  *      chunk n-1:     SNAPSHOT_CHUNK_END
  *
@@ -36,7 +36,7 @@
  *          48  8   the state machine's position
  *          56  8   the state machine's floor
  *          64  8   apply hash at the index
- *          72  …   the configuration at the index (replog/cluster/configuration.h)
+ *          72  …   the configuration at the index (replog/configuration/configuration.h)
  *
  * Payload of SNAPSHOT_CHUNK_END: u32 count of preceding chunks, u32 CRC-32C over their checksum fields.
  *
@@ -52,7 +52,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/types.h"
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 #include "replog/files/slots.h"
 #include "replog/log/entry.h"
 

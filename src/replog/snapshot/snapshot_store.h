@@ -36,9 +36,9 @@
 
 #include "base/logger.h"
 #include "port/disk.h"
+#include "replog/core/replog.h"
 #include "replog/files/slot_file.h"
-#include "replog/peers/peer_message.h"
-#include "replog/replog.h"
+#include "replog/raft/peer_message.h"
 
 #define SNAPSHOT_SEND_BYTES (256u * 1024)
 #define SNAPSHOT_SEND_WINDOW (1024u * 1024)

@@ -40,7 +40,7 @@
 #ifndef CORACLE_SIM_CHECKS_SIM_CHECKER_H
 #define CORACLE_SIM_CHECKS_SIM_CHECKER_H
 
-#include "replog/replog.h"
+#include "replog/core/replog.h"
 #include "test/sim/ports/sim_disk.h"
 
 struct sim_checked_node {

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "base/probe.h"
 #include "base/release.h"
-#include "replog/cluster/membership.h"
+#include "replog/join/membership.h"
 #include "replog/peers/peer_connections.h"
 #include "test/sim/ports/sim_keys.h"
 
@@ -49,7 +49,7 @@ static void fill(struct sim_attacker *attacker, uint8_t *bytes, size_t size)
 
 /* Returns true if the victim can learn the new policy from a voter that it knows, at an address that the attacker
    hasn't intercepted. Otherwise it may have queried all voters without result
-   (replog/cluster/startup_verification.h). */
+   (replog/join/startup_verification.h). */
 static bool has_informed_voter(const struct sim_attacker *attacker, unsigned victim, const struct configuration *known)
 {
     for (unsigned i = 0; i < attacker->cluster->node_count; i++) {

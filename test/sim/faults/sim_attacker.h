@@ -13,7 +13,7 @@
  * It is a violation if the attacker receives anything but Authenticate and Reject, or if one of its terms or members
  * shows up in a node. All other checks hold as without it: no node exits, and the members still connect.
  *
- * Where an address is a credential, whoever holds it is admitted by design (replog/cluster/admission.h). So the
+ * Where an address is a credential, whoever holds it is admitted by design (replog/join/admission.h). So the
  * attacker proves a key there only to nodes that must not trust that address.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_ATTACKER_H

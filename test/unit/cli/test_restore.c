@@ -136,7 +136,7 @@ static void append_item(struct buffer *out, uint8_t flags, const char *key, cons
    versions come first. */
 #define HISTORY_BYTES_BUDGET 7654321
 
-/* Appends the deduplication sessions (replog/command_sessions.h) with one member's session. A restore doesn't depend on
+/* Appends the deduplication sessions (replog/core/command_sessions.h) with one member's session. A restore doesn't depend on
    that session's length. */
 static void append_sessions(struct buffer *out)
 {

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "harness_internal.h"
-#include "replog/cluster/membership_change.h"
+#include "replog/core/membership_change.h"
 
 typedef unsigned long long ull; /* for printing */
 

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "harness.h"
-#include "replog/cluster/membership_change.h"
+#include "replog/core/membership_change.h"
 
 #define WORDS_MAX 48
 

@@ -32,21 +32,21 @@ MAY_INCLUDE = {
 # These are the log library's public headers for the directories above it. Its other headers are only for itself, for the commands
 # that read its files, and for the simulator's checkers.
 FACE = {
-    "kv": {"replog/replog.h", "replog/log/entry.h"},
-    "etcd_files": {"replog/command_sessions.h", "replog/snapshot/snapshot_format.h"},
-    "api": {"replog/running_member.h"},
+    "kv": {"replog/core/replog.h", "replog/log/entry.h"},
+    "etcd_files": {"replog/core/command_sessions.h", "replog/snapshot/snapshot_format.h"},
+    "api": {"replog/host/running_member.h"},
     "server": {
-        "replog/running_member.h",
-        "replog/member_config.h",
+        "replog/host/running_member.h",
+        "replog/configuration/member_config.h",
         "replog/files/disk_tools.h",
         "replog/snapshot/snapshot_store.h",
     },
     "node": {
-        "replog/replog.h",
-        "replog/member_config.h",
+        "replog/core/replog.h",
+        "replog/configuration/member_config.h",
         "replog/log/entry.h",
-        "replog/cluster/configuration.h",
-        "replog/cluster/join_token.h",
+        "replog/configuration/configuration.h",
+        "replog/join/join_token.h",
         "replog/files/disk_tools.h",
         "replog/files/raft_state.h",
         "replog/peers/peer_probe.h",

@@ -14,7 +14,7 @@
 #include "node/config.h"
 #include "node/credentials.h"
 #include "own_directory.h"
-#include "replog/cluster/join_token.h"
+#include "replog/join/join_token.h"
 
 #define SECRET "0123456789abcdef0123456789abcdef"
 

@@ -1,5 +1,5 @@
 /* Who is admitted, by which credential, and how the policy and the secret change. */
-#include "replog/cluster/admission.h"
+#include "replog/join/admission.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "replog/cluster/bootstrap.h"
+#include "replog/join/bootstrap.h"
 
 #define OTHER_CLUSTER 77
 

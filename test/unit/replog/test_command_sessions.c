@@ -1,4 +1,4 @@
-#include "replog/command_sessions.h"
+#include "replog/core/command_sessions.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Voters and quorums, compared with a simple count, and the format in which members are stored. */
-#include "replog/cluster/configuration.h"
+#include "replog/configuration/configuration.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

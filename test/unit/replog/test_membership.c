@@ -9,7 +9,7 @@
 
 #include "../harness/harness.h"
 #include "disk_fixture.h"
-#include "replog/cluster/membership.h"
+#include "replog/join/membership.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define STATE "/data/state"

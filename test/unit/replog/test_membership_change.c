@@ -1,5 +1,5 @@
 /* Changes of members: the rejected ones, the results of the others, and requests as entries. */
-#include "replog/cluster/membership_change.h"
+#include "replog/core/membership_change.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -127,7 +127,7 @@ static void a_crowd_evicts_its_own_connections_first(void **state)
     peer_fixture_free(&fixture);
 }
 
-/* Otherwise an impostor could silence the members that contradict it (cluster/startup_verification.h). */
+/* Otherwise an impostor could silence the members that contradict it (join/startup_verification.h). */
 static void a_dialed_node_without_a_guest_slot_counts_as_a_rejection(void **state)
 {
     (void)state;

@@ -1,4 +1,4 @@
-#include "replog/peers/peer_message.h"
+#include "replog/raft/peer_message.h"
 
 #include <setjmp.h>
 

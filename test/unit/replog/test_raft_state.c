@@ -5,8 +5,8 @@
 
 #include <cmocka.h>
 
+#include "replog/configuration/member_config.h"
 #include "replog/log/wal_format.h"
-#include "replog/member_config.h"
 
 static uint8_t file[SLOT_COUNT * SLOT_BYTES];
 static char corruption[SLOT_CORRUPTION_BYTES];

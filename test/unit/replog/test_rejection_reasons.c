@@ -10,7 +10,7 @@
 
 #include "../harness/requests.h"
 #include "base/probe.h"
-#include "replog/cluster/membership_change.h"
+#include "replog/core/membership_change.h"
 
 static char logged[4096];
 

@@ -9,7 +9,7 @@
 #include "../harness/harness.h"
 #include "../quick.h"
 #include "base/mem.h"
-#include "replog/command_sessions.h"
+#include "replog/core/command_sessions.h"
 #include "test/unit/store/store_invariants.h"
 
 static void end(struct harness *harness)

@@ -1,6 +1,6 @@
 /* Starting a member from its files: the raft state exists, is new, or is lost. */
 #include "kv/kv.h"
-#include "replog/cluster/membership.h"
+#include "replog/join/membership.h"
 #include "replog/recovery/recovery.h"
 
 #include <setjmp.h>

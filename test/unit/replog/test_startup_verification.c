@@ -1,5 +1,5 @@
-/* Which peers a node trusts directly after startup (replog/cluster/startup_verification.h). */
-#include "replog/cluster/startup_verification.h"
+/* Which peers a node trusts directly after startup (replog/join/startup_verification.h). */
+#include "replog/join/startup_verification.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -172,7 +172,7 @@ static enum error on_submit(void *user, uint64_t number, const struct awaited_re
     return ERR_OK;
 }
 
-/* Like the log (replog/apply_committed.c), applies only a limited amount in one loop iteration, and no command whose
+/* Like the log (replog/core/apply_committed.c), applies only a limited amount in one loop iteration, and no command whose
    deadline has passed. Also completes the follow-up requests that this causes, as on a single node. */
 static void complete_requests(struct clients_fixture *fixture)
 {

@@ -1,0 +1,97 @@
+#include "replog/configuration/member_config.h"
+
+#include "base/check.h"
+#include "base/release.h"
+#include "replog/log/wal.h"
+
+#include <stdio.h>
+
+const struct configured_member *member_config_self(const struct member_config *config)
+{
+    const struct configured_member *self = configuration_find_name(&config->members, config->node_id);
+    CHECK(self != NULL);
+    return self;
+}
+
+uint32_t member_config_release(const struct member_config *config)
+{
+    return release_of(config->version);
+}
+
+static uint32_t member_config_oldest_release(const struct member_config *config)
+{
+    uint32_t oldest = release_of(config->oldest_release), own = member_config_release(config);
+    return oldest < own ? oldest : own;
+}
+
+bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
+                                 member_id self, char text[static ERROR_TEXT_BYTES])
+{
+    char release[RELEASE_TEXT_BYTES], oldest[RELEASE_TEXT_BYTES];
+    const struct configured_member *listed = configuration_find(members, self);
+    bool is_witness = member_config_self(config)->witness;
+    release_format(members->release, release);
+    release_format(member_config_oldest_release(config), oldest);
+    if (members->release > member_config_release(config)) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "the cluster was upgraded to release %s, but this binary is version %s and cannot read all of its "
+                 "data: start %s or a later release",
+                 release, config->version, release);
+    } else if (members->release != 0 && members->release < member_config_oldest_release(config)) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "the cluster is at release %s, but version %s only upgrades clusters at %s or later: first run "
+                 "release %s on all nodes, and then `coracle upgrade finish`",
+                 release, config->version, oldest, oldest);
+    } else if (listed != NULL && listed->witness && !is_witness) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "this node is the cluster's witness and has no data: start it with --witness. To replace it with a "
+                 "data member, run `coracle member replace %.100s`, and start a node with an empty directory",
+                 config->node_id);
+    } else if (listed != NULL && !listed->witness && is_witness) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "this node is a data member of the cluster: start it without --witness. To replace it with a witness, "
+                 "run `coracle member replace %.100s --witness`, and start a node with an empty directory",
+                 config->node_id);
+    } else if (is_witness && config->force_new_cluster) {
+        snprintf(
+            text, ERROR_TEXT_BYTES,
+            "a witness has no data, so it cannot form a new cluster alone: run `coracle recover` to see the options");
+    } else {
+        return true;
+    }
+    return false;
+}
+
+void member_config_defaults(struct member_config *config)
+{
+    *config = (struct member_config){
+        .listen = member_urls_of("127.0.0.1", 6666),
+        .election_timeout = 1000 * TIME_NS_PER_MS,
+        .heartbeat_interval = 100 * TIME_NS_PER_MS,
+        .rpc_timeout = 1000 * TIME_NS_PER_MS,
+        .request_timeout = 7000 * TIME_NS_PER_MS,
+        .connect_attempts_max = 5,
+        /* Kept small, because startup reads up to three segments more than it needs. */
+        .segment_bytes = 16ull * 1024 * 1024,
+        .snapshot_log_bytes_min = 64ull * 1024 * 1024,
+        .snapshot_state_percent = 50,
+        .compresses = true,
+        .cache_bytes_max = 8ull * 1024 * 1024,
+        .log_tail_bytes = 64ull * 1024 * 1024,
+        .witness_log_bytes_max = 64ull * 1024 * 1024,
+        .log_fill_bytes = 128 * 1024, /* writing this much takes about half a millisecond */
+        .log_buffer_bytes = WAL_BUFFER_BYTES_MAX,
+        .append_bytes_max = 512ull * 1024,
+        .inflight_bytes_max = 4ull * 1024 * 1024,
+        .unapplied_bytes_max = 64ull * 1024 * 1024,
+        .apply_work_max = UINT64_MAX,
+        .priority_pause = 60 * TIME_NS_PER_S,
+        .scrub_interval = 24 * 3600 * TIME_NS_PER_S,
+        .scrub_bytes_per_second = 4ull * 1024 * 1024,
+        .learners_max = 1,
+        .upgrade_wait = 24 * 3600 * TIME_NS_PER_S,
+        .steady_time = 5 * TIME_NS_PER_S,
+        .version = "0",
+        .oldest_release = "0",
+    };
+}

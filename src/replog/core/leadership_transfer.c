@@ -1,0 +1,311 @@
+/*
+ * leadership_transfer.c - decides when to transfer leadership: on request, away from a full or slow disk or from
+ * full memory, or to a member with a higher priority.
+ *
+ * A leader with a full disk must reject writes, even if a majority has free space. Members therefore report in their
+ * acknowledgments whether their disk is full, and the leader transfers to one of them once a quorum has space. Without
+ * such a quorum no leader could commit, so leadership stays where it is.
+ *
+ * A leader whose disk is slow or hung still commits, because the followers form a quorum. But entries stay in its
+ * memory until they are durable locally, so it transfers leadership before they use too much.
+ *
+ * A leader whose memory is full must reject new data. It transfers leadership if the other data members form a quorum
+ * and aren't even close to full, so that members of equal size don't pass leadership around.
+ *
+ * Members also report their priorities. Three rules prevent flapping:
+ * - A leader transfers by priority only after it has led for priority_pause, and at most once per priority_pause. Each
+ *   transfer creates a new leader, so this limits the rate for the entire cluster. Only the cluster's first leader is
+ *   exempt from the initial wait.
+ * - A member that gave up leadership, on request or because of its disk, temporarily reports priority 0.
+ * - Transfers to a member that doesn't keep leadership back off exponentially.
+ */
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "base/probe.h"
+#include "replog/core/replog_internal.h"
+
+/* The minimum time between two leadership transfers caused by a disk or by memory. It prevents flapping when they are
+   repeatedly filled and freed. */
+#define TRANSFER_INTERVAL(replog) (5 * (replog)->config.raft.election_timeout)
+
+/* After a member has given up leadership, it reports priority 0 for this many times priority_pause, so that leadership
+   doesn't return to it at once. */
+#define PRIORITY_SUSPENSION_PAUSES 10
+/* The maximum number of times that a transfer backoff is doubled. */
+#define DOUBLINGS_MAX 6u
+
+/* Returns the time at which a new backoff ends. The backoff lasts `pauses` × priority_pause, doubled once for each
+   earlier backoff. *earlier_count is the number of those, and is incremented. */
+static time_ns leadership_back_off(const struct replog *replog, time_ns pauses, uint32_t *earlier_count)
+{
+    time_ns wait = pauses * replog->config.priority_pause << *earlier_count;
+    if (*earlier_count < DOUBLINGS_MAX) ++*earlier_count;
+    return replog->current.now + wait;
+}
+
+static bool peer_is_healthy(const struct raft_peer_status *peer)
+{
+    return peer->recently_active && !peer->recovering && !peer->needs_snapshot;
+}
+
+/* Returns true if leadership may be transferred to the member. Proposals are blocked during a transfer, so the leader
+   must not begin a transfer that can't succeed. */
+static bool leadership_is_valid_target(const struct replog *replog, member_id member)
+{
+    struct raft_peer_status peer = raft_peer_status(replog->raft, member);
+    return member == replog->config.raft.self ||
+           (peer_is_healthy(&peer) && configuration_may_lead(raft_members(replog->raft), member));
+}
+
+void leadership_move(struct replog *replog, const struct replog_request *request, struct replog_effects *effects)
+{
+    struct raft_status status = raft_status(replog->raft);
+    enum error rejected = ERR_OK;
+    if (!leadership_is_valid_target(replog, request->target)) rejected = ERR_NOT_READY;
+    if (status.role != RAFT_LEADER) rejected = ERR_NO_LEADER;
+    if (replog->move_request != 0) rejected = ERR_OVERLOADED;
+    if (rejected != ERR_OK) {
+        replog_respond(replog, request->id, rejected);
+        return;
+    }
+    replog->move_request = request->id;
+    replog->move_target = request->target;
+    replog->move_deadline = replog->current.now + replog->config.request_timeout;
+    if (request->target == status.leader) return;
+    replog->priority_suspended_until = replog->current.now + PRIORITY_SUSPENSION_PAUSES * replog->config.priority_pause;
+    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = request->target}, effects);
+}
+
+void leadership_complete_move(struct replog *replog)
+{
+    if (replog->move_request == 0) return;
+    bool moved = replog->current.leader == replog->move_target;
+    if (!moved && replog->current.now < replog->move_deadline) return;
+    replog_respond(replog, replog->move_request, moved ? ERR_OK : ERR_TIMEOUT);
+    replog->move_request = 0;
+}
+
+/* ---- reports from the members ---- */
+
+/* Returns the priority that this member reports: its configured one, or 0 if it shouldn't lead now. */
+static uint32_t claimed_priority(const struct replog *replog)
+{
+    if (replog->config.priority == 0 || replog->current.now < replog->priority_suspended_until) return 0;
+    if (replog->stopped || replog->current.diverged || replog_disk_hangs(replog)) return 0;
+    if (replog->current.memory.level != MEMORY_OK) return 0;
+    bool applies_late = raft_status(replog->raft).unapplied_bytes > replog->config.raft.unapplied_bytes_max / 2;
+    return applies_late ? 0 : replog->config.priority;
+}
+
+void leadership_annotate_messages(const struct replog *replog, struct replog_effects *effects)
+{
+    for (uint32_t i = 0; i < effects->raft.message_count; i++) {
+        struct peer_message *message = &effects->raft.messages[i];
+        if (message->type != PEER_APPEND_REPLY) continue;
+        message->disk_full = replog->current.disk_full;
+        message->budget = replog->config.memory_budget;
+        message->memory_level = replog->current.memory.level;
+        message->compact_to = replog->current.memory.compact_to;
+        message->priority = claimed_priority(replog);
+    }
+}
+
+void leadership_receive(struct replog *replog, const struct peer_message *message)
+{
+    struct peer_view *peer_view = replog_peer_view(replog, message->from);
+    if (peer_view == NULL) return;
+    peer_view->has_space = !message->disk_full;
+    peer_view->memory_budget = message->budget;
+    peer_view->memory =
+        (struct replog_memory){.level = (enum memory_level)MIN(message->memory_level, (uint32_t)MEMORY_CRITICAL),
+                               .compact_to = message->compact_to};
+    peer_view->priority = message->priority;
+}
+
+void leadership_reset(struct replog *replog)
+{
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        replog->peer_views[i].has_space = false;
+        replog->peer_views[i].memory_budget = 0;
+        replog->peer_views[i].memory = (struct replog_memory){.level = MEMORY_OK};
+        replog->peer_views[i].demand = (struct snapshot_demand){.index = 0};
+        replog->peer_views[i].priority = 0;
+        replog->peer_views[i].eligible_since = 0;
+    }
+    replog->leader_since = replog->current.now;
+    struct raft_status status = raft_status(replog->raft);
+    bool is_first_leader = status.role == RAFT_LEADER && status.last_index == 1;
+    replog->priority_move_after = is_first_leader ? 0 : replog->current.now + replog->config.priority_pause;
+}
+
+uint64_t replog_min_memory_budget(const struct replog *replog)
+{
+    uint64_t smallest = replog->config.memory_budget;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        if (configuration_is_witness(raft_members(replog->raft), replog->peer_views[i].id)) continue;
+        if (replog->peer_views[i].memory_budget < smallest) smallest = replog->peer_views[i].memory_budget;
+    }
+    return smallest;
+}
+
+/* Returns true if the peer is a voter that stores data and currently counts toward a quorum. */
+static bool peer_is_data_voter(const struct replog *replog, member_id id)
+{
+    struct raft_peer_status peer = raft_peer_status(replog->raft, id);
+    return peer_is_healthy(&peer) && configuration_may_lead(raft_members(replog->raft), id);
+}
+
+struct replog_memory replog_cluster_memory(const struct replog *replog)
+{
+    const struct configuration *members = raft_members(replog->raft);
+    struct replog_memory highest = replog->current.memory;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct replog_memory *report = &replog->peer_views[i].memory;
+        if (report->level <= highest.level && report->compact_to <= highest.compact_to) continue;
+        if (!peer_is_data_voter(replog, replog->peer_views[i].id)) continue;
+
+        /* The report counts unless the members that report less form a quorum. */
+        member_set lower_level = configuration_set_of(members, replog->config.raft.self), lower_position = lower_level;
+        for (uint32_t j = 0; j < replog->peer_view_count; j++) {
+            const struct peer_view *other = &replog->peer_views[j];
+            if (!peer_is_data_voter(replog, other->id)) continue;
+            if (other->memory.level < report->level) lower_level |= configuration_set_of(members, other->id);
+            if (other->memory.compact_to < report->compact_to)
+                lower_position |= configuration_set_of(members, other->id);
+        }
+        if (!configuration_is_quorum(members, lower_level)) highest.level = MAX(highest.level, report->level);
+        if (!configuration_is_quorum(members, lower_position))
+            highest.compact_to = MAX(highest.compact_to, report->compact_to);
+    }
+    return highest;
+}
+
+/* ---- full memory ---- */
+
+void leadership_check_memory(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->current.memory.level < MEMORY_FULL || !raft_status(replog->raft).may_serve) return;
+    if (replog->current.now < replog->transfer_after || replog->move_request != 0) return;
+    const struct configuration *members = raft_members(replog->raft);
+    struct raft_peer_status best = {.id = 0};
+    member_set with_memory = 0;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_view *view = &replog->peer_views[i];
+        struct raft_peer_status peer = raft_peer_status(replog->raft, view->id);
+        /* A member that lags doesn't know yet whether the data fits. */
+        if (!peer_is_data_voter(replog, view->id) || !peer.caught_up) continue;
+        if (!view->has_space || view->memory.level != MEMORY_OK) continue;
+        with_memory |= configuration_set_of(members, view->id);
+        if (best.id == 0 || peer.match > best.match) best = peer;
+    }
+    if (best.id == 0 || !configuration_is_quorum(members, with_memory)) return;
+
+    PROBE(MEMORY_TRANSFER);
+    logger_info(replog->logger, "memory is full; transferring leadership to a member with more memory",
+                "member=%016" PRIx64, best.id);
+    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
+    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best.id}, effects);
+}
+
+/* ---- a full or slow disk ---- */
+
+/* Returns the most up-to-date voter with free disk space, or 0 if the peers with free space don't form a quorum. */
+static member_id best_voter_with_space(struct replog *replog)
+{
+    const struct configuration *members = raft_members(replog->raft);
+    struct raft_peer_status peers[MEMBERS_MAX];
+    const struct raft_peer_status *best = NULL;
+    uint32_t count = raft_peers(replog->raft, peers);
+    member_set with_space = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct peer_view *peer_view = replog_peer_view(replog, peers[i].id); /* NULL if the peer was just added */
+        if (!peer_is_healthy(&peers[i]) || peer_view == NULL || !peer_view->has_space) continue;
+        with_space |= configuration_set_of(members, peers[i].id);
+        if (!configuration_may_lead(members, peers[i].id)) continue;
+        if (best == NULL || peers[i].match > best->match) best = &peers[i];
+    }
+    return best != NULL && configuration_is_quorum(members, with_space) ? best->id : 0;
+}
+
+/* Returns true if the local disk lags behind the quorum: many entries are already applied, but not yet durable on this
+   member. */
+static bool has_slow_disk(const struct replog *replog, const struct raft_status *status)
+{
+    return status->undurable_bytes > status->unapplied_bytes + replog->config.raft.unapplied_bytes_max / 2;
+}
+
+void leadership_check_disk(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->current.now < replog->transfer_after || replog->move_request != 0) return;
+    struct raft_status status = raft_status(replog->raft);
+    if (!status.may_serve || (!replog->current.disk_full && !has_slow_disk(replog, &status))) return;
+    member_id target = best_voter_with_space(replog);
+    if (target == 0) return;
+    if (replog->current.disk_full) {
+        PROBE(FULL_DISK_TRANSFER);
+        logger_info(replog->logger, "the disk is full; transferring leadership to a member with free space",
+                    "member=%016" PRIx64, target);
+    } else {
+        PROBE(SLOW_DISK_TRANSFER);
+        logger_warn(replog->logger, "the disk is much slower than the other members' disks; transferring leadership",
+                    "member=%016" PRIx64, target);
+    }
+    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
+    replog->priority_suspended_until =
+        leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->disk_transfer_count);
+    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = target}, effects);
+}
+
+/* ---- priorities ---- */
+
+/* Returns true if, throughout the last config.steady_time, the peer has been healthy, caught up, and of higher priority
+   than this leader. Must be called on each tick, because it also tracks since when these conditions have held. */
+static bool leadership_track_eligibility(struct replog *replog, struct peer_view *peer_view)
+{
+    struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);
+    bool is_eligible = peer_view->priority > replog->config.priority &&
+                       leadership_is_valid_target(replog, peer_view->id) && peer.caught_up && peer_view->has_space &&
+                       peer_view->state.differs_since == 0;
+    if (!is_eligible || peer.connected_since > peer_view->eligible_since) peer_view->eligible_since = 0;
+    if (!is_eligible || peer.connected_since == TIME_NS_NEVER) return false;
+    if (peer_view->eligible_since == 0) peer_view->eligible_since = replog->current.now;
+    return replog->current.now >= peer_view->eligible_since + replog->config.steady_time;
+}
+
+/* This member keeps a backoff for each peer, which delays transferring leadership to that peer. Clears the backoff for
+   the current leader, once that leader has kept leadership for priority_pause. */
+static void leadership_reset_backoff(struct replog *replog)
+{
+    struct peer_view *leader = replog_peer_view(replog, replog->current.leader);
+    if (leader == NULL || replog->current.now < replog->leader_since + replog->config.priority_pause) return;
+    leader->transfer_count = 0;
+    leader->transfer_after = 0;
+}
+
+void leadership_check_priorities(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->current.leader != replog->config.raft.self) {
+        leadership_reset_backoff(replog);
+        return;
+    }
+    time_ns now = replog->current.now;
+    struct peer_view *best = NULL;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        struct peer_view *peer_view = &replog->peer_views[i];
+        if (!leadership_track_eligibility(replog, peer_view) || now < peer_view->transfer_after) continue;
+        if (best == NULL || peer_view->priority > best->priority) best = peer_view;
+    }
+    if (best == NULL || now < replog->priority_move_after) return;
+    /* Don't transfer by priority during a shutdown, a transfer for another reason, or a membership change. */
+    if (replog->stopped || replog->current.disk_full || replog->move_request != 0 ||
+        !raft_may_change_members(replog->raft))
+        return;
+    PROBE(PRIORITY_FOLLOWED);
+    logger_info(replog->logger, "transferring leadership to a member with a higher priority",
+                "member=%016" PRIx64 " priority=%u own_priority=%u earlier_tries=%u", best->id, best->priority,
+                replog->config.priority, best->transfer_count);
+    replog->priority_move_after = now + replog->config.priority_pause;
+    best->transfer_after = leadership_back_off(replog, 2, &best->transfer_count);
+    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best->id}, effects);
+}

@@ -1,0 +1,539 @@
+/*
+ * proposals.c - pending commands: appended locally on the leader, or forwarded to the leader as the same encoded bytes.
+ *
+ * Each command gets a sequence number, by which this member recognizes the entry when it applies it. Only then does the
+ * client get its response (durability rule 4 in raft/raft.h). This member stops tracking a command that times out, but
+ * the command may still be applied.
+ *
+ * A command is retried, with a new sequence number, only if it isn't in any log and can never get there. That is known
+ * in three cases:
+ * - There was no leader when the command arrived.
+ * - The leader replied that it didn't append the command.
+ * - The first entry of a later term has been applied, and the command wasn't applied before it. The command can't come
+ *   later in the log either: terms in a log never decrease, and a forwarded command may only be appended in the term in
+ *   which it was forwarded.
+ */
+#include <inttypes.h>
+
+#include "base/probe.h"
+#include "replog/core/replog_internal.h"
+
+static struct pending_proposal *proposal_slot(struct replog *replog, uint64_t sequence)
+{
+    return &replog->writes[sequence % REQUEST_SLOTS];
+}
+
+static struct pending_proposal *proposal_find(struct replog *replog, uint64_t sequence)
+{
+    struct pending_proposal *write = proposal_slot(replog, sequence);
+    return sequence != 0 && write->sequence == sequence ? write : NULL;
+}
+
+/* Returns how much the proposal counts against requests_max: 1, plus its size and its apply cost, each in units of an
+   average request. */
+static uint64_t proposal_weight(const struct replog_config *config, const struct replog_request *request)
+{
+    uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_ITERATIONS + 1;
+    uint64_t bytes_each = config->raft.unapplied_bytes_max / config->requests_max + 1;
+    return 1 + request->proposal.work / work_each + request->proposal.entry->record_bytes / bytes_each;
+}
+
+static void proposal_release(struct replog *replog, struct pending_proposal *write)
+{
+    shares_release(&replog->write_shares, write->proposal.owner, write->proposal.weight);
+    replog->write_bytes -= write->proposal.entry->record_bytes;
+    entry_unref(write->proposal.entry);
+    if (write->waits_for != 0) replog->deferred_count--;
+    *write = (struct pending_proposal){0};
+    replog->write_count--;
+    while (replog->oldest_sequence < replog->next_sequence &&
+           proposal_slot(replog, replog->oldest_sequence)->sequence != replog->oldest_sequence) {
+        replog->oldest_sequence++;
+    }
+}
+
+static void proposal_fail(struct replog *replog, struct pending_proposal *write, enum error error)
+{
+    replog->proposals_failed++;
+    replog_respond(replog, write->proposal.request, error);
+    proposal_release(replog, write);
+}
+
+/* Fails a command whose outcome is unknown, because it may be in a log. */
+static void proposal_abandon(struct replog *replog, struct pending_proposal *write, enum error error)
+{
+    struct replog_response response = {.request = write->proposal.request,
+                                       .error = error,
+                                       .given_up = entry_identity(write->proposal.entry),
+                                       .term = write->term};
+    replog->proposals_failed++;
+    if (response.request != 0) replog->functions->respond(replog->machine, &response);
+    proposal_release(replog, write);
+}
+
+static uint64_t proposal_next_sequence(struct replog *replog)
+{
+    /* Skip slots that are still in use by commands from an earlier pass over the ring. */
+    while (proposal_slot(replog, replog->next_sequence)->sequence != 0) replog->next_sequence++;
+    return replog->next_sequence++;
+}
+
+bool proposals_entry_is_valid(const struct entry *entry)
+{
+    struct entry_identity identity = entry_identity(entry);
+    /* Reject an entry without an identity. Applying it would record member ID 0 in the duplicate-detection state
+       (command_sessions.h), and a snapshot with that ID can't be loaded. */
+    if (identity.origin == 0 || identity.sequence == 0) return false;
+    if (entry_type_of(entry) == ENTRY_COMMAND) return true;
+    struct configuration members;
+    return configuration_of_entry(entry, &members);
+}
+
+/*
+ * Appends an entry to the local log, and takes ownership of it. Local, forwarded and internal commands all pass through
+ * here. The entry is validated first, because Raft would commit an invalid one like any other. Errors: ERR_BAD_REQUEST
+ * if it is invalid, and those of commands.before_append, RAFT_PROPOSE and member_change_prepare.
+ */
+static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
+                                  struct replog_effects *effects)
+{
+    if (replog->config.raft.witness) { /* a witness can't validate the entry, and is about to transfer leadership */
+        entry_unref(entry);
+        return ERR_NO_LEADER;
+    }
+    if (entry_type_of(entry) == ENTRY_MEMBERSHIP) {
+        struct entry *request = entry;
+        enum error error = member_change_prepare(replog, request, requester, &entry);
+        entry_unref(request);
+        if (error != ERR_OK) return error;
+    }
+    enum error rejected = proposals_entry_is_valid(entry) ? ERR_OK : ERR_BAD_REQUEST;
+    if (rejected == ERR_OK && entry_type_of(entry) == ENTRY_COMMAND &&
+        replog->functions->commands.before_append != NULL) {
+        rejected = replog->functions->commands.before_append(replog->machine, entry, effects);
+    }
+    if (rejected == ERR_BAD_REQUEST) {
+        logger_error(replog->logger, "rejected a command that cannot be decoded", "bytes=%zu",
+                     entry_payload_bytes(entry).size);
+    }
+    if (rejected != ERR_OK) {
+        entry_unref(entry);
+        return rejected;
+    }
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_PROPOSE, .entry = entry}, effects);
+    return effects->raft.propose_error;
+}
+
+static void proposals_lower_deadline(struct replog *replog, time_ns deadline)
+{
+    if (deadline < replog->writes_deadline) replog->writes_deadline = deadline;
+}
+
+/* ---- waiting for a leader ---- */
+
+/* Queues the proposal until there is a leader, or until `retry_at`. Takes ownership of the proposal's entry. */
+static void proposal_wait_for_leader(struct replog *replog, const struct proposal *proposal, time_ns retry_at)
+{
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
+    MEM_GROW(waiting->items, waiting->count, waiting->capacity);
+    waiting->items[waiting->count++] = *proposal;
+    waiting->bytes += proposal->entry->record_bytes;
+    if (retry_at < waiting->retry_at) waiting->retry_at = retry_at;
+    proposals_lower_deadline(replog, proposal->deadline);
+}
+
+/* Queues the command for a retry. The caller must know that the command isn't in any log: the retry gets a new
+   identity, so a duplicate wouldn't be detected. */
+static void proposal_requeue(struct replog *replog, struct pending_proposal *write, time_ns retry_at)
+{
+    entry_ref(write->proposal.entry);
+    shares_charge(&replog->write_shares, write->proposal.owner, write->proposal.weight);
+    proposal_wait_for_leader(replog, &write->proposal, retry_at);
+    proposal_release(replog, write);
+}
+
+/* Returns when to retry a command that no leader has accepted. The delay rarely matters: a leader that rejects a
+   command is usually about to step down, and a change of leader triggers the retry immediately. */
+static time_ns proposal_retry_time(const struct replog *replog)
+{
+    return replog->current.now + replog->config.raft.election_timeout / 4;
+}
+
+static void proposal_fail_waiting(struct replog *replog, const struct proposal *proposal, enum error error)
+{
+    replog->proposals_failed++;
+    replog_respond(replog, proposal->request, error);
+    replog->waiting_proposals.bytes -= proposal->entry->record_bytes;
+    shares_release(&replog->write_shares, proposal->owner, proposal->weight);
+    entry_unref(proposal->entry);
+}
+
+/* ---- in flight ---- */
+
+bool proposals_blocked_by_disk(const struct replog *replog)
+{
+    return replog->current.disk_full && replog_disk_hangs(replog);
+}
+
+static bool leads_with_full_disk(const struct replog *replog)
+{
+    return replog->current.disk_full && raft_status(replog->raft).role == RAFT_LEADER;
+}
+
+static void proposal_forward(struct replog *replog, struct pending_proposal *write, member_id leader,
+                             struct replog_effects *effects)
+{
+    write->forwarded = true;
+    if (replog->config.forward_timeout != 0 && write->expires > replog->current.now + replog->config.forward_timeout) {
+        write->expires = replog->current.now + replog->config.forward_timeout;
+    }
+    struct peer_message message = {.type = PEER_FORWARD,
+                                   .from = replog->config.raft.self,
+                                   .to = leader,
+                                   .term = write->term,
+                                   .context = write->sequence,
+                                   .incarnation = replog->config.incarnation,
+                                   .requester = write->proposal.requester};
+    message.entries = mem_alloc(sizeof message.entries[0]);
+    message.entries[0] = entry_ref(write->proposal.entry);
+    message.entry_count = 1;
+    raft_effects_add_message(&effects->raft, &message);
+}
+
+/* Returns an entry that the caller may modify: `entry` itself if it has no other references, or else a copy. Takes
+   ownership of `entry`. */
+static struct entry *proposal_unshare_entry(struct entry *entry)
+{
+    if (entry->refs == 1) return entry;
+    struct bytes payload = entry_payload_bytes(entry);
+    struct entry *copy = entry_new(entry_type_of(entry), payload.size);
+    memcpy(entry_payload(copy), payload.data, payload.size);
+    entry_unref(entry);
+    return copy;
+}
+
+static void proposal_set_identity(const struct replog *replog, struct entry *entry, uint64_t sequence)
+{
+    struct entry_identity identity = {
+        .origin = replog->config.raft.self, .incarnation = replog->config.incarnation, .sequence = sequence};
+    entry_set_identity(entry, &identity);
+}
+
+/* Gives the command a new identity, and appends it or forwards it to the leader. If there is no leader, queues the
+   command. Takes ownership of the proposal's entry. */
+static void proposal_dispatch(struct replog *replog, const struct proposal *proposal, struct replog_effects *effects)
+{
+    struct raft_status status = raft_status(replog->raft);
+    if (status.leader == 0) {
+        PROBE(WRITE_WAITS_FOR_LEADER);
+        proposal_wait_for_leader(replog, proposal, proposal_retry_time(replog));
+        return;
+    }
+    uint64_t sequence = proposal_next_sequence(replog);
+    struct pending_proposal *write = proposal_slot(replog, sequence);
+    *write = (struct pending_proposal){
+        .proposal = *proposal, .sequence = sequence, .expires = proposal->deadline, .term = status.term};
+    if (replog->write_count++ == 0) replog->oldest_sequence = sequence;
+    struct entry *entry = write->proposal.entry = proposal_unshare_entry(proposal->entry);
+    replog->write_bytes += entry->record_bytes;
+    proposal_set_identity(replog, entry, sequence);
+    if (status.role == RAFT_LEADER) {
+        enum error error = proposal_append(replog, entry_ref(entry), proposal->requester, effects);
+        if (error == ERR_NO_LEADER) {
+            proposal_requeue(replog, write, proposal_retry_time(replog));
+            return;
+        }
+        if (error != ERR_OK) {
+            proposal_fail(replog, write, error);
+            return;
+        }
+    } else {
+        proposal_forward(replog, write, status.leader, effects);
+    }
+    proposals_lower_deadline(replog, write->expires);
+}
+
+void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects)
+{
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
+    enum error rejected = ERR_OK;
+    struct proposal proposal = {.request = request->id,
+                                .entry = request->proposal.entry,
+                                .requester = request->requester,
+                                .deadline = replog_request_deadline(replog, request),
+                                .owner = request->owner,
+                                .weight = proposal_weight(&replog->config, request)};
+    if (replog->current.diverged) rejected = ERR_DIVERGED;
+    if (leads_with_full_disk(replog) || proposals_blocked_by_disk(replog)) rejected = ERR_NO_SPACE;
+    if (replog->write_count + waiting->count >= replog->config.requests_max) rejected = ERR_OVERLOADED;
+    if (replog->write_bytes > replog->config.raft.unapplied_bytes_max) rejected = ERR_OVERLOADED;
+    if (waiting->count > 0 && waiting->bytes + request->proposal.entry->record_bytes > REPLOG_WAITING_BYTES_MAX) {
+        rejected = ERR_OVERLOADED;
+    }
+    if (proposal.owner != 0 &&
+        !shares_allow(&replog->write_shares, proposal.owner, proposal.weight, replog->config.requests_max)) {
+        rejected = ERR_OVERLOADED;
+    }
+    if (replog->stopped) rejected = ERR_SHUTTING_DOWN;
+    if (rejected != ERR_OK) {
+        entry_unref(request->proposal.entry);
+        replog->proposals_failed++;
+        replog_respond(replog, request->id, rejected);
+        return;
+    }
+    shares_charge(&replog->write_shares, proposal.owner, proposal.weight);
+    proposal_dispatch(replog, &proposal, effects);
+}
+
+void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects)
+{
+    struct waiting_proposals waiting = replog->waiting_proposals;
+    if (waiting.count == 0 || waiting.retry_at > replog->current.now) return;
+    replog->waiting_proposals = (struct waiting_proposals){.retry_at = TIME_NS_NEVER};
+    for (uint32_t i = 0; i < waiting.count; i++) proposal_dispatch(replog, &waiting.items[i], effects);
+    mem_free(waiting.items);
+}
+
+void proposals_leader_changed(struct replog *replog)
+{
+    replog->waiting_proposals.retry_at = replog->current.now;
+}
+
+enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects)
+{
+    proposal_set_identity(replog, entry, proposal_next_sequence(replog));
+    return proposal_append(replog, entry, 0, effects);
+}
+
+/* ---- forwarded ---- */
+
+/* Replies that a forwarded command wasn't appended, which allows the sender to retry it. The PEER_FORWARD message may
+   be duplicated, and all copies must have the same outcome, or the command could be applied twice. So a command that
+   was already appended isn't rejected, and a rejected one is recorded so that it isn't appended later. */
+static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
+                                    struct replog_effects *effects)
+{
+    if (sessions_contains(&replog->forwards_accepted, message->from, message->incarnation, message->context)) return;
+    PROBE(FORWARD_REJECTED);
+    if (reason != ERR_BAD_REQUEST) {
+        sessions_reserve_slot(&replog->forwards_rejected, raft_members(replog->raft));
+        sessions_admit(&replog->forwards_rejected, message->from, message->incarnation, message->context);
+    }
+    struct peer_message reply = {.type = PEER_FORWARD_REPLY,
+                                 .from = replog->config.raft.self,
+                                 .to = message->from,
+                                 .context = message->context,
+                                 .incarnation = message->incarnation,
+                                 .rejected = true,
+                                 .reason = reason};
+    raft_effects_add_message(&effects->raft, &reply);
+}
+
+void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
+{
+    struct entry_identity identity = {.origin = 0};
+    if (message->entry_count == 1) identity = entry_identity(message->entries[0]);
+    /* Reject commands from non-members. Duplicates are detected only for members (command_sessions.h), so such a
+       command could be applied twice. */
+    if (configuration_find(raft_members(replog->raft), message->from) == NULL) {
+        proposal_reject_forward(replog, message, ERR_NO_LEADER, effects);
+        return;
+    }
+    if (identity.origin == 0 || identity.origin != message->from || identity.sequence != message->context ||
+        identity.incarnation != message->incarnation) {
+        logger_error(replog->logger, "rejected an invalid forwarded command", "from=%016" PRIx64, message->from);
+        proposal_reject_forward(replog, message, ERR_BAD_REQUEST, effects);
+        return;
+    }
+    bool full = leads_with_full_disk(replog);
+    if (full || replog->current.diverged) {
+        proposal_reject_forward(replog, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
+        return;
+    }
+    /* Ignore a command that is already applied, or that is too old for duplicate detection to tell
+       (command_sessions.h). */
+    if (sessions_contains(&replog->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
+    enum error error = ERR_NO_LEADER;
+    bool rejected =
+        sessions_contains(&replog->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
+    if (!rejected && message->term == raft_current_term(replog->raft)) {
+        error = proposal_append(replog, entry_ref(message->entries[0]), message->requester, effects);
+    }
+    if (error != ERR_OK) {
+        proposal_reject_forward(replog, message, error, effects);
+    } else {
+        sessions_reserve_slot(&replog->forwards_accepted, raft_members(replog->raft));
+        sessions_admit(&replog->forwards_accepted, identity.origin, identity.incarnation, identity.sequence);
+    }
+}
+
+void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message)
+{
+    if (!message->rejected || message->incarnation != replog->config.incarnation) return;
+    struct pending_proposal *write = proposal_find(replog, message->context);
+    if (write == NULL || !write->forwarded) return;
+    enum error reason =
+        message->reason > ERR_OK && message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
+    if (reason != ERR_NO_LEADER) {
+        proposal_fail(replog, write, reason);
+        return;
+    }
+    /* The command wasn't appended, so retry it with the next leader, which may already be known. */
+    PROBE(FORWARDED_AGAIN);
+    struct raft_status status = raft_status(replog->raft);
+    proposal_requeue(replog, write, status.leader == message->from ? proposal_retry_time(replog) : replog->current.now);
+}
+
+bool proposals_find_request(const struct replog *replog, const struct entry_identity *identity, uint64_t *request)
+{
+    if (identity->origin != replog->config.raft.self || identity->incarnation != replog->config.incarnation)
+        return false;
+    const struct pending_proposal *write = &replog->writes[identity->sequence % REQUEST_SLOTS];
+    if (write->sequence != identity->sequence) return false;
+    *request = write->proposal.request;
+    return true;
+}
+
+bool replog_may_have_applied(const struct replog *replog, const struct entry_identity *identity)
+{
+    return sessions_contains(&replog->sessions, identity->origin, identity->incarnation, identity->sequence);
+}
+
+void proposals_on_applied(struct replog *replog, const struct entry_identity *identity, uint64_t waits_for)
+{
+    if (identity->origin != replog->config.raft.self) {
+        struct peer_view *peer_view = replog_peer_view(replog, identity->origin);
+        if (peer_view != NULL) peer_view->replied = identity->sequence;
+        return;
+    }
+    uint64_t request;
+    if (!proposals_find_request(replog, identity, &request)) return;
+    struct pending_proposal *write = proposal_slot(replog, identity->sequence);
+    if (waits_for == 0) {
+        proposal_release(replog, write);
+        return;
+    }
+    write->waits_for = waits_for;
+    replog->deferred_count++;
+}
+
+void proposals_complete_deferred(struct replog *replog)
+{
+    if (replog->deferred_count == 0) return;
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
+        if (write == NULL || write->waits_for == 0) continue;
+        if (!replog->functions->commands.is_complete(replog->machine, write->waits_for)) continue;
+        replog_respond(replog, write->proposal.request, ERR_OK);
+        proposal_release(replog, write);
+    }
+}
+
+/* Sends the new commit index to each member whose forwarded commands the leader has just applied. That member can then
+   apply them too, and respond to its clients, without waiting for a heartbeat. */
+void proposals_flush(struct replog *replog, struct replog_effects *effects)
+{
+    struct raft_status status = raft_status(replog->raft);
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        struct peer_view *peer_view = &replog->peer_views[i];
+        if (peer_view->replied != 0 && status.role == RAFT_LEADER) {
+            struct peer_message reply = {.type = PEER_FORWARD_REPLY,
+                                         .from = replog->config.raft.self,
+                                         .to = peer_view->id,
+                                         .term = status.term,
+                                         .context = peer_view->replied,
+                                         .commit = status.commit};
+            raft_effects_add_message(&effects->raft, &reply);
+        }
+        peer_view->replied = 0;
+    }
+}
+
+/* Fails the waiting commands whose deadline has passed. They aren't in any log, so their clients can safely retry. */
+static void proposals_expire_waiting(struct replog *replog)
+{
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < waiting->count; i++) {
+        if (waiting->items[i].deadline > replog->current.now) {
+            proposals_lower_deadline(replog, waiting->items[i].deadline);
+            waiting->items[kept++] = waiting->items[i];
+        } else {
+            proposal_fail_waiting(replog, &waiting->items[i], ERR_NO_LEADER);
+        }
+    }
+    waiting->count = kept;
+}
+
+void proposals_expire(struct replog *replog)
+{
+    if (replog->writes_deadline > replog->current.now) return;
+    replog->writes_deadline = TIME_NS_NEVER;
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
+        if (write == NULL) continue;
+        if (write->expires <= replog->current.now) {
+            proposal_abandon(replog, write, ERR_TIMEOUT);
+        } else {
+            proposals_lower_deadline(replog, write->expires);
+        }
+    }
+    proposals_expire_waiting(replog);
+}
+
+void proposals_new_term(struct replog *replog, raft_term term)
+{
+    if (replog->write_count == 0) return;
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
+        if (write == NULL || write->term >= term || write->waits_for != 0) continue;
+        PROBE(WRITE_LOST_WITH_LEADER);
+        proposal_requeue(replog, write, replog->current.now);
+    }
+}
+
+void proposals_after_install(struct replog *replog)
+{
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
+        if (write != NULL &&
+            sessions_contains(&replog->sessions, replog->config.raft.self, replog->config.incarnation, sequence)) {
+            proposal_abandon(replog, write, ERR_TIMEOUT);
+        }
+    }
+}
+
+void proposals_abandon_all(struct replog *replog, enum error error)
+{
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
+        if (write != NULL) proposal_abandon(replog, write, error);
+    }
+}
+
+void proposals_reject_waiting(struct replog *replog, enum error error)
+{
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
+    for (uint32_t i = 0; i < waiting->count; i++) proposal_fail_waiting(replog, &waiting->items[i], error);
+    waiting->count = 0;
+}
+
+time_ns proposals_deadline(const struct replog *replog)
+{
+    const struct waiting_proposals *waiting = &replog->waiting_proposals;
+    if (replog->write_count + waiting->count == 0) return TIME_NS_NEVER;
+    bool retries = waiting->count > 0 && waiting->retry_at < replog->writes_deadline;
+    return retries ? waiting->retry_at : replog->writes_deadline;
+}
+
+void proposals_free(struct replog *replog)
+{
+    for (uint32_t i = 0; i < REQUEST_SLOTS; i++) {
+        if (replog->writes[i].proposal.entry != NULL) entry_unref(replog->writes[i].proposal.entry);
+    }
+    mem_free(replog->writes);
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
+    for (uint32_t i = 0; i < waiting->count; i++) entry_unref(waiting->items[i].entry);
+    mem_free(waiting->items);
+    shares_free(&replog->write_shares);
+}

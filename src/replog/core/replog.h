@@ -1,0 +1,519 @@
+/*
+ * replog.h - one member of a replicated log, as a deterministic object: events in, effects out.
+ *
+ * The log delivers commands, which are opaque bytes, to a state machine on every member, in the same order. The caller
+ * provides the state machine as a table of callbacks (struct replog_machine). On top of Raft, this module tracks
+ * pending requests, forwards proposals to the leader, serves linearizable reads, schedules snapshots, and detects
+ * divergence between members.
+ *
+ * replog_step consumes one event and appends to a list of effects, which the host executes. It makes no system call and
+ * reads no clock. The durability contract and the batching of raft.h apply here too: the host steps REPLOG_FLUSH at the
+ * end of each loop iteration.
+ *
+ *      command:  REPLOG_PROPOSE -> Raft (or PEER_FORWARD to the leader) -> WAL write, appends -> committed -> apply
+ *      read:     REPLOG_READ -> queued until the flush -> read index -> applied up to that index -> respond
+ *
+ * The host identifies each request by an ID of its choice. Each request gets exactly one response, no later than its
+ * deadline. Without a leader, a request waits for the next one, so an election delays requests but doesn't fail them.
+ *
+ * A command that times out (ERR_TIMEOUT) may still be applied: its outcome is unknown, and it is never retried. A
+ * command that is known not to be in any log is retried with a new identity until its deadline, and then fails with
+ * ERR_NO_LEADER. Each command is applied at most once, even if its messages are duplicated (command_sessions.h).
+ */
+#ifndef CORACLE_REPLOG_CORE_REPLOG_H
+#define CORACLE_REPLOG_CORE_REPLOG_H
+
+#include "replog/raft/raft.h"
+#include "replog/snapshot/snapshot_format.h"
+
+/* The maximum number of commands in flight. It is half of SESSION_WINDOW, the number of recent commands per member for
+   which duplicates are detected (command_sessions.h). */
+#define REPLOG_REQUESTS_LIMIT 8192u
+/* New commands are rejected once applying the pending ones would take more than this many loop iterations. This bounds
+   how long one client waits behind the expensive commands of others. */
+#define REPLOG_QUEUE_ITERATIONS 5u
+
+/* The limit on the total size of commands that wait for a leader; a single command may exceed it. It is low enough that
+   a new leader can accept the waiting commands of all members at once without exceeding
+   raft_config.unapplied_bytes_max. */
+#define REPLOG_WAITING_BYTES_MAX (16ull * 1024 * 1024)
+
+struct replog;
+struct replog_effects;
+
+/* ---- the state machine ---- */
+
+/* How short of memory a member is. The state machine defines the thresholds. The numbers are sent to peers. */
+enum memory_level {
+    MEMORY_OK = 0,
+    MEMORY_TIGHT = 1, /* the member shouldn't be given leadership */
+    MEMORY_FULL = 2,  /* a leader transfers leadership if a quorum is at MEMORY_OK */
+    MEMORY_CRITICAL = 3,
+};
+
+enum memory_action {
+    MEMORY_APPLY,
+    MEMORY_WAIT, /* apply no entry now, because memory is about to be freed */
+    MEMORY_STOP, /* the state doesn't fit. This is final: nothing more is applied or loaded, and the member fails */
+};
+
+/* The fatal error of a member at MEMORY_STOP. */
+#define REPLOG_NO_MEMORY_TEXT                                                                                          \
+    "not enough memory for the cluster's data; nothing on disk is lost. Give this node more memory, or raise "         \
+    "--memory-limit-bytes if that is set, and start it again. See 'Memory is full' in docs/guides/troubleshooting.md"
+
+/* A member reports `level` and `compact_to` to the leader in its acknowledgments. */
+struct replog_memory {
+    enum memory_level level;
+    uint64_t compact_to; /* the state machine's position up to which it asks to discard history; 0 if none */
+    enum memory_action action;
+};
+
+/* The log's current time and position. The state machine may read them in any callback. */
+struct replog_current {
+    time_ns now;        /* the latest timestamp of any event */
+    raft_index applied; /* index of the last entry that was applied */
+    raft_term applied_term;
+    member_id leader; /* 0 if unknown */
+    bool diverged;    /* this member's state differs from the other members', so it serves no requests */
+    bool disk_full;   /* commands are rejected until there is free space */
+    /* The state was released (restore.release), and the snapshot that replaces it isn't installed yet. The host must
+       serve no data, not even for a read that has succeeded. */
+    bool released;
+    struct replog_memory memory; /* the last result of replog_machine.check_memory */
+};
+
+/* One entry that is being applied. */
+struct replog_entry {
+    raft_index index;
+    uint32_t chain; /* the entry's chained checksum (replog/log/entry.h) */
+    uint64_t hash;  /* the value that `apply` returned for the previous entry */
+    /* The command to apply: the output of commands.decode, or the struct entry itself if there is no such callback.
+       Borrowed for the call. NULL if the entry doesn't change the state machine: it is a leader's no-op, a membership
+       change, a duplicate, or undecodable. */
+    const void *command;
+    bool unreadable; /* the entry is invalid, so every member skips it */
+    bool awaited;    /* a local request is waiting for the result */
+    /* The ID of the local request that waits for this command or membership change; 0 if there is none. */
+    uint64_t request;
+    struct entry_identity identity;      /* who proposed the entry */
+    const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
+    /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
+       then delivered through `respond`, once commands.is_complete returns true for that value. */
+    uint64_t waits_for;
+};
+
+struct replog_response {
+    uint64_t request;
+    enum error error;
+    raft_index index; /* REPLOG_WANT_SNAPSHOT: the snapshot's index */
+    int64_t position; /* REPLOG_WANT_SNAPSHOT: snapshot_header.position */
+    /* Set only if the command's outcome is unknown, as after a timeout. `given_up` is the command's identity, and
+       `term` is the only term in which it can have been appended. Otherwise both are zero. */
+    struct entry_identity given_up;
+    raft_term term;
+};
+
+/* The value of replog_request.requester for an unauthenticated client. */
+#define REPLOG_ANONYMOUS 1u
+
+/* A client's request. It gets exactly one response, no later than its deadline. */
+struct replog_request {
+    uint64_t id;      /* chosen by the host, and returned with the response; 0 if no response is wanted */
+    time_ns deadline; /* 0: request_timeout from now */
+    uint64_t owner;   /* the client that this request counts against in requests_max (base/shares.h); 0 if none */
+    /* Identifies the user for authorization. Only the state machine interprets this value. It is forwarded to the
+       leader with the request, and is 0 if the leader has nothing to authorize. */
+    uint64_t requester;
+    union {
+        struct {
+            struct entry *entry; /* moved; its identity isn't set yet */
+            uint64_t work;       /* the command's cost, as commands.cost would return it; 0 if it is small */
+        } proposal;              /* REPLOG_PROPOSE */
+        const void *payload;     /* REPLOG_MACHINE_REQUEST: defined by the state machine; borrowed */
+        member_id target;        /* REPLOG_MOVE_LEADER */
+    };
+};
+
+/* Required callbacks that write a snapshot, a few chunks at a time, while entries continue to be applied. */
+struct replog_snapshot_callbacks {
+    /* Returns the size of the state in bytes, which determines when the next snapshot is due. */
+    uint64_t (*state_bytes)(const void *machine);
+    /* Pins the current state, and fills in the state machine's fields of the header. */
+    void (*begin)(void *machine, struct snapshot_header *header);
+    /* Appends the next chunks to `out`. Sets *done with the last one. */
+    void (*next)(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done);
+    /* Releases the state that `begin` pinned, whether or not the snapshot is complete. */
+    void (*end)(void *machine);
+};
+
+/* Callbacks that load a snapshot. They are called in this order: release (only on a running member), begin, chunk (once
+   for each chunk), finish, commit. All but `release` are required. */
+struct replog_restore_callbacks {
+    /* Frees a bounded part of the old state, and is called until it returns true. No entry is applied from the first
+       call until `commit`. If this callback is NULL, the old state keeps serving while the snapshot is loaded. */
+    bool (*release)(void *machine);
+    void (*begin)(void *machine, const struct snapshot_header *header);
+    enum error (*chunk)(void *machine, uint8_t type, struct bytes payload);
+    /* Validates the restored state. Returns ERR_OK or ERR_CORRUPT_FILE. */
+    enum error (*finish)(void *machine);
+    /* Replaces the old state with the restored one. */
+    void (*commit)(void *machine);
+    /* Discards the restored state. May be called at any point between begin and commit. */
+    void (*abort)(void *machine);
+};
+
+/* Optional callbacks, for a state machine whose commands have an encoding to validate, or differ in cost. */
+struct replog_command_callbacks {
+    /* Called on the leader before a command is appended. An error rejects the command, and is its response;
+       ERR_BAD_REQUEST means that no member could decode it. If the callback proposes commands of its own, they are
+       appended before `entry`. */
+    enum error (*before_append)(void *machine, const struct entry *entry, struct replog_effects *effects);
+    /* Announces the entries that will be applied next, in order, so that the memory they need can be prefetched. */
+    void (*prefetch)(const void *machine, const struct entry *const *entries, unsigned count);
+    /* Decodes a committed entry into `command`. That buffer has decoded_bytes bytes, belongs to the replicated log, and
+       is later passed to `cost` and `apply`. Returns false if the entry is invalid; every member then skips it. */
+    bool (*decode)(void *machine, const struct entry *entry, void *command);
+    size_t decoded_bytes;
+    /* Returns the cost of applying the command, at least 1, in the units of replog_config.apply_work_max. If this
+       callback is NULL, every command costs 1. */
+    uint64_t (*cost)(const void *machine, const void *command);
+    /* Returns true once a deferred response can be sent. Required if `apply` sets replog_entry.waits_for. */
+    bool (*is_complete)(const void *machine, uint64_t waits_for);
+};
+
+/* Optional: for requests that the leader serves without a log entry, such as lease renewals. */
+struct replog_request_callbacks {
+    /* Receives a REPLOG_MACHINE_REQUEST. request->deadline is never 0. Required if such requests are ever submitted. */
+    void (*submit)(void *machine, const struct replog_request *request, struct replog_effects *effects);
+    /* Receives a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
+    void (*receive)(void *machine, const struct peer_message *message, struct replog_effects *effects);
+    /* Reports the result of replog_check_leadership, and is required if that function is used. `leads` is true if this
+       member was the leader at some time after the check was requested, and has applied everything that was committed
+       by then. */
+    void (*leadership_checked)(void *machine, uint64_t request, bool leads, struct replog_effects *effects);
+    /* Fails all pending requests, because this member is stopping or has diverged. */
+    void (*fail_all)(void *machine, enum error error, struct replog_effects *effects);
+};
+
+typedef void replog_hook(void *machine, struct replog_effects *effects);
+
+/* Optional: notifications, for a state machine that has timers or proposes commands of its own. */
+struct replog_hooks {
+    /* Called once, by replog_new. */
+    void (*attach)(void *machine, struct replog *replog);
+    /* Called at startup after each batch of the log is replayed, so that unused memory can be released. */
+    void (*after_replay)(void *machine);
+    replog_hook *tick; /* on REPLOG_TICK */
+    /* At the end of a loop iteration; commands proposed here still go out in that iteration. */
+    replog_hook *before_flush;
+    replog_hook *after_step;     /* the applied index or the leader might have changed */
+    replog_hook *leader_changed; /* also after a reconnect to the leader, which might have lost messages */
+    /* Called when this member stops tracking the commands that it has proposed and not yet applied. The state machine
+       must not assume that they will be applied. */
+    replog_hook *proposals_abandoned;
+    /* Returns the latest time at which the next tick is needed. */
+    time_ns (*deadline)(const void *machine);
+};
+
+/*
+ * The state machine's callbacks. Each one gets the `machine` that was passed to replog_new, and runs on the thread that
+ * calls replog_step. A callback that gets `effects` may propose commands, call replog_check_leadership and send
+ * messages. No callback may call replog_step. On a witness, only hooks.attach and `respond` are called.
+ */
+struct replog_machine {
+    /* Applies an entry deterministically. Returns the hash of everything applied so far, including this entry and its
+       result. If entry->awaited is set, this callback either responds to the request or sets entry->waits_for. */
+    uint64_t (*apply)(void *machine, struct replog_entry *entry);
+    /* Delivers every response that `apply` doesn't: a read that can now be served, a deferred response, or an error. */
+    void (*respond)(void *machine, const struct replog_response *response);
+    struct replog_snapshot_callbacks snapshot;
+    struct replog_restore_callbacks restore;
+
+    /* The rest is optional: each callback may be NULL. */
+    struct replog_command_callbacks commands;
+    struct replog_request_callbacks requests;
+    struct replog_hooks hooks;
+    /* Returns ERR_OK if the requester may change the membership. The leader calls it once it has applied everything
+       that is committed. NULL allows all changes. */
+    enum error (*authorize_change)(const void *machine, uint64_t requester);
+    /* Called before each entry is applied, after each chunk of a snapshot is loaded, and in each loop iteration. The
+       result may delay or stop this member, but must not influence what `apply` does. `next_command` is the borrowed,
+       decoded command that is about to be applied, or NULL. Its cost is already charged to the apply budget. If it must
+       wait, calls without a command must return MEMORY_WAIT too, until it is worth trying again. */
+    struct replog_memory (*check_memory)(void *machine, const void *next_command);
+    /* Called before about `bytes` are allocated: for a received append or snapshot chunk, a replayed batch, or the
+       result of applying an entry. False means that they don't fit, and has the effect of MEMORY_STOP. */
+    bool (*can_allocate)(void *machine, uint64_t bytes);
+};
+
+/* ---- settings, events, effects ---- */
+
+struct replog_config {
+    struct raft_config raft;
+    uint64_t cluster_id;
+    uint64_t incarnation;            /* identifies this member's commands; see replog_incarnation */
+    uint64_t snapshot_log_bytes_min; /* a snapshot is due once the log since the last one exceeds this size */
+    /* A second condition for a snapshot to be due: the log written since the last snapshot must also exceed this
+       percentage of the state's size. */
+    uint32_t snapshot_state_percent;
+    /* The approximate budget for applying entries between two ticks, in the units of commands.cost; at least 1. */
+    uint64_t apply_work_max;
+    uint64_t memory_budget; /* see replog_min_memory_budget */
+    /* This member's priority for leadership. Leadership moves to the voter with the highest priority, once that voter
+       has been healthy and caught up for steady_time. It moves for this reason at most once per priority_pause. */
+    uint32_t priority;
+    time_ns priority_pause;
+    /* The limit on commands in flight, and separately on reads; at most REPLOG_REQUESTS_LIMIT. Each limit is divided
+       among the clients (replog_request.owner; see base/shares.h), and a request that exceeds its client's share gets
+       ERR_OVERLOADED. A large or expensive command counts as several requests (proposal_weight in proposals.c). */
+    uint32_t requests_max;
+    time_ns request_timeout; /* for a request without a deadline */
+    time_ns forward_timeout; /* for a command that was forwarded to the leader; 0: until the command's deadline */
+    /* The remaining fields govern membership changes (membership_change.h), and apply while this member is the
+       leader. */
+    uint32_t learners_max;
+    uint32_t release; /* of this member's binary (base/release.h) */
+    /* How long all members must have run this release before the leader switches the cluster to the release's data
+       formats. If 0, only an operator makes that switch. */
+    time_ns upgrade_wait;
+    time_ns upgrade_waited; /* how much of upgrade_wait has elapsed; see replog_upgrade_waited */
+    bool lenient;           /* treat all membership changes as forced, which skips the check for a healthy quorum */
+    /* A membership change is accepted only if the members that have been connected for at least this long form a quorum
+       of the new configuration. */
+    time_ns steady_time;
+};
+
+/* An event's payload, if it has one, is a field of the union in struct replog_event. */
+enum replog_event_type {
+    REPLOG_TICK,
+    REPLOG_FLUSH,
+    REPLOG_MESSAGE, /* A peer sent `message`, which may have any type except PEER_GOODBYE. */
+    /* Passes `raft` to Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
+       RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST, RAFT_TRANSFER and RAFT_SAVE_STATE.
+       The replicated log generates all others itself. */
+    REPLOG_RAFT,
+    REPLOG_PROPOSE,         /* Proposes `request`, which is a command or a membership change. */
+    REPLOG_READ,            /* Starts `request`, which is a linearizable read. */
+    REPLOG_MACHINE_REQUEST, /* Passes `request` to the state machine's requests.submit. */
+    /* Asks for a local snapshot that includes every write acknowledged so far. `request` succeeds once that snapshot is
+       durable. It fails with ERR_NOT_READY if the snapshot is aborted or this member is recovering. */
+    REPLOG_WANT_SNAPSHOT,
+    /* Transfers leadership. `request` succeeds once the target leads. Errors: ERR_NO_LEADER if this member isn't the
+       leader; ERR_NOT_READY if the target is disconnected, can't lead, or is too far behind; ERR_OVERLOADED if another
+       transfer is in progress; ERR_TIMEOUT. */
+    REPLOG_MOVE_LEADER,
+    /* The snapshot that this member created at `snapshot_index` is durable and verified (durability rule 5 in
+       raft/raft.h). */
+    REPLOG_SNAPSHOT_SAVED,
+    REPLOG_SNAPSHOT_FAILED, /* The snapshot in progress was aborted. */
+    /* Switches to `restart.incarnation`, because peers have seen an incarnation that this member's files lack. */
+    REPLOG_NEW_INCARNATION,
+    REPLOG_DISK_FULL, /* Reports in `full` whether the disk is full. While it is, commands are rejected. */
+    /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
+       a command's outcome is unknown. */
+    REPLOG_STOP,
+};
+
+struct replog_event {
+    enum replog_event_type type;
+    time_ns now;
+    union {
+        const struct peer_message *message; /* borrowed */
+        struct replog_request request;
+        struct {
+            struct raft_event raft;
+            union {
+                uint64_t saved_incarnation; /* RAFT_STATE_SAVED: the incarnation that was saved with term and vote */
+                uint64_t written_bytes;     /* RAFT_LOG_WRITTEN: the write's uncompressed size on disk */
+                uint32_t peer_release;      /* RAFT_PEER_CONNECTED: the release of the peer's binary */
+            };
+        };
+        raft_index snapshot_index;
+        struct {
+            uint64_t incarnation; /* the new incarnation to continue with */
+            bool stale_disk;      /* the files lack state that peers have seen, so the member is treated as wiped */
+        } restart;
+        bool full;
+    };
+};
+
+struct replog_effects {
+    struct raft_effects raft; /* messages, write, save, log_reads, snapshot_peers: see raft.h */
+    bool snapshot_due;        /* advisory: the host should create a snapshot now (replog_snapshot_*) */
+    /* The host must abort the snapshot that it is creating, because it retains memory for which entries wait: call
+       replog_snapshot_end now, and report REPLOG_SNAPSHOT_FAILED later. The snapshot is then due again. */
+    bool snapshot_abort;
+    /* The PEER_SNAPSHOT just passed to replog_step is from the current leader, so the caller must store its chunk. */
+    bool snapshot_chunk;
+};
+
+void replog_effects_clear(struct replog_effects *effects);
+void replog_effects_free(struct replog_effects *effects);
+
+/* ---- startup, in this order: replog_new, load the snapshot if any, replog_boot, replay the log, step events ---- */
+
+/* `functions`, `machine` and `logger` are borrowed for the lifetime of the log, and config->raft.members until
+   replog_boot. The rest of the config is copied. */
+struct replog *replog_new(const struct replog_config *config, const struct replog_machine *functions, void *machine,
+                          struct logger *logger);
+void replog_free(struct replog *replog);
+
+/*
+ * Loads a snapshot, either at startup or when a running member has received one from the leader. The caller passes the
+ * chunks in order, except END. `header` is borrowed.
+ * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_WRONG_CLUSTER, ERR_NO_MEMORY; after an error, call replog_load_abort.
+ */
+enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
+enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
+/* Validates the loaded state as a whole, after the last chunk. Call it before the snapshot becomes current. */
+enum error replog_load_validate(struct replog *replog);
+void replog_load_abort(struct replog *replog);
+/* Validates the loaded snapshot and replaces the state with it; on error, aborts the load. Call this only at startup,
+   before replog_boot. A running member uses replog_install_finish instead. */
+enum error replog_load_finish(struct replog *replog);
+/* Returns the chained checksum (log/entry.h) of the last entry covered by the snapshot that is being loaded. */
+uint32_t replog_loaded_chain(const struct replog *replog);
+/* Begins to install the leader's snapshot that ends with the entry (index, term). Call it before releasing the state or
+   resetting the WAL. Returns false, and changes nothing, if the log has caught up and the snapshot is no longer needed.
+   After a result of true, this member accepts and applies no entries, issues no WAL write, and doesn't campaign until
+   replog_install_finish. Repeating the call then returns true again. */
+bool replog_install_prepare(struct replog *replog, raft_index index, raft_term term);
+/* Returns true if the state machine has restore.release. */
+bool replog_can_release(const struct replog *replog);
+/* Frees a part of the state. Call it after replog_install_prepare, until it returns true, and then load the snapshot.
+   The snapshot must be durable and verified. There is no way back: if loading fails, the member must restart. */
+bool replog_install_release(struct replog *replog);
+/* Completes the installation of a snapshot: the loaded state replaces the old one, and the log restarts after the
+   snapshot's index. Pending commands that the snapshot covers fail with ERR_TIMEOUT, because their results are unknown.
+   The caller must treat an error as fatal. */
+enum error replog_install_finish(struct replog *replog, time_ns now, struct replog_effects *effects);
+
+/* Starts Raft, after any snapshot is loaded. The snapshot fields of `boot` are ignored and derived from the loaded
+   state. */
+void replog_boot(struct replog *replog, const struct raft_boot *boot);
+/* These replay the log at startup. replog_recover_entry takes ownership of the entry. replog_recover_commit applies the
+   committed entries immediately, which bounds memory use. `uncompressed_bytes` is the size on disk of the entries
+   replayed since the previous replog_recover_commit, without compression. */
+void replog_recover_entry(struct replog *replog, struct entry *entry);
+void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes);
+void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
+/* Returns true if there is memory for `bytes` more. Otherwise the member is at MEMORY_STOP. */
+bool replog_can_allocate(struct replog *replog, uint64_t bytes);
+
+void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);
+time_ns replog_deadline(const struct replog *replog);
+
+/* ---- creating a snapshot in steps, while serving ---- */
+
+/* Begins a snapshot: pins the state at the applied index, and fills in the header. Returns ERR_NOT_READY if:
+   - the applied index isn't durable locally yet (durability rule 5 in raft/raft.h);
+   - the last snapshot already covers that index;
+   - a snapshot is being created or loaded;
+   - this member is recovering or has diverged. */
+enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
+/* Reports that the current snapshot is missing or corrupt. This allows replog_snapshot_begin to create another one at
+   the same index. */
+void replog_snapshot_lost(struct replog *replog);
+/* Appends the snapshot's next chunks to `out`. Sets *done once only the END chunk is left to write. */
+void replog_snapshot_next(struct replog *replog, struct snapshot_writer *writer, struct buffer *out, bool *done);
+/* Releases the state that replog_snapshot_begin pinned. If the snapshot is incomplete, this aborts it. */
+void replog_snapshot_end(struct replog *replog);
+
+/* ---- for the host of a witness (witness.c) ---- */
+
+/* Makes a witness's log start after the committed entry `base`, unless the loaded snapshot is newer. Call it before
+   replog_boot. */
+void replog_skip_to(struct replog *replog, struct log_position base);
+/* On a witness, these return the two values that the leader last reported. The first is the index up to which the
+   committed log is durable on all data members. The second is whether nodes may join without being added by an
+   operator. */
+raft_index replog_held_by_data_members(const struct replog *replog);
+bool replog_join_is_open(const struct replog *replog);
+
+struct snapshot_demand {
+    raft_index index; /* the minimum index of the snapshot; 0 if none is needed */
+    bool urgent;      /* the leader must create a snapshot if it has no suitable one */
+};
+/* Sets the snapshot that this witness requests from the leader. The request is repeated in every acknowledgment until
+   this function replaces it. */
+void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand);
+
+/* ---- for the state machine ---- */
+
+/* Both pointers are valid for the lifetime of the log. */
+const struct replog_current *replog_current(const struct replog *replog);
+const struct replog_config *replog_settings(const struct replog *replog);
+/* Proposes a command on behalf of the state machine, and takes ownership of the entry. There is no response. Errors
+   include ERR_NO_LEADER and ERR_OVERLOADED. On success, effects->raft.proposed_index is the command's log index. The
+   command will be applied at that index unless this member loses leadership first. */
+enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects);
+/* Checks with a quorum that this member is the leader, and reports the result to requests.leadership_checked. No result
+   is reported after the deadline. */
+void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline);
+/* Each member reports its memory budget (replog_config.memory_budget) to the leader in its acknowledgments. Returns the
+   smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
+uint64_t replog_min_memory_budget(const struct replog *replog);
+/* Leader only. Returns the highest `level` and `compact_to` of this member, and of the voters without which it has no
+   quorum. Only data members that respond count toward that quorum, so a witness never replaces a copy of the data. */
+struct replog_memory replog_cluster_memory(const struct replog *replog);
+/* See raft_status. */
+struct raft_status replog_consensus(const struct replog *replog);
+/* These get and set one replicated number whose meaning is up to the state machine. src/kv uses it for the memory
+   budget for old revisions. The replicated log saves the number in snapshots. It is 0 in a new cluster. After
+   hooks.attach, only `apply` is allowed to change it. */
+uint64_t replog_machine_number(const struct replog *replog);
+void replog_set_machine_number(struct replog *replog, uint64_t number);
+/* Returns a digest of the state that detects duplicate commands (command_sessions.h), and of replog_machine_number.
+   Members compare it to detect divergence. */
+uint64_t replog_sessions_digest(const struct replog *replog);
+
+/* ---- status ---- */
+
+void replog_identity(const struct replog *replog, uint64_t *cluster_id, member_id *self, raft_term *term);
+/*
+ * Returns the incarnation number (configuration/incarnation.h) that identifies this member's commands. A new number is
+ * returned at once, but commands carry it only after it is saved. The caller must include it in every save of the Raft
+ * state, and report it with RAFT_STATE_SAVED.
+ *
+ * The number increases if an applied entry or a peer shows that this member once had a higher one, which means that its
+ * disk was wiped or rolled back. Without the increase, the member's commands would be dropped as duplicates.
+ */
+uint64_t replog_incarnation(const struct replog *replog);
+/* Returns how much of replog_config.upgrade_wait has elapsed. The caller saves this value periodically, and passes it
+   in replog_config.upgrade_waited at the next start. */
+time_ns replog_upgrade_waited(const struct replog *replog);
+/* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */
+struct incarnation_record replog_own_incarnation_record(const struct replog *replog);
+struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer);
+/* Returns the chained checksum (log/entry.h) of the last applied entry. */
+uint32_t replog_applied_chain(const struct replog *replog);
+/* For the simulator's checkers; see raft_entry_at. */
+bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *term, uint32_t *chain);
+/* Returns true if the command was applied, possibly as part of a snapshot, or is so old that it would be dropped as a
+   duplicate (command_sessions.h). In either case it won't be applied in the future. */
+bool replog_may_have_applied(const struct replog *replog, const struct entry_identity *identity);
+
+struct replog_status {
+    struct raft_status raft;
+    uint64_t cluster_id;
+    member_id self;
+    const struct configuration *members; /* the latest committed configuration; valid until the next event */
+    uint64_t apply_hash;                 /* the apply hash after the entry at raft.applied */
+    raft_index snapshot_index;
+    bool diverged; /* this member's state differs from the majority's, so it serves no requests */
+    bool disk_full;
+    /* proposals_pending counts the commands that are in flight or waiting for a leader. */
+    uint64_t proposals_applied, proposals_failed, proposals_pending;
+    uint64_t entries_skipped; /* invalid entries since startup (apply_committed.c) */
+    uint64_t leader_changes;
+    uint64_t reads, read_rounds;
+};
+struct replog_status replog_status(const struct replog *replog);
+/* Returns the latest configuration in the log, which may be uncommitted. The pointer is valid until the next
+   replog_step. */
+const struct configuration *replog_members(const struct replog *replog);
+/* Works like raft_peers. */
+uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out);
+
+#endif

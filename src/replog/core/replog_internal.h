@@ -1,0 +1,384 @@
+/*
+ * replog_internal.h - the state of the replicated log, private to src/replog. Each file calls only those below it:
+ *
+ *      replog_step.c                   startup, event dispatch, snapshot installation
+ *      witness.c                       special cases for a witness and its leader
+ *      leadership_transfer.c           transfers leadership on request, by priority, or away from a full or slow disk
+ *      core/finish_upgrade.c        raises the cluster's release
+ *      core/learner_promotion.c     promotes learners to voters
+ *      apply_committed.c               applies committed entries to the state machine
+ *      divergence.c                    compares the members' apply hashes
+ *      linearizable_reads.c            pending linearizable reads and leadership checks
+ *      replog_snapshot.c               schedules, creates and loads snapshots
+ *      proposals.c                     pending commands, both local and forwarded
+ *      core/membership_change.c     validates membership changes on the leader
+ *      command_sessions.c              deduplicates commands
+ *      replog_state.c                  status, and helpers that all of these files use
+ */
+#ifndef CORACLE_REPLOG_CORE_REPLOG_INTERNAL_H
+#define CORACLE_REPLOG_CORE_REPLOG_INTERNAL_H
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/shares.h"
+#include "replog/core/command_sessions.h"
+#include "replog/core/replog.h"
+
+/* Slots for commands in flight, indexed by sequence number. At most half are in use, so a free one is quick to find. */
+#define REQUEST_SLOTS (2u * REPLOG_REQUESTS_LIMIT)
+_Static_assert(REQUEST_SLOTS <= SESSION_WINDOW, "commands in flight must fit in the deduplication window");
+
+/* A client's command. */
+struct proposal {
+    uint64_t request;
+    struct entry *entry; /* kept until it is applied, in case it must be retried */
+    uint64_t requester;
+    time_ns deadline;
+    uint64_t owner;
+    uint64_t weight; /* how many requests this counts as in write_shares; see proposal_weight */
+};
+
+/* A command in flight: appended locally, or forwarded to the leader. */
+struct pending_proposal {
+    struct proposal proposal;
+    uint64_t sequence; /* 0 if the slot is free */
+    time_ns expires;   /* the deadline, or the expiry of forward_timeout if that is earlier */
+    raft_term term;    /* the term in which it was proposed or forwarded */
+    bool forwarded;
+    uint64_t waits_for; /* nonzero if the command was applied and its response is deferred (replog_entry) */
+};
+
+/* Commands that are known not to be in any log, and wait for a leader. */
+struct waiting_proposals {
+    struct proposal *items;
+    uint32_t count, capacity;
+    uint64_t bytes;
+    time_ns retry_at;
+};
+
+enum reader_kind {
+    READER_READ,
+    READER_SNAPSHOT, /* REPLOG_WANT_SNAPSHOT: needs a snapshot that includes all earlier writes */
+    READER_LEADER,   /* a replog_check_leadership call; `request` is the state machine's own ID */
+};
+
+struct pending_reader {
+    uint64_t request;
+    uint64_t owner;
+    time_ns deadline;
+    raft_index index; /* the read index; 0 until the leader has confirmed it */
+    enum reader_kind kind;
+};
+
+/* A request that waits for a snapshot at or after an index. */
+struct snapshot_waiter {
+    uint64_t request;
+    raft_index index;
+};
+
+struct reader_list {
+    struct pending_reader *items;
+    uint32_t count, capacity;
+};
+
+/* The number of recent apply hashes that are kept for comparison, in a ring buffer by index. */
+#define HASH_RING 1024u
+
+struct hash_point {
+    raft_index index;
+    uint64_t hash;
+};
+
+/* How many hashes the leader keeps for each member whose hashes differ from its own. They show whether such members
+   agree with each other. */
+#define PEER_REPORTS_KEPT 32u
+
+/* What the leader knows about another member's apply hashes. */
+struct peer_hash {
+    raft_index agreed;        /* the newest index at which the states agreed; 0 if there is none */
+    raft_index differs_since; /* the oldest index at which the states are known to differ; 0 if there is none */
+    struct hash_point reports[PEER_REPORTS_KEPT];
+    bool notified; /* the member was sent PEER_DIVERGED */
+};
+
+/* What this member knows about a peer, in addition to Raft's progress record. */
+struct peer_view {
+    member_id id;
+    struct peer_hash state;
+    /* The sequence number of the newest command that this peer forwarded and that was applied since the last flush. 0
+       if there is none. */
+    uint64_t replied;
+    /* The next four fields are the peer's latest report, and are reset when the leader changes. */
+    bool has_space;                /* the peer's disk isn't full */
+    uint64_t memory_budget;        /* the peer's replog_config.memory_budget; 0 if not reported yet */
+    struct replog_memory memory;   /* without `action` */
+    struct snapshot_demand demand; /* the snapshot that a witness requests */
+    uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
+    /* The fields below are for leadership transfers by priority. priority and eligible_since are reset when the leader
+       changes. */
+    uint32_t priority;
+    time_ns eligible_since; /* since when leadership could be transferred to the peer; 0 if it can't now */
+    /* The number of leadership transfers to the peer, which determines the backoff. It is reset once the peer has kept
+       leadership for priority_pause. */
+    uint32_t transfer_count;
+    time_ns transfer_after; /* backoff: no transfer to the peer before this time */
+};
+
+struct replog {
+    struct replog_config config;
+    const struct replog_machine *functions;
+    void *machine;
+    void *decode_buffer; /* for commands.decode; holds a command only while that command is being applied */
+    struct logger *logger;
+    struct raft *raft; /* NULL before replog_boot */
+    struct replog_current current;
+    struct sessions sessions;
+
+    time_ns last_event_at;      /* time of the last event */
+    uint64_t apply_left;        /* the remaining apply budget until the next tick (apply_committed.c) */
+    bool apply_waits;           /* committed entries wait for the next tick */
+    bool snapshot_waits;        /* a snapshot is due, and begins once everything that is applied is durable */
+    raft_index announced;       /* the commit index as of the last flush, which sent it to the connected members */
+    time_ns upgrade_counted_at; /* when config.upgrade_waited was last advanced; 0 while the wait is suspended */
+    uint32_t applied_chain;
+    uint64_t apply_hash;
+    struct hash_point hashes[HASH_RING];
+    struct peer_view peer_views[MEMBERS_MAX]; /* the other members of the effective configuration */
+    uint32_t peer_view_count;
+    uint64_t members_version;     /* raft's members_version when `peer_views` was filled in */
+    struct configuration members; /* the configuration as of the last applied entry */
+    time_ns undecided_since; /* when differing hashes were first seen with no quorum for either; 0 if there are none */
+    bool stopped;
+    time_ns log_write_began; /* start of the WAL write in flight; 0 if there is none */
+
+    /* Proposals. */
+    struct pending_proposal *writes; /* a ring of REQUEST_SLOTS slots, indexed by sequence number */
+    uint32_t write_count;
+    uint64_t write_bytes;       /* total size of the entries in `writes` */
+    struct shares write_shares; /* pending commands, by owner */
+    uint32_t deferred_count;    /* commands in `writes` whose response is deferred */
+    struct waiting_proposals waiting_proposals;
+    time_ns
+        writes_deadline; /* no later than the first deadline of `writes` and `waiting_proposals`, or TIME_NS_NEVER */
+    uint64_t next_sequence;
+    uint64_t oldest_sequence; /* a lower bound on the sequence numbers in flight */
+    /* Forwarded commands that this member has appended since startup; not replicated. */
+    struct sessions forwards_accepted;
+    /* Forwarded commands that this member has rejected since startup; not replicated. */
+    struct sessions forwards_rejected;
+
+    /* Reads. */
+    struct reader_list queued;   /* reads that wait for the next read index request (RAFT_READ) */
+    struct reader_list in_round; /* reads that wait for the reply to the RAFT_READ in flight */
+    struct reader_list waiting;  /* reads that wait until their index is applied, in order */
+    time_ns readers_deadline;    /* no later than the first deadline of all three lists, or TIME_NS_NEVER */
+    uint64_t read_context;       /* identifies the RAFT_READ in flight */
+    bool round_active;
+    struct shares read_shares; /* the reads in all three lists, by owner */
+
+    /* The pending REPLOG_MOVE_LEADER. */
+    uint64_t move_request; /* 0 if there is none */
+    member_id move_target;
+    time_ns move_deadline;
+    time_ns transfer_after; /* no leadership transfer for a full or slow disk before this time */
+
+    /* Priorities. */
+    time_ns leader_since;             /* when current.leader last changed */
+    time_ns priority_move_after;      /* no leadership transfer by priority before this time */
+    time_ns priority_suspended_until; /* this member reports priority 0 until this time */
+    uint32_t disk_transfer_count;     /* leadership transfers caused by this member's disk; determines the backoff */
+
+    /* Snapshots. */
+    uint64_t log_bytes_since_snapshot;
+    uint64_t log_bytes_at_begin;
+    time_ns snapshot_abort_at;     /* while entries wait for memory during a snapshot; otherwise 0 */
+    uint32_t snapshot_abort_count; /* snapshots aborted for that reason since one was saved */
+    bool snapshot_aborted;         /* the latest snapshot is one of them */
+    raft_index snapshot_index;     /* of the last snapshot that is durable and verified */
+    int64_t snapshot_position;
+    int64_t pending_snapshot_position;
+    struct snapshot_waiter *snapshot_waiters;
+    uint32_t snapshot_waiter_count, snapshot_waiter_capacity;
+    bool snapshot_active;
+    struct buffer snapshot_sessions; /* `sessions`, encoded as of the snapshot's index */
+    bool snapshot_sessions_written;
+
+    /* Used on a witness. */
+    struct replog_machine empty_machine;
+    raft_index held_by_data_members;
+    bool join_is_open;
+    struct snapshot_demand own_demand;
+    /* Used on a leader whose cluster has a witness. */
+    time_ns witness_snapshot_after;
+    bool witness_waits; /* a witness urgently needs a snapshot that doesn't exist yet */
+
+    /* The snapshot that is being loaded. */
+    bool loading;
+    bool load_validated;
+    bool installing; /* from replog_install_prepare until replog_install_finish */
+    struct snapshot_header load_header;
+    struct sessions load_sessions;
+    bool load_sessions_seen;
+
+    uint64_t proposals_applied, proposals_failed, entries_skipped, leader_changes, reads, read_rounds;
+    uint64_t wanted_incarnation; /* a new incarnation number, which takes effect once it is saved; 0 if none */
+};
+
+/* Returns the request's deadline, or the default one if it has none. */
+static inline time_ns replog_request_deadline(const struct replog *replog, const struct replog_request *request)
+{
+    return request->deadline != 0 ? request->deadline : replog->current.now + replog->config.request_timeout;
+}
+
+/* ---- replog_state.c ---- */
+/* Returns what this member knows about the peer `id`, or NULL if `id` isn't another member of the cluster. */
+struct peer_view *replog_peer_view(struct replog *replog, member_id id);
+/* Returns false if the member has been silent for an election timeout, or is disconnected. */
+bool replog_member_is_active(const struct replog *replog, member_id id);
+/* Returns true if the WAL write in flight has taken an election timeout or longer. */
+bool replog_disk_hangs(const struct replog *replog);
+/* Updates current.memory from the state machine, and returns its action. `next_command` may be NULL. */
+enum memory_action replog_check_memory(struct replog *replog, const void *next_command);
+/* Responds to a request through the state machine. Does nothing if `request` is 0. */
+void replog_respond(struct replog *replog, uint64_t request, enum error error);
+/* Calls a hook of the state machine, unless it is NULL. */
+void replog_call_hook(struct replog *replog, replog_hook *hook, struct replog_effects *effects);
+void replog_fail_machine_requests(struct replog *replog, enum error error, struct replog_effects *effects);
+/* Steps Raft at the time of the current event. */
+void replog_step_raft(struct replog *replog, const struct raft_event *event, struct replog_effects *effects);
+/* Updates peer_views after the effective configuration has changed. */
+void replog_sync_peer_views(struct replog *replog);
+/* Records the current apply hash, for comparison with the other members. */
+void replog_record_apply_hash(struct replog *replog);
+
+/* ---- core/membership_change.c ---- */
+/* Validates a membership change, and builds the entry with the new configuration. Returns ERR_NO_LEADER if the change
+   must be retried later. Other errors: those of authorize_change and member_change_apply, ERR_NAME_IN_USE,
+   ERR_LEARNER_BEHIND, ERR_LAST_VOTER, ERR_OLD_MEMBERS and ERR_UNHEALTHY. */
+enum error member_change_prepare(struct replog *replog, const struct entry *request, uint64_t requester,
+                                 struct entry **out);
+/* Returns true if every member ran at least this release at its last handshake. */
+bool release_is_read_by_all(struct replog *replog, uint32_t release);
+/* Returns true if every member is active and runs at least this release. */
+bool release_may_rise(struct replog *replog, uint32_t release);
+
+/* ---- proposals.c ---- */
+/* Returns true if the disk is full and the WAL write is stalled. The member then applies nothing, so it can serve
+   neither writes nor reads. */
+bool proposals_blocked_by_disk(const struct replog *replog);
+void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects);
+/* Validates an entry's identity field and, for a membership change, its configuration. A command's content is validated
+   by the state machine instead. */
+bool proposals_entry_is_valid(const struct entry *entry);
+/* Retries the commands that wait for a leader. Called at the end of a loop iteration. */
+void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects);
+/* Schedules a retry of the waiting commands for the end of this loop iteration. */
+void proposals_leader_changed(struct replog *replog);
+void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
+void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message);
+/* Finds the local request that waits for this command. Returns false if there is none. */
+bool proposals_find_request(const struct replog *replog, const struct entry_identity *identity, uint64_t *request);
+/* Records that a command was applied, whichever member proposed it. If `waits_for` is nonzero, the response is deferred
+   (see replog_entry.waits_for). */
+void proposals_on_applied(struct replog *replog, const struct entry_identity *identity, uint64_t waits_for);
+/* Sends the deferred responses that are ready. */
+void proposals_complete_deferred(struct replog *replog);
+/* Called when the first entry of `term` is applied. Commands from earlier terms that aren't applied by now can never be
+   committed, so they are retried. */
+void proposals_new_term(struct replog *replog, raft_term term);
+void proposals_flush(struct replog *replog, struct replog_effects *effects);
+void proposals_expire(struct replog *replog);
+/* Called after a snapshot is installed. Fails the commands that it covers, because their results are unknown. */
+void proposals_after_install(struct replog *replog);
+/* Fails all commands in flight, but not those that wait for a leader. */
+void proposals_abandon_all(struct replog *replog, enum error error);
+/* Fails the commands that wait for a leader. */
+void proposals_reject_waiting(struct replog *replog, enum error error);
+time_ns proposals_deadline(const struct replog *replog);
+void proposals_free(struct replog *replog);
+
+/* ---- replog_snapshot.c ---- */
+/* Sets effects->snapshot_abort if a snapshot has kept entries waiting for memory for too long. */
+void snapshot_check_memory(struct replog *replog, struct replog_effects *effects);
+/* Sets effects->snapshot_due if a snapshot is due. Called at the end of a loop iteration. */
+void snapshot_check_due(struct replog *replog, struct replog_effects *effects);
+/* Responds to the request once a durable snapshot covers the current applied index. */
+void snapshot_waiter_add(struct replog *replog, uint64_t request);
+/* Responds to the requests that the new snapshot satisfies. */
+void snapshot_waiters_notify(struct replog *replog);
+/* Fails all requests that wait for a snapshot. */
+void snapshot_waiters_fail(struct replog *replog, enum error error);
+
+/* ---- linearizable_reads.c ---- */
+/* Queues a linearizable read (READER_READ) or a request for a snapshot (READER_SNAPSHOT). */
+void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind);
+void reads_flush(struct replog *replog, struct replog_effects *effects);
+/* Consumes the read indexes in effects->raft.reads. */
+void reads_collect_results(struct replog *replog, struct replog_effects *effects);
+/* Called when the applied index has moved. */
+void reads_applied(struct replog *replog, struct replog_effects *effects);
+void reads_expire(struct replog *replog);
+void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects);
+time_ns reads_deadline(const struct replog *replog);
+void reads_free(struct replog *replog);
+
+/* ---- divergence.c ---- */
+/* Adds this member's newest apply hash to outgoing messages. */
+void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects);
+/* Compares the apply hash in another member's append reply with this member's. */
+void divergence_compare(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
+/* Discards a member's hashes, because it may have restarted with a different state. */
+void divergence_forget(struct replog *replog, member_id peer);
+/* Forgets the hashes of all members, since leadership changed. */
+void divergence_forget_all(struct replog *replog);
+/* Marks this member as diverged at `index`: fails all requests, and steps down. */
+void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects);
+void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
+
+/* ---- apply_committed.c ---- */
+/* Applies committed entries until this tick's work budget (apply_work_max) is exhausted. Sets replog->apply_waits if
+   committed entries are left over. */
+void apply_committed(struct replog *replog, struct replog_effects *effects);
+/* Refills the apply budget. Called at the start of a tick. */
+void apply_reset_budget(struct replog *replog);
+
+/* ---- core/learner_promotion.c ---- */
+/* Promotes joining members that have caught up, and removes the members that they replace. */
+void promotion_continue(struct replog *replog, struct replog_effects *effects);
+
+/* ---- core/finish_upgrade.c ---- */
+void finish_upgrade(struct replog *replog, struct replog_effects *effects);
+
+/* ---- witness.c ---- */
+/* Replaces the state machine that was passed to replog_new with an empty one, because a witness stores no data. */
+void witness_init(struct replog *replog);
+/* Rejects a PEER_MACHINE_REQUEST, and ignores a PEER_MACHINE_REPLY. */
+void witness_reject_request(struct replog *replog, const struct peer_message *request, struct replog_effects *effects);
+/* A witness and its leader exchange extra fields in appends and acknowledgments, such as how far the witness may
+   compact its log. witness_annotate_messages adds those fields to outgoing messages. witness_receive reads them from a
+   message that Raft has processed. */
+void witness_annotate_messages(const struct replog *replog, struct replog_effects *effects);
+void witness_receive(struct replog *replog, const struct peer_message *message);
+/* On the leader, sends the snapshot to each witness that requests it. Called on each tick. */
+void witness_send_snapshots(struct replog *replog, struct replog_effects *effects);
+
+/* ---- leadership_transfer.c ---- */
+void leadership_move(struct replog *replog, const struct replog_request *request, struct replog_effects *effects);
+/* Responds to the pending REPLOG_MOVE_LEADER if the target leads or the request has timed out. Called after each
+   step. */
+void leadership_complete_move(struct replog *replog);
+/* Each acknowledgment reports whether the sender's disk is full, its memory, its budget and its priority.
+   leadership_annotate_messages adds these fields, and leadership_receive records them. */
+void leadership_annotate_messages(const struct replog *replog, struct replog_effects *effects);
+void leadership_receive(struct replog *replog, const struct peer_message *message);
+/* Discards what each peer has reported. Called when the leader changes. */
+void leadership_reset(struct replog *replog);
+/* On the leader, transfers leadership if the local disk is full or slow and a quorum of the other members has free
+   space. */
+void leadership_check_disk(struct replog *replog, struct replog_effects *effects);
+/* On the leader, transfers leadership if its memory is full, and a quorum of the other data members has enough. */
+void leadership_check_memory(struct replog *replog, struct replog_effects *effects);
+/* On the leader, transfers leadership to a healthy voter with a higher priority. Called on each tick. */
+void leadership_check_priorities(struct replog *replog, struct replog_effects *effects);
+
+#endif

@@ -1,0 +1,262 @@
+/* replog_snapshot.c - decides when a snapshot is due, writes the state as snapshot chunks, and loads it from them. The
+   format is in snapshot/snapshot_format.h. */
+#include "replog/core/replog_internal.h"
+
+#include "base/probe.h"
+
+/* ---- scheduling, and requests that wait for a snapshot ---- */
+
+void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->config.raft.witness) return;
+    uint64_t due =
+        replog->functions->snapshot.state_bytes(replog->machine) / 100 * replog->config.snapshot_state_percent;
+    if (due < replog->config.snapshot_log_bytes_min) due = replog->config.snapshot_log_bytes_min;
+    bool wanted = replog->log_bytes_since_snapshot >= due || replog->snapshot_waiter_count > 0 || replog->witness_waits;
+    /* The previous snapshot is unfinished while it is being written, and until it is durable. */
+    bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0;
+    replog->snapshot_waits = wanted && !is_making && !replog->loading && !replog->installing;
+    if (!replog->snapshot_waits) return;
+    effects->snapshot_due = replog->current.applied <= raft_status(replog->raft).durable_index;
+}
+
+/* The wait for a snapshot stops growing after this many aborts, at 4^8 election timeouts. */
+#define ABORT_COUNT_MAX 8u
+
+/* A snapshot retains compacted state. If entries have waited for that memory for an election timeout, the snapshot is
+   aborted, so that a slow or hung disk doesn't block them. Each abort quadruples the wait for the next attempt, so that
+   a snapshot completes under any load. */
+void snapshot_check_memory(struct replog *replog, struct replog_effects *effects)
+{
+    if (!replog->snapshot_active || replog->snapshot_aborted || replog->current.memory.action != MEMORY_WAIT) {
+        replog->snapshot_abort_at = 0;
+        return;
+    }
+    time_ns wait = replog->config.raft.election_timeout << (2 * replog->snapshot_abort_count);
+    if (replog->snapshot_abort_at == 0) replog->snapshot_abort_at = replog->current.now + wait;
+    if (replog->current.now < replog->snapshot_abort_at) return;
+
+    logger_warn(replog->logger, "aborting the snapshot because memory is short",
+                "waited_ms=%lld remedy=\"give this node more memory, or a faster disk\"",
+                (long long)(wait / TIME_NS_PER_MS));
+    if (replog->snapshot_abort_count < ABORT_COUNT_MAX) replog->snapshot_abort_count++;
+    replog->snapshot_aborted = true;
+    effects->snapshot_abort = true;
+}
+
+static void snapshot_waiter_respond(struct replog *replog, uint64_t request)
+{
+    struct replog_response response = {
+        .request = request, .index = replog->snapshot_index, .position = replog->snapshot_position};
+    replog->functions->respond(replog->machine, &response);
+}
+
+void snapshot_waiter_add(struct replog *replog, uint64_t request)
+{
+    if (replog->current.applied <= replog->snapshot_index) {
+        snapshot_waiter_respond(replog, request);
+        return;
+    }
+    struct raft_status status = raft_status(replog->raft);
+    if (status.recovering) { /* a recovering member creates no snapshots */
+        replog_respond(replog, request, ERR_NOT_READY);
+        return;
+    }
+    MEM_GROW(replog->snapshot_waiters, replog->snapshot_waiter_count, replog->snapshot_waiter_capacity);
+    replog->snapshot_waiters[replog->snapshot_waiter_count++] =
+        (struct snapshot_waiter){.request = request, .index = replog->current.applied};
+}
+
+void snapshot_waiters_notify(struct replog *replog)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < replog->snapshot_waiter_count; i++) {
+        if (replog->snapshot_waiters[i].index <= replog->snapshot_index) {
+            snapshot_waiter_respond(replog, replog->snapshot_waiters[i].request);
+        } else {
+            replog->snapshot_waiters[kept++] = replog->snapshot_waiters[i];
+        }
+    }
+    replog->snapshot_waiter_count = kept;
+}
+
+void snapshot_waiters_fail(struct replog *replog, enum error error)
+{
+    for (uint32_t i = 0; i < replog->snapshot_waiter_count; i++)
+        replog_respond(replog, replog->snapshot_waiters[i].request, error);
+    replog->snapshot_waiter_count = 0;
+}
+
+/* ---- creating ---- */
+
+enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header)
+{
+    struct raft_status status = raft_status(replog->raft);
+    const struct replog_current *current = &replog->current;
+    CHECK(!replog->config.raft.witness); /* a witness's empty state must never reach another member */
+    /* A snapshot may only cover entries that are durable locally (durability rule 5 in raft/raft.h). */
+    bool durable = current->applied <= status.durable_index;
+    if (!durable || replog->snapshot_active || replog->loading || replog->installing) return ERR_NOT_READY;
+    if (current->applied <= replog->snapshot_index || current->diverged || status.recovering) return ERR_NOT_READY;
+    replog->snapshot_active = true;
+    replog->snapshot_aborted = false;
+    replog->log_bytes_at_begin = replog->log_bytes_since_snapshot;
+    replog->snapshot_sessions_written = false;
+    buffer_clear(&replog->snapshot_sessions);
+    sessions_encode(&replog->sessions, &replog->snapshot_sessions);
+    *header = (struct snapshot_header){
+        .snapshot_id = snapshot_id,
+        .cluster_id = replog->config.cluster_id,
+        .index = current->applied,
+        .term = current->applied_term,
+        .chain = replog->applied_chain,
+        .apply_hash = replog->apply_hash,
+        .members = replog->members,
+    };
+    replog->functions->snapshot.begin(replog->machine, header);
+    replog->pending_snapshot_position = header->position;
+    return ERR_OK;
+}
+
+void replog_snapshot_lost(struct replog *replog)
+{
+    replog->snapshot_index = 0;
+}
+
+void replog_snapshot_next(struct replog *replog, struct snapshot_writer *writer, struct buffer *out, bool *done)
+{
+    CHECK(replog->snapshot_active);
+    *done = false;
+    if (!replog->snapshot_sessions_written) {
+        replog->snapshot_sessions_written = true;
+        snapshot_write_chunk(writer, SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&replog->snapshot_sessions), out);
+    }
+    replog->functions->snapshot.next(replog->machine, writer, out, done);
+}
+
+void replog_snapshot_end(struct replog *replog)
+{
+    if (!replog->snapshot_active) return;
+    replog->functions->snapshot.end(replog->machine);
+    replog->snapshot_active = false;
+    buffer_free(&replog->snapshot_sessions);
+}
+
+/* ---- loading ---- */
+
+void replog_load_abort(struct replog *replog)
+{
+    if (!replog->loading) return;
+    replog->functions->restore.abort(replog->machine);
+    sessions_free(&replog->load_sessions);
+    replog->loading = false;
+}
+
+enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header)
+{
+    CHECK(!replog->loading);
+    if (header->cluster_id != replog->config.cluster_id) return ERR_WRONG_CLUSTER;
+    if (header->members.count == 0 || header->index == 0) return ERR_CORRUPT_FILE;
+    replog->loading = true;
+    replog->load_validated = false;
+    replog->load_header = *header;
+    replog->load_sessions_seen = false;
+    sessions_init(&replog->load_sessions, 0);
+    replog->functions->restore.begin(replog->machine, header);
+    return ERR_OK;
+}
+
+enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload)
+{
+    CHECK(replog->loading);
+    if (type != SNAPSHOT_CHUNK_SESSIONS) {
+        enum error error = replog->functions->restore.chunk(replog->machine, type, payload);
+        return error == ERR_OK && replog_check_memory(replog, NULL) == MEMORY_STOP ? ERR_NO_MEMORY : error;
+    }
+    if (replog->load_sessions_seen) return ERR_CORRUPT_FILE;
+    replog->load_sessions_seen = true;
+    return sessions_decode(&replog->load_sessions, payload);
+}
+
+enum error replog_load_validate(struct replog *replog)
+{
+    CHECK(replog->loading && !replog->load_validated);
+    enum error error =
+        replog->load_sessions_seen ? replog->functions->restore.finish(replog->machine) : ERR_CORRUPT_FILE;
+    replog->load_validated = error == ERR_OK;
+    return error;
+}
+
+/* Replaces the old state by the loaded one. */
+static void replog_commit_load(struct replog *replog)
+{
+    const struct snapshot_header *header = &replog->load_header;
+    replog_snapshot_end(replog);
+    replog->functions->restore.commit(replog->machine);
+    sessions_free(&replog->sessions);
+    replog->sessions = replog->load_sessions;
+    replog->loading = false;
+    replog->installing = false;
+    replog->current.released = false;
+    replog->current.applied = header->index;
+    replog->current.applied_term = header->term;
+    replog->applied_chain = header->chain;
+    replog->apply_hash = header->apply_hash;
+    replog->snapshot_index = header->index;
+    replog->snapshot_position = header->position;
+    if (header->members.index > 0) replog->members = header->members;
+    replog->log_bytes_since_snapshot = 0;
+    replog->log_bytes_at_begin = 0;
+    replog_record_apply_hash(replog);
+}
+
+enum error replog_load_finish(struct replog *replog)
+{
+    CHECK(replog->loading);
+    enum error error = replog->load_validated ? ERR_OK : replog_load_validate(replog);
+    if (error == ERR_OK) {
+        replog_commit_load(replog);
+    } else {
+        replog_load_abort(replog);
+    }
+    return error;
+}
+
+uint32_t replog_loaded_chain(const struct replog *replog)
+{
+    CHECK(replog->loading);
+    return replog->load_header.chain;
+}
+
+/* ---- installing a snapshot from the leader ---- */
+
+bool replog_install_prepare(struct replog *replog, raft_index index, raft_term term)
+{
+    if (replog->installing) return true;
+    struct raft_status status = raft_status(replog->raft);
+    if (status.role == RAFT_LEADER) return false; /* elected since the transfer, so it has all committed entries */
+    /* Don't install the snapshot if the log has reached the snapshot's index since the transfer began. Installing it
+       would discard later entries that this member may have acknowledged. */
+    bool in_log = raft_term_at(replog->raft, index) == term;
+    if (status.commit >= index || in_log) PROBE(SNAPSHOT_NOT_NEEDED);
+    if (status.commit >= index || in_log) return false;
+    if (status.last_index >= index) PROBE(SNAPSHOT_OVER_CONFLICT);
+    replog->installing = true;
+    struct replog_effects none = {0};
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_INSTALL_BEGIN}, &none);
+    replog_effects_free(&none);
+    return true;
+}
+
+bool replog_can_release(const struct replog *replog)
+{
+    return replog->functions->restore.release != NULL;
+}
+
+bool replog_install_release(struct replog *replog)
+{
+    CHECK(replog->installing && !replog->loading && !replog->snapshot_active);
+    if (!replog->current.released) PROBE(STATE_RELEASED);
+    replog->current.released = true;
+    return replog->functions->restore.release(replog->machine);
+}

@@ -1,0 +1,742 @@
+/*
+ * member.c - starts and stops a member, turns port callbacks into events for the replicated log, and executes the log's
+ * effects at the end of each loop iteration.
+ *
+ * The path of a command: member_step -> replog_step -> member_flush (peers_send, wal_append) ->
+ * member_on_log_written, member_on_peer_message -> replog_step -> the state machine applies it and responds.
+ */
+#include "replog/host/running_member.h"
+
+#include "base/mem.h"
+#include "base/probe.h"
+#include "replog/host/running_member_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* While a peer receives and loads a snapshot, the leader retains extra WAL so that the peer can catch up afterward. The
+   size of that extra WAL is this number times the snapshot's size. */
+#define LOG_FOR_LOADING 4u
+
+/* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
+#define SAVE_OF_STOP UINT64_MAX
+
+/* ---- disk ---- */
+
+static void member_on_failed(void *user, const char *text)
+{
+    struct member *member = user;
+    /* A snapshot that doesn't fit into memory also fails here. */
+    bool lacks_memory = member->replog != NULL && replog_current(member->replog)->memory.action == MEMORY_STOP;
+    member_fail(member, lacks_memory ? REPLOG_NO_MEMORY_TEXT : text);
+}
+
+static void member_continue_install(struct member *member);
+
+static void member_on_log_written(void *user, uint64_t number, uint64_t uncompressed_bytes)
+{
+    struct member *member = user;
+    time_ns duration = member_now(member) - member->write_began;
+    duration_histogram_add(&member->stats.log_sync, duration);
+    recent_durations_add(&member->stats.recent_log_syncs, member_now(member), duration);
+    member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
+    member->write_number = 0;
+    if (member->failed || member->replog == NULL) return;
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
+                                 .written_bytes = uncompressed_bytes};
+    member_step(member, &event);
+    if (member->install_waits) member_continue_install(member);
+}
+
+static void member_on_log_full(void *user, bool full)
+{
+    struct member *member = user;
+    if (full) PROBE(DISK_FULL);
+    if (!full) PROBE(DISK_SPACE_RECOVERED);
+    member->needs_space = full;
+    if (full) {
+        logger_error(member->ports.logger,
+                     "the disk is full; this member cannot accept writes as leader until space is freed", "path=%s",
+                     member->config->log_directory);
+    } else {
+        logger_info(member->ports.logger, "the disk has free space again", "path=%s", member->config->log_directory);
+    }
+    if (member->replog == NULL) return;
+    member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL, .full = full});
+}
+
+static void member_on_segment_corrupt(void *user)
+{
+    struct member *member = user;
+    repair_segment_corrupt(&member->repair);
+}
+
+static const struct wal_callbacks log_handler = {.written = member_on_log_written,
+                                                 .full = member_on_log_full,
+                                                 .failed = member_on_failed,
+                                                 .corrupt = member_on_segment_corrupt};
+
+static void member_on_state_saved(void *user, uint64_t number)
+{
+    struct member *member = user;
+    time_ns duration = member_now(member) - member->save_began;
+    duration_histogram_add(&member->stats.state_sync, duration);
+    member_warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
+    if (member->failed || member->replog == NULL || number == SAVE_OF_STOP) return;
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = number},
+                                 .saved_incarnation = member->state.incarnation};
+    member_step(member, &event);
+    peers_refresh(member->peers); /* sends the saved membership and incarnation to the peers */
+}
+
+static void member_on_state_repaired(void *user)
+{
+    struct member *member = user;
+    repair_state_saved(&member->repair);
+}
+
+static const struct state_file_handler state_handler = {
+    .saved = member_on_state_saved, .failed = member_on_failed, .repaired = member_on_state_repaired};
+
+static void member_on_log_read(void *user, uint64_t peer, struct entry *const *entries, uint32_t count)
+{
+    struct member *member = user;
+    if (member->failed || member->replog == NULL) return;
+    struct replog_event event = {
+        REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = peer, .entries = entries, .entry_count = count}}};
+    member_step(member, &event);
+}
+
+/* ---- log compaction on a witness (struct witness_files) ---- */
+
+/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. A witness
+   may also remove entries up to state.base, which it has saved after all data members received them. */
+static raft_index witness_files_covered(const struct witness_files *files)
+{
+    raft_index base = state_file_saved(files->state_file)->base.index;
+    raft_index snapshot = snapshot_store_current(files->snapshots)->index;
+    return base > snapshot ? base : snapshot;
+}
+
+/* Returns true if the witness has a snapshot, and its log continues that snapshot without a gap. Only then may the
+   witness send the snapshot to a peer. */
+static bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog)
+{
+    struct raft_status status = replog_consensus(replog);
+    raft_index snapshot = snapshot_store_current(files->snapshots)->index;
+    return snapshot > 0 && snapshot + 1 >= status.first_index;
+}
+
+/* Returns which snapshot the witness should request from the leader; index 0 means none. `oldest_end` is the last index
+   of the oldest WAL segment, or 0 if that segment can't be removed yet. */
+static struct snapshot_demand witness_snapshot_demand(const struct witness_files *files, const struct replog *replog,
+                                                      raft_index oldest_end)
+{
+    const struct snapshot_metadata *kept = snapshot_store_current(files->snapshots);
+    raft_index covered = witness_files_covered(files), corrupt_until;
+    bool is_lost = kept->index == 0 && snapshot_store_lost(files->snapshots)->any;
+    if (is_lost || snapshot_store_needs_replacement(files->snapshots)) {
+        return (struct snapshot_demand){covered > 0 ? covered : 1, .urgent = true};
+    }
+    if (wal_corrupt_segments(files->wal, &corrupt_until) > 0 && corrupt_until > covered) {
+        return (struct snapshot_demand){corrupt_until, .urgent = true};
+    }
+    /* No snapshot is needed if all data members have the oldest segment's entries. The witness can then drop the
+       segment by advancing its log base (witness_advance_base). */
+    if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_demand){0};
+    uint64_t bytes = wal_bytes(files->wal);
+    bool is_full = replog_current(replog)->disk_full,
+         is_long = bytes > files->log_bytes_max && bytes > kept->size_bytes;
+    return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
+}
+
+/*
+ * Advances the witness's log base, the position up to which it may discard its log. Returns true if the base has
+ * changed.
+ *
+ * A position includes the entry's term and chained checksum, which are available only for the last applied entry. So
+ * this takes two stages: that entry's position is first noted in files->next, and becomes the base once all data
+ * members have the entry.
+ */
+static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
+{
+    struct replog_status status = replog_status(replog);
+    const struct replog_current *current = replog_current(replog);
+    if (oldest_end <= files->state->base.index || oldest_end > current->applied) return false;
+    if (files->next.index < oldest_end) {
+        files->next = (struct log_position){current->applied, current->applied_term, replog_applied_chain(replog)};
+    }
+    if (files->next.index > replog_held_by_data_members(replog) || files->next.index > status.raft.durable_index)
+        return false;
+    /* The entries to be discarded might include the latest configuration. Wait until that configuration is stored in
+       the Raft state, so that it isn't lost with them. */
+    if (files->state->members.index < status.members->index) return false;
+    PROBE(WITNESS_DROPPED_LOG);
+    files->state->base = files->next;
+    return true;
+}
+
+enum witness_action { WITNESS_NOTHING, WITNESS_SAVE_STATE, WITNESS_REMOVE_LOG };
+
+/* Returns what the witness should do next to shrink its log. Call it at the end of each loop iteration. */
+static enum witness_action witness_files_next(struct witness_files *files, struct replog *replog)
+{
+    raft_index oldest_end = wal_oldest_segment_end(files->wal);
+    replog_fetch_snapshot(replog, witness_snapshot_demand(files, replog, oldest_end));
+    bool is_covered = oldest_end <= witness_files_covered(files) && oldest_end <= replog_current(replog)->applied;
+    if (oldest_end > 0 && is_covered) return WITNESS_REMOVE_LOG;
+    return witness_advance_base(files, replog, oldest_end) ? WITNESS_SAVE_STATE : WITNESS_NOTHING;
+}
+
+/* ---- snapshots ---- */
+
+/* Returns how many bytes of WAL from before the snapshot at `index` are retained for lagging peers. A peer that is
+   further behind is sent the snapshot instead. While an active peer lags, more WAL is retained: the entries appended
+   while it loads one snapshot must still exist afterward, or it would need one snapshot after another. */
+static uint64_t member_log_tail_bytes(const struct member *member, raft_index index)
+{
+    if (member->is_witness) return 0;
+    uint64_t tail = member->config->log_tail_bytes;
+    if (replog_current(member->replog)->disk_full) return tail;
+    struct raft_peer_status peers[MEMBERS_MAX];
+    uint32_t count = replog_peers(member->replog, peers);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!peers[i].recently_active || peers[i].match >= index) continue;
+        return tail + LOG_FOR_LOADING * snapshot_store_current(member->snapshots)->size_bytes;
+    }
+    return tail;
+}
+
+/* Removes the WAL segments that the snapshot covers, except for the newest ones, which lagging peers may need. Returns
+   the first remaining log index. */
+static raft_index member_compact_log(struct member *member)
+{
+    raft_index index = witness_files_covered(&member->witness);
+    struct raft_status status = replog_consensus(member->replog);
+    if (index > status.applied) index = status.applied; /* the snapshot was received, but not installed */
+    raft_index first = wal_remove_before(member->wal, index, member_log_tail_bytes(member, index));
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
+    if (first > status.first_index) member_step(member, &event);
+    return first;
+}
+
+static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes)
+{
+    struct member *member = user;
+    if (member->failed || member->replog == NULL) return;
+    member->stats.snapshots_made++;
+    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
+    raft_index first = member_compact_log(member);
+    logger_info(member->ports.logger, "created a snapshot",
+                "index=%" PRIu64 " bytes=%" PRIu64 " log_begins_at=%" PRIu64, index, size_bytes, first);
+}
+
+static void member_on_snapshot_aborted(void *user, const char *text)
+{
+    struct member *member = user;
+    PROBE(SNAPSHOT_ABORTED);
+    wal_release_space(member->wal); /* the snapshot may have failed because the disk is full */
+    logger_warn(member->ports.logger, "aborted a snapshot", "cause=\"%s\"", text);
+    repair_snapshot_failed(&member->repair, member_now(member));
+    if (member->failed || member->replog == NULL) return;
+    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED});
+}
+
+static void member_on_snapshot_send(void *user, const struct peer_message *message)
+{
+    struct member *member = user;
+    if (!member->failed) peers_send(member->peers, message);
+}
+
+static void member_on_snapshot_sent(void *user, member_id peer, raft_index index, bool rejected)
+{
+    struct member *member = user;
+    if (member->failed || member->replog == NULL) return;
+    struct replog_event event = {
+        REPLOG_RAFT,
+        .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = peer, .index = index, .rejected = rejected}}};
+    member_step(member, &event);
+}
+
+static void member_on_log_reset(void *user)
+{
+    struct member *member = user;
+    if (member->failed || member->replog == NULL) return;
+    member->install_waits = false;
+    if (replog_install_finish(member->replog, member_now(member), &member->effects) != ERR_OK) {
+        member_fail(member, "failed to load a snapshot that had passed verification");
+        return;
+    }
+    member->stepped = true;
+    member->stats.snapshots_installed++;
+    PROBE(SNAPSHOT_INSTALLED);
+    snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);
+    struct replog_status status = replog_status(member->replog);
+    logger_info(member->ports.logger, "installed a snapshot from the leader", "index=%" PRIu64, status.snapshot_index);
+}
+
+/* Continues installing a snapshot by resetting the WAL, unless a WAL write is in flight. Raft issues no new WAL writes
+   during the installation. */
+static void member_continue_install(struct member *member)
+{
+    if (member->write_number != 0) return;
+    member->install_waits = false;
+    const struct snapshot_metadata *snapshot = snapshot_store_current(member->snapshots);
+    wal_reset(member->wal, snapshot->index, snapshot->term, replog_loaded_chain(member->replog), member_on_log_reset,
+              member);
+}
+
+static void member_on_snapshot_received(void *user, raft_index index, raft_term term, uint32_t chain)
+{
+    struct member *member = user;
+    (void)chain;
+    if (member->failed || member->replog == NULL) return;
+    if (!replog_install_prepare(member->replog, index, term)) {
+        if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
+        replog_load_abort(member->replog);
+        snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);
+        return;
+    }
+    member->install_waits = true;
+    member_continue_install(member);
+}
+
+static uint64_t member_on_snapshot_entropy(void *user)
+{
+    struct member *member = user;
+    uint64_t number = 0;
+    while (number == 0) loop_entropy(member->ports.loop, &number, sizeof number);
+    return number;
+}
+
+static void member_on_snapshot_suspect(void *user)
+{
+    struct member *member = user;
+    scrub_suspect_snapshot(member->scrub, member_now(member));
+}
+
+static const struct snapshot_store_callbacks snapshot_store_callbacks = {.made = member_on_snapshot_made,
+                                                                         .not_made = member_on_snapshot_aborted,
+                                                                         .send = member_on_snapshot_send,
+                                                                         .sent = member_on_snapshot_sent,
+                                                                         .received = member_on_snapshot_received,
+                                                                         .failed = member_on_failed,
+                                                                         .entropy = member_on_snapshot_entropy,
+                                                                         .suspect = member_on_snapshot_suspect};
+
+struct snapshot_store *member_snapshots(const struct member *member)
+{
+    return member->snapshots;
+}
+
+/* ---- the scrub, and repair ---- */
+
+static void member_on_bad_slot(void *user, enum corrupt_file file, unsigned slot, const char *text)
+{
+    struct member *member = user;
+    if (!member->failed) repair_bad_slot(&member->repair, member->replog, file, slot, text);
+}
+
+static void member_on_bad_segment(void *user, uint64_t number, uint64_t offset, const char *text)
+{
+    struct member *member = user;
+    wal_mark_corrupt(member->wal, number, offset, text);
+}
+
+static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
+{
+    struct member *member = user;
+    if (!member->failed) repair_bad_snapshot(&member->repair, member->replog, epoch, text);
+}
+
+static const struct scrub_handler scrub_handler = {
+    .bad_slot = member_on_bad_slot, .bad_segment = member_on_bad_segment, .bad_snapshot = member_on_bad_snapshot};
+
+/* A witness repairs corrupt files by removing them, or by fetching the leader's snapshot. */
+static void member_compact_witness(struct member *member)
+{
+    repair_next(&member->repair, member->replog, member_now(member)); /* only updates the repair counters */
+    switch (witness_files_next(&member->witness, member->replog)) {
+    case WITNESS_NOTHING:
+        break;
+    case WITNESS_SAVE_STATE:
+        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+        break;
+    case WITNESS_REMOVE_LOG:
+        member_compact_log(member);
+        break;
+    }
+}
+
+static void member_repair(struct member *member)
+{
+    switch (repair_next(&member->repair, member->replog, member_now(member))) {
+    case REPAIR_NOTHING:
+        break;
+    case REPAIR_MAKE_SNAPSHOT:
+        snapshot_store_create(member->snapshots, member->replog);
+        break;
+    case REPAIR_REMOVE_LOG:
+        member_compact_log(member);
+        break;
+    }
+}
+
+/* ---- the end of a loop iteration ---- */
+
+void member_prepare(struct member *member)
+{
+    if (member->replog == NULL || member->failed) return;
+    if (member->needs_space) member_compact_log(member); /* on a full disk, no WAL is retained for lagging peers */
+    member->needs_space = false;
+    (member->is_witness ? member_compact_witness : member_repair)(member);
+}
+
+/* Copies the addresses that the peers announced into the Raft state, because the configured addresses might be outdated
+   or missing at the next start. This member's own address is skipped, since it changes only through the log. Each URL
+   keeps its scheme (http or https), because after a restart clients use these URLs to find members. */
+static void member_record_addresses(struct member *member)
+{
+    for (uint32_t i = 0; i < member->state.members.count; i++) {
+        struct configured_member *other = &member->state.members.items[i];
+        if (other->id == member->state.member) continue;
+        const struct member_url *announced = peers_address(member->peers, other->id);
+        if (announced == NULL) continue;
+        bool https = other->peer_urls.items[0].https;
+        other->peer_urls = member_urls_of(announced->host, announced->port);
+        other->peer_urls.items[0].https = https;
+    }
+}
+
+static void member_save_state(struct member *member, const struct raft_save *save)
+{
+    struct raft_state *state = &member->state;
+    state->term = save->term;
+    state->vote = save->vote;
+    state->no_vote_before_term = save->no_vote_before_term;
+    if (state->recovering && !save->recovering) repair_member_recovered(&member->repair);
+    state->recovering = save->recovering;
+    uint64_t incarnation = replog_incarnation(member->replog);
+    if (incarnation > state->incarnation) stale_disk_switch_incarnation(state, incarnation);
+    if (!save->recovering) wal_clear_uncertainty(member->wal);
+    membership_record_incarnations(&member->membership, member->replog);
+    member_record_addresses(member);
+    member->save_began = member_now(member);
+    state_file_save(member->startup.state_file, state, save->number);
+}
+
+/* Returns true if a client request may be waiting for this message. All messages are urgent, except a PEER_APPEND that
+   has no entries and doesn't confirm leadership for a read. */
+static bool message_is_urgent(const struct peer_message *message)
+{
+    return message->type != PEER_APPEND || message->entry_count > 0 || message->context != 0;
+}
+
+static void member_execute_effects(struct member *member)
+{
+    struct raft_effects *effects = &member->executing.raft;
+    if (effects->role_changed) {
+        if (replog_consensus(member->replog).role != RAFT_LEADER) snapshot_store_stop_sending(member->snapshots);
+    }
+    if (effects->save.number != 0 && !member->closing) member_save_state(member, &effects->save);
+    bool awaited = false;
+    for (uint32_t i = 0; i < effects->message_count; i++) {
+        peers_send(member->peers, &effects->messages[i]);
+        awaited |= message_is_urgent(&effects->messages[i]);
+    }
+    /* Send urgent messages before the local WAL write, so that all members write in parallel. member_end_iteration
+       sends the rest. */
+    if (awaited) peers_flush(member->peers);
+    if (effects->write.entry_count != 0) {
+        member->write_number = effects->write.number;
+        member->write_began = member_now(member);
+        wal_append(member->wal, &effects->write);
+    }
+    for (uint32_t i = 0; i < effects->log_read_count; i++) {
+        const struct raft_read_log *read = &effects->log_reads[i];
+        wal_read(member->wal, read->first_index, read->last_index, read->bytes_max, member_on_log_read, member,
+                 read->peer);
+    }
+    for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
+        /* A witness doesn't send its snapshot unless it also has the entries that follow the snapshot. The next leader
+           will send a snapshot instead. */
+        if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
+        if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
+        snapshot_store_send(member->snapshots, effects->snapshot_peers[i], replog_consensus(member->replog).term);
+    }
+    if (member->executing.snapshot_due && !member->failed) snapshot_store_create(member->snapshots, member->replog);
+}
+
+bool member_flush(struct member *member)
+{
+    if (!member->stepped || member->failed || member->replog == NULL) return false;
+    member_forced_start_step(member);
+    member->stepped = false;
+    member_step_replog(member, &(struct replog_event){.type = REPLOG_FLUSH});
+    struct replog_effects swap = member->executing;
+    member->executing = member->effects;
+    member->effects = swap;
+    member_execute_effects(member);
+    if (member->executing.snapshot_abort) snapshot_store_abort_create(member->snapshots);
+    replog_effects_clear(&member->executing);
+    return true;
+}
+
+bool member_was_stepped(const struct member *member)
+{
+    return member->stepped;
+}
+
+void member_end_iteration(struct member *member)
+{
+    if (!member->failed && !member->closing) member_sync_membership(member);
+    peers_flush(member->peers);
+}
+
+/* ---- time ---- */
+
+/* After an upgrade, the cluster waits for upgrade_wait before it switches to the new data formats. The time waited so
+   far is saved at this interval, or every 1/32 of upgrade_wait if that is shorter. A crash thus extends the wait by at
+   most one interval. */
+#define UPGRADE_SAVE_INTERVAL_S 60
+
+static uint32_t upgrade_waited_s(const struct member *member)
+{
+    time_ns seconds = replog_upgrade_waited(member->replog) / TIME_NS_PER_S;
+    return seconds < RAFT_STATE_UPGRADE_SECONDS ? (uint32_t)seconds : RAFT_STATE_UPGRADE_SECONDS - 1;
+}
+
+static void member_record_upgrade_wait(struct member *member)
+{
+    uint32_t waited_s = member->state.upgrade_waited_s = upgrade_waited_s(member);
+    member->state.upgrade_release =
+        waited_s > 0 ? replog_settings(member->replog)->release % RAFT_STATE_UPGRADE_RELEASES : 0;
+}
+
+static void save_upgrade_wait_if_due(struct member *member)
+{
+    time_ns unsaved_s = (time_ns)upgrade_waited_s(member) - member->state.upgrade_waited_s;
+    bool is_due = unsaved_s < 0 || unsaved_s >= UPGRADE_SAVE_INTERVAL_S ||
+                  unsaved_s * TIME_NS_PER_S > member->config->upgrade_wait / 32;
+    if (!is_due) return;
+    member_record_upgrade_wait(member);
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+}
+
+void member_tick(struct member *member)
+{
+    time_ns now = member_now(member);
+    peers_tick(member->peers, now);
+    if (member->failed || member->config->stands_by) return;
+    if (member->replog == NULL) {
+        membership_log_bootstrap_status(&member->membership, now);
+        member_try_bootstrap(member);
+        return;
+    }
+    wal_tick(member->wal);
+    snapshot_store_tick(member->snapshots);
+    membership_log_recovery_status(&member->membership, member->replog, now);
+    scrub_tick(member->scrub, now);
+    member_correct_own_entry(member);
+    member_update_admission(member);
+    membership_log_leader_status(&member->membership, member->replog, member->peers, now);
+    member_step(member, &(struct replog_event){.type = REPLOG_TICK});
+    save_upgrade_wait_if_due(member);
+}
+
+time_ns member_deadline(const struct member *member)
+{
+    time_ns deadlines[8] = {peers_deadline(member->peers)};
+    size_t count = 1;
+    bool is_collecting = member->verification.phase == VERIFICATION_COLLECTING && !member->closing && !member->failed;
+    if (is_collecting) deadlines[count++] = member->verification.deadline;
+    if (member->replog == NULL) {
+        deadlines[count++] = member->membership.report_at;
+    } else {
+        deadlines[count++] = replog_deadline(member->replog);
+        deadlines[count++] = scrub_deadline(member->scrub);
+        deadlines[count++] = repair_deadline(&member->repair, member_now(member));
+        if (replog_current(member->replog)->disk_full) deadlines[count++] = member_now(member) + WAL_SPACE_RETRY;
+        if (member_is_forcing(member)) deadlines[count++] = member->forced_probe_until;
+        if (!member->corrected && replog_current(member->replog)->leader != 0)
+            deadlines[count++] = member->correct_after;
+    }
+    time_ns earliest = deadlines[0];
+    for (size_t i = 1; i < count; i++) {
+        if (deadlines[i] < earliest) earliest = deadlines[i];
+    }
+    return earliest;
+}
+
+/* ---- lifecycle ---- */
+
+struct member *member_new(struct member_config *config, const struct member_ports *ports,
+                          const struct replog_machine *functions, void *machine, const struct member_handler *handler,
+                          void *user)
+{
+    struct member *member = mem_alloc_zero(sizeof *member);
+    member->config = config;
+    member->ports = *ports;
+    member->handler = handler;
+    member->user = user;
+    struct state_file *state_file =
+        state_file_new(config->raft_state_file, ports->disk, ports->disk_queue, ports->logger, &state_handler, member);
+    member->membership = (struct membership){
+        .config = config, .ports = &member->ports, .state = &member->state, .state_file = state_file};
+    struct wal_config wal = {.directory = config->log_directory,
+                             .fill_bytes = config->log_fill_bytes,
+                             .buffer_bytes = config->log_buffer_bytes,
+                             .metadata_file = config->log_metadata_file,
+                             .identity = &member->state,
+                             .segment_bytes = config->segment_bytes,
+                             .compresses = config->compresses,
+                             .disk = ports->disk,
+                             .queue = ports->disk_queue,
+                             .logger = ports->logger};
+    member->wal = wal_new(&wal, &log_handler, member);
+    struct snapshot_store_config snapshots = {.directory = config->snapshot_directory,
+                                              .disk = ports->disk,
+                                              .queue = ports->disk_queue,
+                                              .logger = ports->logger,
+                                              .self = &member->state.member};
+    member->snapshots = snapshot_store_new(&snapshots, &snapshot_store_callbacks, member);
+    struct scrub_config scrub = {.interval = config->scrub_interval,
+                                 .bytes_per_second = config->scrub_bytes_per_second,
+                                 .queue = ports->disk_queue,
+                                 .logger = ports->logger,
+                                 .state_file = state_file,
+                                 .wal = member->wal,
+                                 .snapshots = member->snapshots};
+    member->scrub = scrub_new(&scrub, &scrub_handler, member);
+    member->repair = (struct repair){.logger = ports->logger,
+                                     .wal = member->wal,
+                                     .snapshots = member->snapshots,
+                                     .state_file = state_file,
+                                     .counts = &member->stats.corruption};
+    member->is_witness = member_config_self(config)->witness;
+    member->witness = (struct witness_files){.wal = member->wal,
+                                             .snapshots = member->snapshots,
+                                             .state_file = state_file,
+                                             .state = &member->state,
+                                             .log_bytes_max = config->witness_log_bytes_max};
+    member->startup = (struct startup){.config = config,
+                                       .members = &member->membership.members,
+                                       .ports = &member->ports,
+                                       .state_file = state_file,
+                                       .wal = member->wal,
+                                       .snapshots = member->snapshots,
+                                       .corruption = &member->stats.corruption,
+                                       .functions = functions,
+                                       .machine = machine};
+    return member;
+}
+
+void member_free(struct member *member)
+{
+    if (member == NULL) return;
+    peers_free(member->peers);
+    buffer_free(&member->report);
+    scrub_free(member->scrub);
+    snapshot_store_free(member->snapshots);
+    replog_effects_free(&member->effects);
+    replog_effects_free(&member->executing);
+    replog_free(member->replog);
+    wal_free(member->wal);
+    state_file_free(member->startup.state_file);
+    if (member->lock != NULL) disk_unlock(member->ports.disk, member->lock);
+    mem_free(member);
+}
+
+static enum error member_lock_directory(struct member *member, char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = member->ports.disk;
+    enum error error = disk_make_directories(disk, member->config->log_directory);
+    if (error == ERR_OK) error = disk_make_directories(disk, member->config->snapshot_directory);
+    if (error == ERR_OK) error = disk_lock(disk, member->config->lock_file, &member->lock);
+    if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
+    return ERR_OK;
+}
+
+enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES])
+{
+    text[0] = 0;
+    if (member->config->stands_by) {
+        member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, NULL);
+        member->membership.report_at = TIME_NS_NEVER;
+        return ERR_OK;
+    }
+
+    enum error error = member_lock_directory(member, text);
+    if (error == ERR_OK) error = startup_recover_state(&member->startup, &member->state, text);
+    if (error != ERR_OK) return error;
+    membership_init(&member->membership);
+    member_id self = member->state.member;
+    member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
+    peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
+    for (uint32_t i = 0; i < member->state.members.count; i++) {
+        const struct configured_member *other = &member->state.members.items[i];
+        peers_restore_address(member->peers, other->id, &other->peer_urls.items[0]);
+    }
+    if (member->state.cluster_id == 0) {
+        member->membership.report_at = member_now(member) + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
+    } else {
+        member_start_replog(member);
+    }
+    if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
+    member->started = true;
+    return ERR_OK;
+}
+
+enum error member_listen(struct member *member)
+{
+    return member->config->stands_by ? ERR_OK : peers_start(member->peers);
+}
+
+struct replog *member_replog(const struct member *member)
+{
+    return member->replog;
+}
+
+void member_transfer_leadership(struct member *member)
+{
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_TRANSFER}});
+}
+
+void member_close(struct member *member)
+{
+    member->closing = true;
+    scrub_stop(member->scrub);
+    snapshot_store_abort_create(member->snapshots);
+    peers_stop(member->peers);
+}
+
+bool member_is_closed(struct member *member)
+{
+    bool is_idle = wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
+                   snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub);
+    if (!is_idle) return false;
+    if (member->state.stopped || member->replog == NULL) return true;
+    member->state.stopped = true;
+    member->state.removed = member->removed;
+    member_record_upgrade_wait(member);
+    member->save_began = member_now(member);
+    state_file_save(member->startup.state_file, &member->state, SAVE_OF_STOP);
+    return false;
+}
+
+void member_get_stats(const struct member *member, struct member_stats *out)
+{
+    *out = member->stats;
+    out->log_sync_recent_mean = recent_durations_mean(&out->recent_log_syncs, member_now(member));
+    out->peer_count = peers_get_stats(member->peers, out->peers);
+    out->key = member->membership.key;
+    out->secret_key = member->membership.secret_key;
+    out->log_bytes = wal_bytes(member->wal);
+    out->snapshot_bytes = snapshot_store_current(member->snapshots)->size_bytes;
+    struct scrub_status scrub = scrub_status(member->scrub);
+    out->scrub_passes = scrub.passes;
+    out->scrub_bytes = scrub.bytes;
+    if (scrub.last_pass != 0) {
+        out->last_scrub = loop_wall_clock(member->ports.loop) - (member_now(member) - scrub.last_pass);
+    }
+}

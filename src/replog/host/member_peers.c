@@ -1,0 +1,588 @@
+/*
+ * member_peers.c - how a running member deals with its peers: handshakes, messages, bootstrap, joining, forced starts
+ * and membership changes. join/membership.h makes the decisions, and this file executes them.
+ */
+#include <inttypes.h>
+
+#include "base/check.h"
+#include "base/probe.h"
+#include "base/release.h"
+#include "replog/host/running_member_internal.h"
+#include "replog/recovery/recovery.h"
+#include "replog/recovery/stale_disk.h"
+
+/* ---- force_start and force_new_cluster (recovery/recovery.h) ---- */
+
+/* Saves the Raft state synchronously. No other save may be in flight, so call this only before the replicated log's
+   first step. */
+static void forced_start_save_now(struct member *member)
+{
+    char text[ERROR_TEXT_BYTES] = "";
+    if (state_file_save_now(member->startup.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
+}
+
+/* Requests that the Raft state be saved at the next member_flush. Also copies this member's identity into the WAL's
+   metadata, in case the Raft state file is lost. */
+static void forced_start_save(struct member *member)
+{
+    wal_save_identity(member->wal);
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+}
+
+/* Makes this member the cluster's only member, overriding the configuration in the log. The new configuration, and the
+   fact that force_new_cluster was used, are saved in the Raft state together with the next term. This member can't lead
+   before that term is on disk, so both are durable by the time it leads. */
+static void remove_other_members(struct member *member)
+{
+    struct replog_status status = replog_status(member->replog);
+    const struct configured_member *self = configuration_find(replog_members(member->replog), member->state.member);
+    struct configured_member own = self != NULL ? *self : *member_config_self(member->config);
+    own.id = member->state.member;
+    own.role = MEMBER_VOTER;
+    own.replaces = 0;
+
+    struct configuration alone = *replog_members(member->replog);
+    for (uint32_t i = alone.count; i-- > 0;) {
+        if (alone.items[i].id != own.id) configuration_remove(&alone, alone.items[i].id);
+    }
+    alone.items[0] = own;
+    alone.count = 1;
+    /* Give the new configuration an index after the end of the log. The old configuration's index can already be that
+       high, if it was learned from a peer. In that case keep the index. */
+    if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
+
+    logger_warn(member->ports.logger,
+                "force_new_cluster: removed all other members; continuing as a single-member cluster",
+                "last_index=%" PRIu64, status.raft.last_index);
+    member->config->force_new_cluster = false;
+    member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
+    member->state.members = alone;
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = &alone}});
+    forced_start_save(member);
+}
+
+/* Returns true if force_new_cluster must first wait to see whether the old cluster still has a leader. Waiting is
+   useful only if there are other voters, and if they would reach this member at its current address. */
+static bool forced_start_needs_probe(const struct member *member)
+{
+    const struct configuration *members = replog_members(member->replog);
+    const struct configured_member *listed = configuration_find(members, member->state.member);
+    if (listed == NULL) return true;
+    if (configuration_is_sole_voter(members, listed->id)) return false;
+
+    const struct member_urls *own = &member_config_self(member->config)->peer_urls;
+    bool host_is_unknown = member->config->members.assumed;
+    return member_urls_find_common(own, &listed->peer_urls) != NULL ||
+           (host_is_unknown && own->items[0].port == listed->peer_urls.items[0].port);
+}
+
+/* Applies the force_start and force_new_cluster settings. Call it after the WAL is replayed, and before the first
+   replog_step. Calls member_fail if the Raft state can't be saved. */
+static void member_forced_start_begin(struct member *member)
+{
+    if (member->config->force_start) {
+        member->state.spent_settings |= SPENT_FORCE_START;
+        forced_start_save_now(member);
+        if (member->failed) return;
+        wal_save_identity(member->wal);
+    }
+
+    if (!member->config->force_new_cluster) return;
+    if (!forced_start_needs_probe(member)) {
+        remove_other_members(member);
+        return;
+    }
+    time_ns duration = FORCED_START_PROBE_TIMEOUTS * member->config->rpc_timeout;
+    member->forced_probe_until = member_now(member) + duration;
+    member->forced_members_index = replog_members(member->replog)->index;
+    logger_warn(member->ports.logger, "force_new_cluster: removing all other members unless a leader appears",
+                "wait_ms=%lld", (long long)(duration / TIME_NS_PER_MS));
+}
+
+/* Cancels force_start and force_new_cluster if a peer's report shows that an earlier run of this member already used
+   them. `known_incarnation` is the newest incarnation (process run) of this member that the authenticated peer has
+   seen, or 0. Call this before membership_compare_history for that peer. Calls member_fail if the Raft state can't be
+   saved. */
+static void member_forced_start_check_peer(struct member *member, uint64_t known_incarnation)
+{
+    unsigned settings = forced_start_settings(member->config);
+    if (settings == 0 || !incarnation_is_forced(known_incarnation) ||
+        stale_disk_knows_incarnation(&member->state, known_incarnation))
+        return;
+
+    forced_start_ignore(
+        member->config, &member->state, member->ports.logger, settings,
+        "another member reports that an earlier start already used it; this disk has since been wiped or rolled back");
+    if (member->replog != NULL) {
+        forced_start_save(member);
+        return;
+    }
+    /* This member will now catch up like any member whose disk was wiped. Mark the incarnation that the peer reported
+       as handled. If it stayed unknown, the peer's report would also cancel the operator's next forced start. */
+    stale_disk_mark_handled(&member->state, known_incarnation);
+    forced_start_save_now(member);
+}
+
+void member_forced_start_step(struct member *member)
+{
+    if (!member_is_forcing(member)) return;
+
+    struct replog_status status = replog_status(member->replog);
+    bool is_stale = status.raft.recovering || status.members->index > member->forced_members_index;
+    if (status.raft.leader != 0 || is_stale) {
+        forced_start_ignore(member->config, &member->state, member->ports.logger, SPENT_FORCE_NEW_CLUSTER,
+                            is_stale ? "another member has newer data" : "the cluster has a leader");
+        forced_start_save(member);
+    } else if (member_now(member) >= member->forced_probe_until) {
+        remove_other_members(member);
+    }
+}
+
+bool member_is_forcing(const struct member *member)
+{
+    return member->config->force_new_cluster;
+}
+
+/* ---- handshakes, messages and membership ---- */
+
+static struct admission_decision member_admit_peer(void *user, const struct admission_evidence *evidence,
+                                                   const struct admission_claim *claim)
+{
+    struct member *member = user;
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
+    struct admission_decision decision = admission_decide(&rules, evidence, claim);
+    if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
+        member->membership.distrusted_at = member_now(member);
+    if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
+        return decision;
+
+    startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
+    rules.only_pinned_keys = true;
+    return admission_decide(&rules, evidence, claim);
+}
+
+static void member_get_hello(void *user, struct peer_hello *out)
+{
+    struct member *member = user;
+    *out = membership_hello(&member->membership, member->replog);
+}
+
+static const struct configuration *member_get_members(void *user)
+{
+    struct member *member = user;
+    return membership_committed(&member->membership, member->replog);
+}
+
+static void member_get_history(void *user, member_id receiver, struct peer_history *out)
+{
+    struct member *member = user;
+    *out = membership_history(&member->membership, receiver, member->replog);
+}
+
+static void member_get_status(void *user, struct peer_status *out)
+{
+    struct member *member = user;
+    buffer_clear(&member->report);
+    if (member->handler->report != NULL) member->handler->report(member->user, &member->report);
+    CHECK(member->report.size <= sizeof out->report);
+    out->report_bytes = (uint32_t)member->report.size;
+    if (member->report.size > 0) memcpy(out->report, member->report.data, member->report.size);
+}
+
+/* Proposes a membership change without waiting for the result. Callers propose it again if it is still needed. */
+static void member_propose_change(struct member *member, const struct member_change *change, uint64_t requester)
+{
+    struct replog_event event = {REPLOG_PROPOSE,
+                                 .request = {.proposal.entry = member_change_entry(change), .requester = requester}};
+    member_step(member, &event);
+}
+
+static void member_add_joining_node(struct member *member, const struct peer_identity *peer)
+{
+    struct member_change change;
+    uint64_t requester;
+    time_ns now = member_now(member);
+    /* Don't propose adding the node while there is no leader. The proposal would be queued, and the node's credential
+       might be revoked before it is processed. */
+    if (replog_current(member->replog)->leader == 0) return;
+    if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
+    if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
+    member->added_at = now;
+    if (peer->hello.member != member->joining_member) {
+        logger_info(member->ports.logger, "a new node requests to join the cluster", "node=%s member=%016" PRIx64,
+                    peer->hello.node_id, peer->hello.member);
+    }
+    member->joining_member = peer->hello.member;
+    member_propose_change(member, &change, requester);
+}
+
+/* Adopts the peer's configuration if it is newer than this node's. Returns true if it was adopted. */
+static bool member_learn_members(struct member *member, const struct peer_identity *peer)
+{
+    if (peer->members == NULL || !membership_receive_configuration(&member->membership, peer->members, member->replog))
+        return false;
+    if (member->replog == NULL) return true;
+    PROBE(MEMBERS_LEARNED);
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = peer->members}});
+    return true;
+}
+
+static void member_mark_removed(struct member *member)
+{
+    if (member->removed) return;
+    PROBE(MEMBER_REMOVED);
+    member->removed = true;
+    logger_warn(member->ports.logger, "this member was removed from the cluster; stopping", "node=%s",
+                member->config->node_id);
+}
+
+bool member_was_removed(const struct member *member)
+{
+    return member->removed;
+}
+
+static void member_on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
+{
+    struct member *member = user;
+    if (member->failed) return;
+    if (membership_receive_rejection(&member->membership, peer, rejection, member->replog)) {
+        member->removal_notice.is_pending = true;
+        member->removal_notice.sender = *peer->evidence;
+    }
+    /* If this joining node has been rejected for too long, member_try_bootstrap stops it with an error. */
+    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member);
+}
+
+/* If startup verification still distrusts a peer this many times rpc_timeout after verification.deadline, a warning is
+   logged. */
+#define DISPUTE_TIMEOUTS 3
+
+/* Returns true while startup verification forbids acting on this peer's messages. */
+static bool member_peer_is_unverified(struct member *member, const struct peer_identity *peer)
+{
+    if (!startup_verification_applies(&member->verification, peer, member->replog != NULL)) return false;
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
+    struct peer_survey survey;
+    peers_survey(member->peers, &survey);
+    startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
+    if (!startup_verification_blocks(&member->verification, &survey, peer, &rules)) return false;
+
+    bool is_lasting =
+        member_now(member) >= member->verification.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
+    if (is_lasting && !member->verification.has_logged_dispute) {
+        member->verification.has_logged_dispute = true;
+        logger_warn(member->ports.logger, "not trusting a peer, because other members contradict it",
+                    "node=%s advice=\"check which process runs as that member, and start the members that are down\"",
+                    peer->hello.node_id);
+    }
+    return true;
+}
+
+static void member_advance_verification(struct member *member)
+{
+    struct membership *membership = &member->membership;
+    struct startup_verification *verification = &member->verification;
+    if (verification->phase == VERIFICATION_COLLECTING || verification->phase == VERIFICATION_CHECKING ||
+        membership->stale) {
+        struct peer_survey survey;
+        for (;;) {
+            struct admission_rules rules = membership_rules(membership, member->replog);
+            peers_survey(member->peers, &survey);
+            if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) break;
+            peers_refresh(member->peers);
+        }
+        if (membership->stale && member->replog != NULL) {
+            membership->stale = replog_current(member->replog)->leader == 0 &&
+                                !startup_verification_has_queried_all(
+                                    verification, &survey, replog_members(member->replog), member->state.member);
+        }
+    }
+
+    if (!member->removal_notice.is_pending || verification->phase != VERIFICATION_DONE) return;
+    member->removal_notice.is_pending = false;
+    struct admission_decision sender = member_admit_peer(member, &member->removal_notice.sender, NULL);
+    if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) member_mark_removed(member);
+}
+
+/*
+ * Looks for a connected member whose public key isn't recorded (pinned) in the configuration yet. If there is one,
+ * returns true, and stores the change that records the key in `out`.
+ *
+ * A genuine member proposes this change itself. An impostor might not, in order to go unnoticed: as long as no key is
+ * recorded, the real node can still connect with its join token or by address.
+ */
+static bool find_unpinned_key(const struct member *member, struct member_change *out)
+{
+    struct peer_survey survey;
+    peers_survey(member->peers, &survey);
+    for (uint32_t i = 0; i < survey.count; i++) {
+        const struct peer_identity *peer = survey.items[i].identity;
+        if (peer == NULL || !peer->has_history || peer->admitted.credential == ADMITTED_BY_KEY) continue;
+        const struct configured_member *entry = configuration_find(replog_members(member->replog), peer->hello.member);
+        if (entry == NULL || public_key_equal(&entry->key, &peer->key)) continue;
+        *out = (struct member_change){.kind = MEMBER_UPDATE, .member = {.id = entry->id, .key = peer->key}};
+        memcpy(out->member.node_id, peer->hello.node_id, sizeof out->member.node_id);
+        return true;
+    }
+    return false;
+}
+
+void member_update_admission(struct member *member)
+{
+    const struct replog_current *current = replog_current(member->replog);
+    time_ns now = member_now(member);
+    if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
+    struct raft_status status = replog_consensus(member->replog);
+    /* Wait until this leader has applied all entries from earlier terms. One of them may turn client authentication on,
+       which requires a stricter admission policy. */
+    if (current->applied_term != status.term) return;
+
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
+    const struct configuration *members = rules.latest;
+    struct public_key secret_keys[MEMBERS_MAX];
+    for (uint32_t i = 0; i < members->count; i++) {
+        member_id id = members->items[i].id;
+        secret_keys[i] = id == member->state.member ? rules.own_secret_key : peers_secret_key(member->peers, id);
+    }
+    member_set known = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
+    struct member_change change;
+    if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
+    member->policy_after = now + member->config->rpc_timeout;
+    member_propose_change(member, &change, 0);
+}
+
+/* Detects that client authentication was turned on or off. If so, reevaluates the open peer connections and the
+   admission policy, which both depend on it. */
+static void member_sync_auth_state(struct member *member)
+{
+    const struct member_handler *handler = member->handler;
+    bool has_users = !member->is_witness && handler->has_users != NULL && handler->has_users(member->user);
+    if (has_users == member->membership.has_users) return;
+    member->membership.has_users = has_users;
+    member->policy_after = 0;
+    peers_refresh(member->peers);
+    member_update_admission(member);
+}
+
+static void log_policy_change(const struct member *member, const struct configuration *next)
+{
+    const struct configuration *last = &member->state.members;
+    if (next->policy == last->policy && public_key_equal(&next->secret_key, &last->secret_key)) return;
+    if (last->policy == ADMISSION_ADDRESSES) PROBE(POLICY_TIGHTENED);
+    const char *secret = public_key_is_none(&next->secret_key)                    ? "none"
+                         : public_key_equal(&next->secret_key, &last->secret_key) ? "unchanged"
+                                                                                  : "new";
+    logger_info(member->ports.logger, "the admission policy has changed", "policy=%s secret=%s",
+                next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
+}
+
+/* Passes a new or newly committed configuration to the peer connections. A newly committed configuration is also saved
+   in the Raft state. */
+void member_sync_membership(struct member *member)
+{
+    struct membership *membership = &member->membership;
+    char text[ERROR_TEXT_BYTES];
+    member_advance_verification(member);
+    if (member->replog == NULL) {
+        if (!membership->has_changed) return;
+        membership->has_changed = false;
+        if (!member_config_is_compatible(member->config, &membership->members, member->state.member, text))
+            member_fail(member, text);
+        struct configuration contacts;
+        membership_contacts(membership, &contacts);
+        peers_set_members(member->peers, member->state.member, &contacts, true);
+        peers_refresh(member->peers);
+        return;
+    }
+    member_sync_auth_state(member);
+    struct replog_status status = replog_status(member->replog);
+    if (status.raft.members_version == member->members_version) return;
+    member->members_version = status.raft.members_version;
+    if (!member_config_is_compatible(member->config, replog_members(member->replog), member->state.member, text))
+        member_fail(member, text);
+    peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
+    if (configuration_find(status.members, member->state.member) == NULL) member_mark_removed(member);
+
+    /* If the configuration doesn't have this member's public key, the log entry that recorded the key may have been
+       truncated. Have member_correct_own_entry propose it again. */
+    const struct configured_member *own = configuration_find(replog_members(member->replog), member->state.member);
+    if (own != NULL && !public_key_equal(&own->key, &membership->key)) member->corrected = false;
+
+    if (status.members->index != member->state.members.index) {
+        log_policy_change(member, status.members);
+        if (status.members->release > member->state.members.release) {
+            char release[RELEASE_TEXT_BYTES];
+            release_format(status.members->release, release);
+            logger_info(member->ports.logger,
+                        "the cluster now writes this release's data format; older binaries can no longer be started",
+                        "release=%s", release);
+        }
+        member->state.members = *status.members;
+        wal_save_identity(member->wal);
+        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+    }
+    peers_refresh(member->peers);
+}
+
+/* Proposes an update if this member's entry in the configuration doesn't match its current name, addresses or key. */
+void member_correct_own_entry(struct member *member)
+{
+    time_ns now = member_now(member);
+    const struct replog_current *current = replog_current(member->replog);
+    struct member_change change;
+    if (member->corrected || current->leader == 0 || now < member->correct_after) return;
+    member->corrected = !membership_build_self_update(&member->membership, member->replog, &change);
+    if (member->corrected) return;
+    member->correct_after = now + member->config->request_timeout;
+    member_propose_change(member, &change, 0);
+}
+
+/* Switches this member to a new incarnation number (configuration/incarnation.h). This is needed when a peer has seen an
+   incarnation or state of this member that this member's files don't record. */
+static void member_begin_incarnation(struct member *member, const struct membership_comparison *comparison)
+{
+    if (comparison->forgotten != NULL) {
+        logger_error(member->ports.logger,
+                     "stale disk: this member's files lack state that other members have seen; it will not vote until "
+                     "it has caught up",
+                     "missing=\"%s\"", comparison->forgotten);
+    }
+    uint64_t known = comparison->known_incarnation, now = member->state.incarnation, random;
+    loop_entropy(member->ports.loop, &random, sizeof random);
+    struct replog_event event = {REPLOG_NEW_INCARNATION,
+                                 .restart = {.incarnation = incarnation_next(known > now ? known : now, 0, random),
+                                             .stale_disk = comparison->forgotten != NULL}};
+    member_step(member, &event);
+}
+
+static enum handshake_state member_evaluate_peer(void *user, const struct peer_identity *peer,
+                                                 struct peer_reject *rejection)
+{
+    struct member *member = user;
+    enum handshake_state state = membership_evaluate_peer(&member->membership, peer, member->replog, rejection);
+    if (state == HANDSHAKE_CLOSED || member->failed) return state;
+    if (member_peer_is_unverified(member, peer)) return HANDSHAKE_WAITING;
+    if (member_learn_members(member, peer))
+        state = membership_evaluate_peer(&member->membership, peer, member->replog, rejection);
+    if (state == HANDSHAKE_CLOSED) return state;
+
+    if (peer->has_history) member_forced_start_check_peer(member, peer->history.known.incarnation);
+    if (member->replog == NULL) return state;
+    if (state == HANDSHAKE_WAITING) member_add_joining_node(member, peer);
+    if (state != HANDSHAKE_COMPARING) return state;
+
+    struct membership_comparison comparison = membership_compare_history(&member->membership, peer, member->replog);
+    if (comparison.needs_new_incarnation) member_begin_incarnation(member, &comparison);
+    struct replog_event save = {REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}};
+    if (comparison.save) member_step(member, &save);
+    return comparison.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
+}
+
+/* Replays the WAL and starts the replicated log. */
+void member_start_replog(struct member *member)
+{
+    char text[ERROR_TEXT_BYTES] = "";
+    if (!member_config_is_compatible(member->config, &member->state.members, member->state.member, text) ||
+        startup_recover_log(&member->startup, &member->state, &member->replog, text) != ERR_OK) {
+        member_fail(member, text);
+        return;
+    }
+    member->membership.files = replog_own_incarnation_record(member->replog);
+    member->membership.files.incarnation = member->state.incarnation;
+    member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
+    scrub_start(member->scrub, member_now(member));
+    member->membership.report_at = member_now(member) + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
+    member_forced_start_begin(member);
+    if (member->failed) return;
+    member_step(member, &(struct replog_event){.type = REPLOG_TICK});
+}
+
+/* Bootstraps or joins the cluster, or detects that this member's disk was wiped, once enough peers are connected. */
+void member_try_bootstrap(struct member *member)
+{
+    char text[ERROR_TEXT_BYTES] = "";
+    if (membership_bootstrap_or_join(&member->membership, text) != ERR_OK) {
+        member_fail(member, text);
+        return;
+    }
+    if (member->state.cluster_id == 0) return;
+    member_start_replog(member);
+    if (member->failed) return;
+    member->verification.phase = VERIFICATION_DONE; /* the configuration was just obtained, so it can't be stale */
+    peers_refresh(member->peers);
+    member->handler->joined(member->user);
+}
+
+static void member_on_peer_connected(void *user, const struct peer_identity *peer, enum handshake_state state)
+{
+    struct member *member = user;
+    if (member->failed) return;
+    membership_connected(&member->membership, peer);
+    if (member->replog == NULL) {
+        member_try_bootstrap(member);
+    } else if (state == HANDSHAKE_ESTABLISHED) {
+        snapshot_store_peer_lost(member->snapshots, peer->hello.member);
+        struct replog_event event = {REPLOG_RAFT,
+                                     .raft = {RAFT_PEER_CONNECTED, .connected = {.peer = peer->hello.member,
+                                                                                 .incarnation = peer->hello.incarnation,
+                                                                                 .term = peer->history.term}},
+                                     .peer_release = release_of(peer->hello.version)};
+        member_step(member, &event);
+        if (peer->admitted.credential == ADMITTED_BY_KEY) return;
+        member->policy_after = 0;
+        member_update_admission(member);
+    }
+}
+
+static void member_on_peer_lost(void *user, member_id peer, bool crashed)
+{
+    struct member *member = user;
+    membership_lost(&member->membership, peer);
+    if (member->replog == NULL || member->failed) return;
+    snapshot_store_peer_lost(member->snapshots, peer);
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = peer, .crashed = crashed}}};
+    member_step(member, &event);
+}
+
+static void member_on_peer_message(void *user, const struct peer_message *message)
+{
+    struct member *member = user;
+    if (member->replog == NULL || member->failed) return;
+    struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
+    member->effects.snapshot_chunk = false;
+    member_step(member, &event);
+    if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) {
+        snapshot_store_receive(member->snapshots, member->replog, message);
+    } else if (message->type == PEER_SNAPSHOT_REPLY) {
+        snapshot_store_handle_reply(member->snapshots, message);
+    }
+}
+
+const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
+                                                   .hello = member_get_hello,
+                                                   .members = member_get_members,
+                                                   .history = member_get_history,
+                                                   .status = member_get_status,
+                                                   .evaluate = member_evaluate_peer,
+                                                   .rejected = member_on_rejected,
+                                                   .connected = member_on_peer_connected,
+                                                   .lost = member_on_peer_lost,
+                                                   .message = member_on_peer_message};
+
+bool member_reaches_quorum(const struct member *member)
+{
+    const struct configuration *members = replog_members(member->replog);
+    member_set self = configuration_set_of(members, member->state.member);
+    return configuration_is_quorum(members, peers_connected(member->peers, members) | self);
+}
+
+bool member_can_transfer_leadership(const struct member *member)
+{
+    const struct configuration *members = replog_members(member->replog);
+    member_set connected = peers_connected(member->peers, members);
+    for (uint32_t i = 0; i < members->count; i++) {
+        if ((connected >> i & 1) && configuration_may_lead(members, members->items[i].id))
+            return member_reaches_quorum(member);
+    }
+    return false;
+}

@@ -1,0 +1,124 @@
+/*
+ * running_member.h - a running member of a cluster. It drives the replicated log (replog.h), and executes the log's
+ * effects on the disk and the network. The server and the simulator run the same code. It builds on:
+ *
+ *      member_config.h               settings and ports
+ *      recovery/recovery.h           recovers the Raft state, the snapshot and the WAL at startup
+ *      join/membership.h          bootstraps or joins a cluster
+ *      core/membership_change.h   membership changes, which clients propose like commands
+ *      peers/peer_connections.h      connections to the other members
+ *      log/wal.h                     the write-ahead log (WAL)
+ *      snapshot/snapshot_store.h     creates, sends, receives and installs snapshots
+ *      recovery/corruption.h         detects and repairs corrupt files while serving
+ *
+ * Everything runs on the core thread, except the `run` functions of disk jobs. During a loop iteration, disk and
+ * network callbacks pass events to the replicated log, and so does the caller, with member_step. At the end of the
+ * iteration, the caller calls member_prepare once, member_flush until it returns false, and then member_end_iteration.
+ * The caller also controls the loop's timer, and calls member_tick at member_deadline.
+ */
+#ifndef CORACLE_REPLOG_HOST_RUNNING_MEMBER_H
+#define CORACLE_REPLOG_HOST_RUNNING_MEMBER_H
+
+#include "base/duration_histogram.h"
+#include "replog/configuration/member_config.h"
+#include "replog/core/replog.h"
+#include "replog/peers/peer_connections.h"
+#include "replog/recovery/corruption.h"
+#include "replog/snapshot/snapshot_store.h"
+
+struct member;
+
+struct member_handler {
+    /* Returns true while client authentication is enabled, according to the entries applied so far. A result of true
+       makes the cluster's admission policy ADMISSION_CREDENTIALS. Not called on a witness, or while member_replog
+       returns NULL. May be NULL. */
+    bool (*has_users)(void *user);
+    /* Appends this member's status report, at most PEER_REPORT_BYTES_MAX bytes, which its peers expose in peer_stats.
+       Called for each Status message, about twice a second. May be NULL. */
+    void (*report)(void *user, struct buffer *out);
+    /* Called once the member has bootstrapped or joined its cluster; from then on, member_replog doesn't return NULL.
+       Not called if the member is already in a cluster when member_start returns. */
+    void (*joined)(void *user);
+    /* Called after replog_step, with the amount of work that it did (base/work.h). */
+    void (*worked)(void *user, uint64_t work);
+};
+
+/* `ports` is copied. All other arguments are borrowed for the member's lifetime. The member clears the one-time
+   settings in `config`, such as force_new_cluster, once it has used them. */
+struct member *member_new(struct member_config *config, const struct member_ports *ports,
+                          const struct replog_machine *functions, void *machine, const struct member_handler *handler,
+                          void *user);
+/* Frees the member without syncing anything, as in a crash. None of its disk jobs may be running. The state machine
+   must outlive the member. */
+void member_free(struct member *member);
+
+/* Recovers the member from its files. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION.
+   After an error, `text` says what happened, where, and what to do. */
+enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES]);
+/* Listens for the other members, and connects to them. Call it after member_start. Errors: ERR_ADDRESS_IN_USE, …; the
+   text is in ports->net->error_text. */
+enum error member_listen(struct member *member);
+
+/* Returns the replicated log, or NULL while a new or wiped member is waiting to bootstrap or join. */
+struct replog *member_replog(const struct member *member);
+void member_step(struct member *member, struct replog_event *event);
+
+/* Repairs corrupt files, and frees space on a full disk. Call it at the end of each loop iteration. */
+void member_prepare(struct member *member);
+/* Sends REPLOG_FLUSH to the replicated log, and executes the accumulated effects. Returns false, and does nothing, if
+   there was no member_step since the previous flush, or if the member has failed. */
+bool member_flush(struct member *member);
+/* Returns true if member_step was called since the last member_flush. The event loop must then not sleep. */
+bool member_was_stepped(const struct member *member);
+/* Applies membership changes to the peer connections, and sends all buffered peer messages. Call it in each loop
+   iteration, after member_flush. */
+void member_end_iteration(struct member *member);
+
+void member_tick(struct member *member);
+time_ns member_deadline(const struct member *member);
+
+/* Returns the description of the member's fatal error, or NULL. A failed member acknowledges nothing (durability rule 7
+   in raft/raft.h), and the caller must stop it. */
+const char *member_failure(const struct member *member);
+
+/* Returns true if the member was permanently removed from the cluster. The caller must then stop it. */
+bool member_was_removed(const struct member *member);
+/* Returns true while force_new_cluster is pending (recovery/recovery.h). */
+bool member_is_forcing(const struct member *member);
+
+/* Transfers leadership to the most up-to-date follower. Does nothing if this member isn't the leader. */
+void member_transfer_leadership(struct member *member);
+/* Returns true if the connected members, with this member's vote, can elect another leader. member_replog must not be
+   NULL. */
+bool member_can_transfer_leadership(const struct member *member);
+/* Returns true if this member and its connected peers form a quorum. member_replog must not be NULL. */
+bool member_reaches_quorum(const struct member *member);
+/* Begins a clean shutdown: sends PEER_GOODBYE to the peers, and starts no new work. */
+void member_close(struct member *member);
+/* Returns true once the clean shutdown is durably recorded. Poll it after member_close. */
+bool member_is_closed(struct member *member);
+
+struct snapshot_store *member_snapshots(const struct member *member);
+
+/* For metrics and status. */
+struct member_stats {
+    struct peer_stats peers[MEMBERS_MAX];
+    uint32_t peer_count;
+    /* `key` is this node's public key. `secret_key` is also a public key: the one derived from the cluster secret, or
+       all zero if the node has no cluster secret. */
+    struct public_key key, secret_key;
+    uint64_t log_bytes, snapshot_bytes;
+    uint64_t snapshots_made, snapshots_installed;
+    uint64_t scrub_passes, scrub_bytes;
+    time_ns last_scrub; /* wall-clock time at which the last scrub pass finished; 0 if none has */
+    struct corruption_counts corruption;
+    struct duration_histogram log_sync, state_sync;
+    struct recent_durations recent_log_syncs;
+    time_ns log_sync_recent_mean; /* the mean of recent_log_syncs */
+    uint64_t slow_applies;        /* replog_step calls that took 100 ms or more (etcd's slow applies) */
+    /* replog_step calls that took a heartbeat interval or more while this member was the leader */
+    uint64_t late_heartbeats;
+};
+void member_get_stats(const struct member *member, struct member_stats *out);
+
+#endif

@@ -1,0 +1,112 @@
+/*
+ * admission.h - decides which member a peer is, and whether it may take part in the cluster. No other module does.
+ * Pure.
+ *
+ * A member's identity is its public key, which is pinned in the replicated configuration. The handshake
+ * (peers/handshake.h) collects verified evidence about the other side of a connection. A peer whose key isn't pinned,
+ * because it is new or has lost its disk, needs one of these credentials instead:
+ *
+ *      credential       admits                                                     under the policy
+ *      join token       the member it was issued for, until it expires             any
+ *      cluster secret   any node                                                   CREDENTIALS
+ *      certificate      the member named by its common name; or any node, if       any
+ *                       only nodes are issued certificates
+ *      address          a member that has no key yet (`etcdctl member add`)        any
+ *      address          any listed member or pod                                   ADDRESSES
+ *
+ * "Address" means that this node dialed the listed address itself, and found the peer's key there. Join tokens are
+ * verified in join_token.c.
+ *
+ * No decision needs a leader, so admission can't deadlock: an admitted node's key is pinned as soon as there is a
+ * leader. The policy and the cluster secret's public key are part of the configuration. Until the leader has replicated
+ * a change (admission_next_policy), a node's own settings and applied state can only make the policy stricter.
+ *
+ * A node that has just started may have missed a policy change, or the use of a join token. While it is `stale`
+ * (startup_verification.h), it accepts neither join tokens nor addresses.
+ *
+ * A node without a log has no replicated configuration, so it authenticates the cluster by its settings: by the cluster
+ * secret, or by finding a member key from its join token at a configured address. If it has neither credential, it
+ * trusts the configured addresses.
+ */
+#ifndef CORACLE_REPLOG_JOIN_ADMISSION_H
+#define CORACLE_REPLOG_JOIN_ADMISSION_H
+
+#include "replog/core/membership_change.h"
+#include "replog/join/join_token.h"
+
+/* What the handshake has verified about the peer. Each of the three public keys is set only if the peer has shown, with
+   a signature, that it holds the matching private key. Otherwise that public key is all zero ("none"). */
+struct admission_evidence {
+    struct public_key key, secret_key, join_token_key;
+    char common_name[NODE_ID_BYTES_MAX + 1]; /* from a certificate issued by the operator's CA; "" if none */
+    bool has_node_certificate;               /* the peer's certificate is of a kind that is issued only to nodes */
+    /* Addresses that this node dialed recently, and at which the holder of `key` responded. */
+    struct member_urls found_at;
+};
+
+/* The identity that the peer claims in the Hello message of the handshake. */
+struct admission_claim {
+    member_id member;
+    const char *node_id;
+    bool is_in_cluster; /* false while the peer is bootstrapping or joining */
+};
+
+/* This node's inputs to an admission decision. All pointers are borrowed. */
+struct admission_rules {
+    /* The latest configuration in the log, and the latest committed one. Without a log, both are the members from this
+       node's settings, or those received from a peer. */
+    const struct configuration *latest, *committed;
+    /* The members that this node's settings list. If one of them has the same name as a cluster member, its address is
+       also accepted as an address of that cluster member. */
+    const struct configuration *settings;
+    const struct configuration *expected_nodes; /* see member_config; may be NULL */
+    struct public_key own_secret_key;           /* derived from this node's cluster secret; all zero if there is none */
+    const struct key_id *join_token_members;    /* the member keys listed in this node's join token */
+    uint32_t join_token_member_count;
+    bool has_log;
+    bool has_users;
+    bool stale;
+    /* Admit only public keys that the configuration records; set during startup verification
+       (startup_verification.h). */
+    bool only_pinned_keys;
+    uint64_t now_s; /* Unix time */
+};
+
+enum admission_credential {
+    NOT_ADMITTED,
+    ADMITTED_BY_KEY,
+    ADMITTED_BY_JOIN_TOKEN,
+    ADMITTED_BY_SECRET,
+    ADMITTED_BY_CERTIFICATE,
+    ADMITTED_BY_ADDRESS,
+};
+
+struct admission_decision {
+    enum admission_credential credential;
+    /* The member that the peer's credential belongs to, or 0 if the credential isn't tied to one member. If `error` is
+       ERR_REMOVED, this is the ID that the peer had before it was removed. */
+    member_id member;
+    /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_PEER_UNAUTHENTICATED. */
+    enum error error;
+};
+
+/* Decides whether the evidence proves that the peer is who it claims to be. If `claim` is NULL, decides whether the
+   peer could be admitted under any identity. */
+struct admission_decision admission_decide(const struct admission_rules *rules,
+                                           const struct admission_evidence *evidence,
+                                           const struct admission_claim *claim);
+
+/*
+ * Returns true, and the change in `out`, if the configuration's admission policy or cluster secret is out of date. Call
+ * it on a leader that has applied all entries from earlier terms. secret_keys[N] is the public key of the cluster
+ * secret that the member rules->latest->items[N] holds, as verified in the handshake. `connected` is the set of members
+ * whose element of secret_keys is known, including the leader.
+ *
+ * A cluster without a secret adopts the first one that any member has. The secret is replaced once no connected member
+ * has it, and either a quorum shares a new one or all members are connected. It is removed only if all members are
+ * connected. A rolling restart therefore rotates the secret exactly once, even if a minority of the members is down.
+ */
+bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
+                           member_set connected, struct member_change *out);
+
+#endif

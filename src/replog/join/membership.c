@@ -1,0 +1,897 @@
+#include "replog/join/membership.h"
+
+#include "base/probe.h"
+#include "base/random.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* ---- the members before this node has a log ---- */
+
+uint64_t membership_cluster_token_hash(const struct member_config *config)
+{
+    bool any = config->cluster_token != NULL && config->cluster_token[0] != 0;
+    return any ? name_hash(config->cluster_token) : 0;
+}
+
+/* Returns a hash of the initial members and the cluster secret, to detect nodes with mismatched settings. */
+static uint64_t hash_of_settings(const struct membership *membership)
+{
+    const struct configuration *members = &membership->config->members;
+    uint64_t sum = get_u64(membership->secret_key.bytes);
+    for (uint32_t i = 0; i < members->count; i++) sum += random_mix(members->items[i].id + members->items[i].witness);
+    return random_mix(sum);
+}
+
+void membership_set_initial_policy(const struct member_config *config, const struct keys *keys,
+                                   struct configuration *members)
+{
+    members->policy = config->secret != NULL ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
+    if (config->secret != NULL) members->secret_key = keys->public_of(config->secret);
+}
+
+void membership_record_initial_members(const struct configuration *members, struct raft_state *state)
+{
+    state->members = *members;
+    state->members.assumed = false;
+}
+
+/* Copies the addresses from this node's settings into `initial_members`. Members are matched by name, except for this
+   node: it is matched by its ID, `self`, because it may have been renamed since the bootstrap. */
+static void apply_configured_addresses(const struct member_config *config, member_id self,
+                                       struct configuration *initial_members, struct logger *logger)
+{
+    for (uint32_t i = 0; i < config->members.count; i++) {
+        const struct configured_member *configured = &config->members.items[i];
+        const struct configured_member *known = configured == member_config_self(config)
+                                                    ? configuration_find(initial_members, self)
+                                                    : configuration_find_name(initial_members, configured->node_id);
+        if (known == NULL) {
+            logger_warn(logger, "ignoring a configured node that is not a member of this cluster", "node=%s",
+                        configured->node_id);
+            continue;
+        }
+        struct configured_member *member = &initial_members->items[known - initial_members->items];
+        if (!config->members.assumed || initial_members->count == config->members.count)
+            member->peer_urls = configured->peer_urls;
+        member->client_urls = configured->client_urls;
+    }
+    for (uint32_t i = 0; i < initial_members->count; i++) {
+        const struct configured_member *member = &initial_members->items[i];
+        bool is_named = member->id == self || configuration_find_name(&config->members, member->node_id) != NULL;
+        if (config->members.assumed || is_named) continue;
+        char address[ADDRESS_TEXT_BYTES];
+        address_format(address, sizeof address, member->peer_urls.items[0].host, member->peer_urls.items[0].port);
+        logger_warn(logger, "a member of this cluster is missing from the configured list; it remains a member",
+                    "node=%s address=%s", member->node_id, address);
+    }
+}
+
+/* Returns true if the configuration is still exactly as a restore from a backup wrote it. In that case, this node can't
+   have missed a change to it. */
+static bool is_freshly_restored(const struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (!public_key_is_none(&members->items[i].key)) return false;
+    }
+    return members->policy == ADMISSION_UNDECIDED;
+}
+
+void membership_init(struct membership *membership)
+{
+    const struct member_config *config = membership->config;
+    const struct raft_state *state = membership->state;
+    membership->key = membership->ports->keys->public_of(&state->key);
+    if (config->secret != NULL) membership->secret_key = membership->ports->keys->public_of(config->secret);
+    if (state->members.count == 0) {
+        membership->members = config->members;
+        membership->members.items[member_config_self(config) - config->members.items].id = state->member;
+        membership->joins = config->members.joins && state->cluster_id == 0;
+        membership_set_initial_policy(config, membership->ports->keys, &membership->members);
+        return;
+    }
+
+    membership->stale =
+        state->past_incarnation_count > 0 && !is_freshly_restored(&state->members) && !config->force_start;
+    const struct public_key *replicated = &state->members.secret_key;
+    if (config->secret != NULL && !public_key_is_none(replicated) &&
+        !public_key_equal(replicated, &membership->secret_key)) {
+        logger_warn(
+            membership->ports->logger, "this node's cluster secret differs from the one the cluster uses",
+            "advice=\"the new secret takes effect once a majority has it and no running member has the old one\"");
+    }
+
+    membership->members = state->members;
+    if (state->members.index == 0 && !config->members.joins)
+        apply_configured_addresses(config, state->member, &membership->members, membership->ports->logger);
+}
+
+/* ---- what this node sends in the handshake ---- */
+
+/* Returns the Raft state as it was last saved to disk. Handshake messages are built from this copy, because a member
+   must not send state that it could lose in a crash (durability rule 1 in raft/raft.h). */
+static const struct raft_state *durable_raft_state(const struct membership *membership)
+{
+    return state_file_saved(membership->state_file);
+}
+
+/* Returns `recorded`, the saved record of the peer `member`, updated with the latest term and log position that the
+   peer has reported in the same incarnation (process run). */
+static struct incarnation_record merge_peer_progress(struct incarnation_record recorded, member_id member,
+                                                     const struct replog *replog)
+{
+    if (replog == NULL || recorded.incarnation == 0) return recorded;
+    struct incarnation_record latest = replog_peer_incarnation_record(replog, member);
+    if (latest.incarnation != recorded.incarnation || latest.term < recorded.term) return recorded;
+    bool further =
+        incarnation_log_is_newer(latest.last_term, latest.last_index, recorded.last_term, recorded.last_index);
+    return latest.term > recorded.term || further ? latest : recorded;
+}
+
+void membership_record_incarnations(struct membership *membership, const struct replog *replog)
+{
+    struct raft_state *state = membership->state;
+    /* Mark this member's previous incarnations (process runs) as handled: recovery restores whatever state they lost.
+       Skip this if the Raft state that is being saved doesn't record yet that the member has entered recovery. */
+    struct replog_status status = replog_status(replog);
+    if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
+    for (uint32_t i = 0; i < state->other_count; i++) {
+        state->others[i].record = merge_peer_progress(state->others[i].record, state->others[i].member, replog);
+    }
+}
+
+const struct configuration *membership_committed(const struct membership *membership, const struct replog *replog)
+{
+    return replog != NULL ? replog_status(replog).members : &membership->members;
+}
+
+static struct incarnation_record recorded_incarnation(const struct raft_state *state, member_id member)
+{
+    for (uint32_t i = 0; i < state->other_count; i++) {
+        if (state->others[i].member == member) return state->others[i].record;
+    }
+    return (struct incarnation_record){0};
+}
+
+/* Returns the slot in membership->compared for the peer `member`, creating it if needed. Each peer reports which
+   incarnation (process run) of this node it last saw. The slot holds that incarnation once this node has checked its
+   disk against the report, and 0 until then. */
+static uint64_t *compared_incarnation_slot(struct membership *membership, member_id member)
+{
+    for (uint32_t i = 0; i < membership->compared_count; i++) {
+        if (membership->compared[i].peer == member) return &membership->compared[i].incarnation;
+    }
+    uint32_t slot = membership->compared_count < ARRAY_COUNT(membership->compared) ? membership->compared_count++ : 0;
+    membership->compared[slot].peer = member;
+    membership->compared[slot].incarnation = 0;
+    return &membership->compared[slot].incarnation;
+}
+
+struct peer_hello membership_hello(const struct membership *membership, const struct replog *replog)
+{
+    const struct member_config *config = membership->config;
+    const struct configured_member *own = member_config_self(config);
+    const struct raft_state *state = durable_raft_state(membership);
+    struct peer_hello hello = {
+        .member = state->member, .incarnation = state->incarnation, .client_urls = own->client_urls};
+    snprintf(hello.node_id, sizeof hello.node_id, "%s", config->node_id);
+    snprintf(hello.version, sizeof hello.version, "%s", config->version);
+
+    if (state->cluster_id != 0) {
+        hello.cluster_state = PEER_IN_CLUSTER;
+        hello.cluster.nonce = state->bootstrap_nonce;
+        hello.cluster.cluster_token = state->cluster_token;
+        hello.cluster.id = state->cluster_id;
+        hello.cluster.members_index = membership_committed(membership, replog)->index;
+    } else if (membership->joins) {
+        hello.cluster_state = PEER_JOINING;
+        hello.join_role = own->witness     ? PEER_JOINS_AS_WITNESS
+                          : config->learns ? PEER_JOINS_AS_LEARNER
+                                           : PEER_JOINS_AS_VOTER;
+    } else {
+        hello.cluster_state = PEER_BOOTSTRAPPING;
+        hello.bootstrap.nonce = state->bootstrap_nonce;
+        hello.bootstrap.cluster_token = membership_cluster_token_hash(config);
+        hello.bootstrap.settings_hash = hash_of_settings(membership);
+    }
+    return hello;
+}
+
+struct peer_history membership_history(struct membership *membership, member_id receiver, const struct replog *replog)
+{
+    const struct raft_state *state = durable_raft_state(membership);
+    return (struct peer_history){.term = state->term,
+                                 .known = merge_peer_progress(recorded_incarnation(state, receiver), receiver, replog),
+                                 .compared = *compared_incarnation_slot(membership, receiver)};
+}
+
+/* ---- evaluating a peer ---- */
+
+struct admission_rules membership_rules(const struct membership *membership, const struct replog *replog)
+{
+    const struct member_config *config = membership->config;
+    struct loop *loop = membership->ports->loop;
+    return (struct admission_rules){.latest = replog != NULL ? replog_members(replog) : &membership->members,
+                                    .committed = membership_committed(membership, replog),
+                                    .settings = &config->members,
+                                    .expected_nodes = config->expected_nodes,
+                                    .own_secret_key = membership->secret_key,
+                                    .join_token_members = config->token != NULL ? config->token->members : NULL,
+                                    .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
+                                    .has_log = replog != NULL,
+                                    .has_users = membership->has_users,
+                                    .stale = membership->stale,
+                                    .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
+}
+
+/* Returns true if the peer was removed from this cluster: this node's configuration doesn't list the peer, and is at
+   least as new as the peer's own. If the peer's configuration is newer, the peer may instead have been added
+   recently. */
+static bool was_removed(const struct membership *membership, const struct peer_hello *hello,
+                        const struct replog *replog)
+{
+    const struct configuration *committed = membership_committed(membership, replog);
+    return configuration_find(committed, hello->member) == NULL &&
+           configuration_find(replog_members(replog), hello->member) == NULL &&
+           committed->index >= hello->cluster.members_index;
+}
+
+/* Builds the configuration entry for a joining node from its Hello. */
+static struct configured_member joining_member_of(const struct peer_identity *joiner)
+{
+    const struct peer_hello *hello = &joiner->hello;
+    struct configured_member member = {.id = hello->member,
+                                       .role =
+                                           hello->join_role == PEER_JOINS_AS_LEARNER ? MEMBER_LEARNER : MEMBER_JOINING,
+                                       .witness = hello->join_role == PEER_JOINS_AS_WITNESS,
+                                       .key = joiner->key,
+                                       .peer_urls = member_urls_of(hello->peer_url.host, hello->peer_url.port),
+                                       .client_urls = hello->client_urls};
+    memcpy(member.node_id, hello->node_id, sizeof member.node_id);
+    return member;
+}
+
+/* Returns true if an operator has added a member for this joining node, and no node has started as that member yet. */
+static bool has_unstarted_entry(const struct configuration *members, const struct peer_identity *joiner)
+{
+    struct member_urls urls = {.count = 1, .items = {joiner->hello.peer_url}};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *entry = &members->items[i];
+        bool is_meant =
+            entry->id == joiner->admitted.member || member_urls_find_common(&entry->peer_urls, &urls) != NULL;
+        if (is_meant && !configured_member_has_started(entry)) return true;
+    }
+    return false;
+}
+
+static bool is_member_connected(const struct membership *membership, member_id id)
+{
+    const struct bootstrap_node *node = bootstrap_find(&membership->others, id);
+    return id == membership->state->member || (node != NULL && node->connected);
+}
+
+/* Returns the reason why a joining node can't be added, or ERR_OK. After an error, the node's retries fail the same way
+   until something changes in the cluster. */
+static enum error check_join_request(const struct membership *membership, const struct peer_identity *joiner,
+                                     const struct replog *replog)
+{
+    const struct configuration *members = membership_committed(membership, replog);
+    if (has_unstarted_entry(members, joiner) || has_unstarted_entry(replog_members(replog), joiner)) return ERR_OK;
+    if (configuration_find(members, joiner->hello.member) != NULL) return ERR_OK;
+
+    struct configured_member candidate = joining_member_of(joiner);
+    const struct configured_member *namesake = configuration_find_name(members, candidate.node_id);
+    for (uint32_t i = 0; i < members->count && candidate.witness; i++) {
+        if (members->items[i].witness && (namesake == NULL || !namesake->witness)) return ERR_TOO_MANY_WITNESSES;
+    }
+    if (namesake != NULL) {
+        const struct configured_member *successor = configuration_successor(members, namesake->id);
+        if (is_member_connected(membership, namesake->id)) return ERR_NAME_IN_USE;
+        return successor != NULL && is_member_connected(membership, successor->id) ? ERR_SUCCESSOR_EXISTS : ERR_OK;
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (member_urls_find_common(&members->items[i].peer_urls, &candidate.peer_urls) != NULL) return ERR_URL_IN_USE;
+    }
+    return ERR_OK;
+}
+
+static bool is_unlisted(const struct membership *membership)
+{
+    return membership->has_received_members &&
+           configuration_find(&membership->members, membership->state->member) == NULL;
+}
+
+/* Returns true if the cluster was bootstrapped without this node, and the node isn't configured to join it. */
+static bool is_excluded_from_cluster(const struct membership *membership)
+{
+    return is_unlisted(membership) && !membership->joins && !membership->config->may_join;
+}
+
+static enum handshake_state reject_for(enum error reason, struct peer_reject *rejection)
+{
+    rejection->reason = reason;
+    return HANDSHAKE_CLOSED;
+}
+
+static enum handshake_state reject_settings(const struct membership *membership, const struct peer_hello *hello,
+                                            struct peer_reject *rejection)
+{
+    logger_warn(membership->ports->logger,
+                "cluster mismatch: a peer has different initial members, a different cluster token or a different "
+                "cluster secret",
+                "node=%s", hello->node_id);
+    return reject_for(ERR_WRONG_CLUSTER, rejection);
+}
+
+/* Evaluates a peer while this node has no log yet. Unless this node is joining as a new member, its cluster token must
+   match the peer's. That also applies to an initial member whose disk was wiped. */
+static enum handshake_state evaluate_peer_without_log(const struct membership *membership,
+                                                      const struct peer_identity *peer, struct peer_reject *rejection)
+{
+    const struct peer_hello *hello = &peer->hello;
+    uint64_t token = membership_cluster_token_hash(membership->config);
+    if (hello->cluster_state == PEER_IN_CLUSTER) {
+        if (!membership->joins && hello->cluster.cluster_token != token)
+            return reject_settings(membership, hello, rejection);
+        bool knows_members =
+            membership->has_received_members && membership->members.index >= hello->cluster.members_index;
+        return knows_members && peer->has_history && !is_excluded_from_cluster(membership) ? HANDSHAKE_BOOTSTRAPPING
+                                                                                           : HANDSHAKE_WAITING;
+    }
+    if (membership->joins || hello->cluster_state == PEER_JOINING) return HANDSHAKE_WAITING;
+    bool agrees =
+        hello->bootstrap.cluster_token == token && hello->bootstrap.settings_hash == hash_of_settings(membership);
+    return agrees ? HANDSHAKE_BOOTSTRAPPING : reject_settings(membership, hello, rejection);
+}
+
+enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
+                                              const struct replog *replog, struct peer_reject *rejection)
+{
+    const struct peer_hello *hello = &peer->hello;
+    if (replog == NULL) return evaluate_peer_without_log(membership, peer, rejection);
+
+    if (hello->cluster_state == PEER_IN_CLUSTER) {
+        if (hello->cluster.id != membership->state->cluster_id) return reject_for(ERR_WRONG_CLUSTER, rejection);
+        if (!was_removed(membership, hello, replog)) return HANDSHAKE_COMPARING;
+        rejection->removed_member = hello->member;
+        rejection->members_index = membership_committed(membership, replog)->index;
+        return reject_for(ERR_REMOVED, rejection);
+    }
+
+    if (hello->cluster_state == PEER_BOOTSTRAPPING &&
+        hello->bootstrap.cluster_token != membership->state->cluster_token)
+        return reject_settings(membership, hello, rejection);
+    if (configuration_find(replog_members(replog), hello->member) != NULL) return HANDSHAKE_BOOTSTRAPPING;
+    enum error error = hello->cluster_state == PEER_JOINING ? check_join_request(membership, peer, replog) : ERR_OK;
+    return error == ERR_OK ? HANDSHAKE_WAITING : reject_for(error, rejection);
+}
+
+bool membership_receive_configuration(struct membership *membership, const struct configuration *members,
+                                      const struct replog *replog)
+{
+    bool is_first = replog == NULL && !membership->has_received_members;
+    const struct configuration *known = membership_committed(membership, replog);
+    if (!is_first && members->index <= known->index) return false;
+    if (replog != NULL) return known->policy != ADMISSION_CREDENTIALS || members->policy == ADMISSION_CREDENTIALS;
+
+    membership->members = *members;
+    membership->has_received_members = true;
+    membership->has_changed = true;
+    if (is_excluded_from_cluster(membership)) membership->report_at = 0; /* log the problem immediately */
+    return true;
+}
+
+bool membership_build_join_request(const struct peer_identity *peer, const struct replog *replog,
+                                   struct member_change *out, uint64_t *requester)
+{
+    enum admission_credential credential = peer->admitted.credential;
+    bool has_entry = credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_JOIN_TOKEN;
+    if (peer->hello.cluster_state != PEER_JOINING || has_entry || has_unstarted_entry(replog_members(replog), peer))
+        return false;
+
+    *out = (struct member_change){.kind = MEMBER_ADD, .member = joining_member_of(peer)};
+    *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_ANONYMOUS : 0;
+    return true;
+}
+
+/* ---- rejections by peers ---- */
+
+/* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
+   reconnects, so repeated rejections form an unbroken run. */
+#define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
+/* How long a joining node keeps retrying while it is rejected, in multiples of rpc_timeout. The node retries because
+   two kinds of rejection are transient. First, the members might not have noticed yet that a previous process with the
+   same name has exited. Second, a member that has just started admits no nodes by join token or address for a while
+   (startup_verification.h). */
+#define JOIN_RETRY_TIMEOUTS 5
+
+/* Returns true if members have been rejecting this node for at least `duration`, and still do. */
+static bool is_rejected_for(const struct membership *membership, time_ns duration)
+{
+    time_ns now = loop_now(membership->ports->loop);
+    return membership->rejected.reason != ERR_OK && now < membership->rejected.last_at + REJECTION_LIFETIME &&
+           membership->rejected.last_at >= membership->rejected.since + duration;
+}
+
+bool membership_may_announce_removal(enum admission_credential credential)
+{
+    return credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_SECRET || credential == ADMITTED_BY_CERTIFICATE;
+}
+
+bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
+                                  const struct peer_reject *rejection, const struct replog *replog)
+{
+    /* A peer reports that this member was removed. Ignore that if the peer's configuration is older than this member's.
+       Such a peer is on a fork of the log, for example a copy started with --force-new-cluster. */
+    if (replog != NULL && rejection->reason == ERR_REMOVED) {
+        return membership_may_announce_removal(peer->admitted.credential) &&
+               rejection->removed_member == membership->state->member &&
+               rejection->members_index >= membership->state->members.index;
+    }
+
+    time_ns now = loop_now(membership->ports->loop), grace = membership->config->rpc_timeout;
+    bool was_persistent = is_rejected_for(membership, grace);
+    if (!is_rejected_for(membership, 0)) membership->rejected.since = now;
+    membership->rejected.reason = rejection->reason;
+    membership->rejected.last_at = now;
+    if (replog == NULL && !was_persistent && is_rejected_for(membership, grace)) membership->report_at = 0;
+    return false;
+}
+
+/* Writes instructions for the operator on how to get this node admitted with a join token. */
+static void format_join_token_advice(const struct membership *membership, char *text, size_t size)
+{
+    const struct configured_member *own = member_config_self(membership->config);
+    char address[ADDRESS_TEXT_BYTES];
+    address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
+    const char *witness = own->witness ? " --witness" : "";
+    if (membership->joins) {
+        snprintf(text, size,
+                 "run `coracle member add %.200s%s` (or `coracle member replace %.100s%s` to replace that member), and "
+                 "start this node with the printed --join-token",
+                 address, witness, own->node_id, witness);
+    } else {
+        snprintf(text, size,
+                 "run `coracle member replace %.100s%s`, and start this node with an empty data directory and the "
+                 "printed --join and --join-token",
+                 own->node_id, witness);
+    }
+}
+
+/* ---- this member's own entry ---- */
+
+static bool member_urls_equal(const struct member_urls *a, const struct member_urls *b)
+{
+    if (a->count != b->count) return false;
+    for (uint32_t i = 0; i < a->count; i++) {
+        const struct member_url *left = &a->items[i], *right = &b->items[i];
+        if (left->https != right->https || left->port != right->port || strcmp(left->host, right->host) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* Returns true if the client URLs of all initial members are known. With etcd's flags, they aren't. Each initial member
+   then registers its own client URLs in the log, so that they are known even while that member is down. */
+static bool all_have_client_urls(const struct configuration *initial_members)
+{
+    for (uint32_t i = 0; i < initial_members->count; i++) {
+        if (initial_members->items[i].client_urls.count == 0) return false;
+    }
+    return true;
+}
+
+/* Returns true for etcd's default peer URL, http://localhost:2380, which other hosts can't reach. A node restored from
+   a backup gets this URL if none was given. */
+static bool is_etcd_default_peer_url(const struct member_url *url)
+{
+    return !url->https && url->port == 2380 && strcmp(url->host, "localhost") == 0;
+}
+
+bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
+                                  struct member_change *out)
+{
+    const struct configured_member *own = member_config_self(membership->config);
+    /* Until the log contains a configuration, the other members know only the details of this member that were recorded
+       at bootstrap. In that case, compare the current settings with those details. */
+    bool in_log = replog_members(replog)->index > 0;
+    const struct configuration *members = in_log ? replog_members(replog) : &membership->state->members;
+    const struct configured_member *listed = configuration_find(members, membership->state->member);
+    if (listed == NULL) return false;
+    bool clients_known = in_log ? member_urls_equal(&own->client_urls, &listed->client_urls)
+                                : all_have_client_urls(replog_members(replog));
+    bool clients_differ = own->client_urls.count > 0 && !clients_known;
+    bool keeps_urls = membership->config->members.assumed &&
+                      !(members->count == 1 && is_etcd_default_peer_url(&listed->peer_urls.items[0]));
+    bool peers_differ = !keeps_urls && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
+    bool key_differs = !public_key_equal(&membership->key, &listed->key);
+    if (!clients_differ && !peers_differ && !key_differs && strcmp(own->node_id, listed->node_id) == 0) return false;
+    *out = (struct member_change){.kind = MEMBER_UPDATE, .member = *own};
+    out->member.id = listed->id;
+    if (key_differs) out->member.key = membership->key;
+    if (!peers_differ) out->member.peer_urls.count = 0;
+    return true;
+}
+
+/* Detects that this member's disk was rolled back, by comparing its persisted state with `known`, a peer's record of
+   this member. */
+static void detect_stale_disk(struct membership *membership, const struct incarnation_record *known,
+                              const struct replog *replog, struct membership_comparison *out)
+{
+    struct raft_state *state = membership->state;
+    struct replog_status status = replog_status(replog);
+    bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0;
+    /* Skip the check on a sole voter: it has no other member to catch up from. */
+    bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
+    if (!is_in_recovery && !votes_alone && !membership->config->force_start)
+        out->forgotten = stale_disk_detect(state, &membership->files, known);
+    out->needs_new_incarnation = out->forgotten != NULL || known->incarnation > state->incarnation;
+    out->known_incarnation = known->incarnation;
+    if (!is_in_recovery && out->forgotten == NULL) return;
+    if (known->incarnation > membership->accounted_for) membership->accounted_for = known->incarnation;
+    membership->files.term = UINT64_MAX; /* disables further checks; recovery restores all lost state */
+}
+
+struct membership_comparison membership_compare_history(struct membership *membership, const struct peer_identity *peer,
+                                                        const struct replog *replog)
+{
+    struct membership_comparison comparison = {0};
+    const struct peer_hello *hello = &peer->hello;
+    const struct peer_history *history = &peer->history;
+    /* Defer the comparison until the peer's History message has arrived, and this member has saved its current
+       incarnation number to disk. */
+    if (!peer->has_history || replog_incarnation(replog) != durable_raft_state(membership)->incarnation)
+        return comparison;
+    if (history->known.incarnation != 0) {
+        detect_stale_disk(membership, &history->known, replog, &comparison);
+        if (comparison.needs_new_incarnation) return comparison;
+        *compared_incarnation_slot(membership, hello->member) = history->known.incarnation;
+    }
+    struct incarnation_record *recorded = raft_state_peer_record(membership->state, hello->member);
+    if (recorded == NULL) return comparison;
+    bool may_record = recorded->incarnation == 0 || recorded->incarnation == history->compared;
+    if (recorded->incarnation != hello->incarnation && may_record) {
+        *recorded = (struct incarnation_record){.incarnation = hello->incarnation, .term = history->term};
+        comparison.save = true;
+    }
+    comparison.is_complete =
+        recorded_incarnation(durable_raft_state(membership), hello->member).incarnation == hello->incarnation &&
+        history->known.incarnation == durable_raft_state(membership)->incarnation;
+    return comparison;
+}
+
+/* Returns the Hello of any connected peer that is in a cluster, or NULL if there is none. */
+static const struct peer_hello *any_cluster_member(const struct membership *membership)
+{
+    for (uint32_t i = 0; i < membership->others.count; i++) {
+        const struct bootstrap_node *node = &membership->others.nodes[i];
+        if (node->connected && node->hello.cluster_state == PEER_IN_CLUSTER) return &node->hello;
+    }
+    return NULL;
+}
+
+void membership_connected(struct membership *membership, const struct peer_identity *peer)
+{
+    bootstrap_peer_connected(&membership->others, peer);
+    if (peer->hello.cluster_state == PEER_IN_CLUSTER) membership->rejected.reason = ERR_OK;
+}
+
+void membership_lost(struct membership *membership, member_id member)
+{
+    bootstrap_peer_lost(&membership->others, member);
+    if (membership->joins && any_cluster_member(membership) == NULL) membership->has_changed = true;
+}
+
+void membership_contacts(const struct membership *membership, struct configuration *out)
+{
+    const struct configuration *configured = &membership->config->members;
+    *out = membership->members;
+    if (!membership->joins || any_cluster_member(membership) != NULL) return;
+    for (uint32_t i = 0; i < configured->count && out->count < MEMBERS_MAX; i++) {
+        const struct configured_member *other = &configured->items[i];
+        bool is_there = other == member_config_self(membership->config);
+        for (uint32_t j = 0; j < out->count; j++) {
+            is_there |= member_urls_find_common(&out->items[j].peer_urls, &other->peer_urls) != NULL;
+        }
+        if (!is_there) out->items[out->count++] = *other;
+    }
+}
+
+/* ---- bootstrapping and joining ---- */
+
+/* Returns this node's entry in the received configuration, or NULL. That is the entry with this node's id, or else one
+   that an operator added with this node's join token or peer URL. */
+static const struct configured_member *find_own_entry(const struct membership *membership)
+{
+    const struct configuration *members = &membership->members;
+    const struct configured_member *own = member_config_self(membership->config);
+    const struct configured_member *self = configuration_find(members, membership->state->member);
+    if (self != NULL) return self;
+
+    const struct join_token *token = membership->config->token;
+    struct public_key join_token_key =
+        token != NULL ? membership->ports->keys->public_of(&token->key) : (struct public_key){{0}};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *entry = &members->items[i];
+        if (configured_member_has_started(entry)) continue;
+        if (token != NULL && public_key_equal(&entry->key, &join_token_key)) return entry;
+        if (member_urls_find_common(&entry->peer_urls, &own->peer_urls) != NULL) self = entry;
+    }
+    return self;
+}
+
+/* Returns an error, described in `text`, if a joining node has been rejected for so long that it should exit. */
+static enum error check_join_aborted(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    const struct member_config *config = membership->config;
+    const struct configured_member *own = member_config_self(config);
+    enum error reason = membership->rejected.reason;
+    if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
+
+    /* If this node's settings list the members by name, the node keeps retrying even though it has no credential. The
+       node might be one of the listed members, and the cluster will then admit it by address once its DNS name
+       resolves. */
+    bool was_given_list = configuration_find_name(&config->members, "") == NULL;
+    bool lacks_credential =
+        reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
+    if (lacks_credential || reason == ERR_JOIN_TOKEN_EXPIRED) {
+        char advice[ERROR_TEXT_BYTES - 250];
+        format_join_token_advice(membership, advice, sizeof advice);
+        snprintf(text, ERROR_TEXT_BYTES, "%.100s can't join the cluster: %.100s. To admit it, %s", own->node_id,
+                 lacks_credential ? "it has neither a join token nor the cluster secret" : error_text(reason), advice);
+    } else if (reason == ERR_TOO_MANY_WITNESSES) {
+        snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
+                 error_text(reason));
+    } else if (reason == ERR_NAME_IN_USE || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_IN_USE) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "%s can't join the cluster: %s. Stop the other node, or give this one a different name and address "
+                 "(%s:%u)",
+                 own->node_id, error_text(reason), own->peer_urls.items[0].host, own->peer_urls.items[0].port);
+    } else {
+        return ERR_OK;
+    }
+    return reason;
+}
+
+static enum error try_to_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    struct raft_state *state = membership->state;
+    const struct peer_hello *member = any_cluster_member(membership);
+    if (member == NULL) return check_join_aborted(membership, text);
+    const struct configured_member *self = find_own_entry(membership);
+    if (self == NULL) return ERR_OK; /* not added yet; keep waiting */
+
+    state->cluster_id = member->cluster.id;
+    state->cluster_token = member->cluster.cluster_token;
+    state->member = self->id;
+    state->members = membership->members;
+    membership->joins = false;
+    membership->has_changed = true;
+    PROBE(MEMBER_JOINED);
+    logger_info(membership->ports->logger, "joined the cluster", "cluster_id=%016" PRIx64 " member=%016" PRIx64,
+                state->cluster_id, state->member);
+    return state_file_save_now(membership->state_file, state, text);
+}
+
+/* Switches this node from bootstrapping to joining. This happens if the cluster was bootstrapped without the node, or
+   if the node was removed and its disk wiped afterward. Member IDs are never reused, so the node gets a new ID. */
+static enum error switch_to_joining(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    struct raft_state *state = membership->state;
+    state->member = random_mix(state->log_id ^ state->bootstrap_nonce) | 1;
+    state->recovering = false;
+    state->no_vote_before_term = 0;
+    membership->joins = true;
+    membership->has_changed = true;
+    logger_info(membership->ports->logger, "the cluster already exists; requesting to join", "member=%016" PRIx64,
+                state->member);
+    return state_file_save_now(membership->state_file, state, text);
+}
+
+static void pin_initial_member_keys(struct membership *membership)
+{
+    for (uint32_t i = 0; i < membership->members.count; i++) {
+        struct configured_member *member = &membership->members.items[i];
+        const struct bootstrap_node *node = bootstrap_find(&membership->others, member->id);
+        if (node != NULL) member->key = node->key;
+        if (member->id == membership->state->member) member->key = membership->key;
+    }
+}
+
+enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    const struct member_config *config = membership->config;
+    struct raft_state *state = membership->state;
+    if (membership->joins) return try_to_join(membership, text);
+    if (is_excluded_from_cluster(membership)) return ERR_OK;
+    if (is_unlisted(membership)) return switch_to_joining(membership, text);
+    struct bootstrap_decision decision =
+        bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
+    if (decision.cluster_id == 0) return ERR_OK;
+    /* Fill in the release and the public keys only if this node built the configuration from its own settings. A
+       configuration received from a peer must stay exactly as the other members recorded it. This node's new public key
+       is then added later, through the log. */
+    if (!membership->has_received_members) {
+        membership->members.release =
+            bootstrap_release(&membership->others, &membership->members, member_config_release(config));
+        pin_initial_member_keys(membership);
+    }
+    state->cluster_id = decision.cluster_id;
+    state->cluster_token = membership_cluster_token_hash(config);
+    membership_record_initial_members(&membership->members, state);
+    state->recovering = decision.wiped;
+    state->no_vote_before_term = decision.wiped ? 1 : 0;
+    enum error error = state_file_save_now(membership->state_file, state, text);
+    if (error != ERR_OK) return error;
+    if (decision.wiped) {
+        PROBE(WIPED_MEMBER_JOINED);
+        logger_warn(membership->ports->logger, "this node's disk was wiped; it must catch up before it can vote again",
+                    "cluster_id=%016" PRIx64, state->cluster_id);
+    } else {
+        const char *event =
+            config->force_start ? "voting without catching up, because of --force-start" : "bootstrapped the cluster";
+        logger_info(membership->ports->logger, event, "cluster_id=%016" PRIx64, state->cluster_id);
+    }
+    return ERR_OK;
+}
+
+/* ---- logging what the node is waiting for ---- */
+
+/* Logs why this node hasn't been added to the cluster yet. Returns false if it isn't waiting for that. */
+static bool log_join_status(const struct membership *membership)
+{
+    enum error reason = membership->rejected.reason;
+    bool lacks_credential =
+        reason == ERR_PEER_UNAUTHENTICATED || reason == ERR_JOIN_TOKEN_EXPIRED || reason == ERR_REMOVED;
+    if (lacks_credential && is_rejected_for(membership, membership->config->rpc_timeout)) {
+        char advice[ERROR_TEXT_BYTES];
+        format_join_token_advice(membership, advice, sizeof advice);
+        logger_warn(membership->ports->logger, "the cluster rejected this node: no valid credential",
+                    "node=%s cause=\"%s\" advice=\"%s\"", membership->config->node_id,
+                    reason == ERR_JOIN_TOKEN_EXPIRED    ? error_text(reason)
+                    : membership->config->token != NULL ? "the join token was already used, or its member was removed"
+                                                        : "this node's key is unknown, and it has no join token",
+                    advice);
+        return true;
+    }
+    if (membership->joins) {
+        logger_info(membership->ports->logger,
+                    any_cluster_member(membership) == NULL ? "waiting to connect to a member of the cluster to join"
+                                                           : "waiting to be added to the cluster",
+                    "member=%016" PRIx64, membership->state->member);
+        return true;
+    }
+    if (!is_excluded_from_cluster(membership)) return false;
+    logger_warn(membership->ports->logger, "the cluster already exists, and this node is not a member",
+                "node=%s advice=\"to add it, run `coracle member add`, and start the node with the printed flags and "
+                "an empty data directory\"",
+                membership->config->node_id);
+    return true;
+}
+
+/* Warns if this node keeps rejecting the cluster's members. A node without a log can authenticate the members only by
+   its own cluster secret or join token, which may not match theirs. */
+static void log_untrusted_cluster(const struct membership *membership, time_ns now)
+{
+    const struct member_config *config = membership->config;
+    bool is_recent = membership->distrusted_at != 0 && now < membership->distrusted_at + REJECTION_LIFETIME;
+    if (!is_recent || any_cluster_member(membership) != NULL || (config->secret == NULL && config->token == NULL))
+        return;
+
+    char advice[ERROR_TEXT_BYTES];
+    format_join_token_advice(membership, advice, sizeof advice);
+    logger_warn(
+        membership->ports->logger, "can't authenticate the nodes at the members' addresses",
+        "cause=\"%s\" advice=\"give all nodes the same --cluster-secret-file. Or, if the cluster is running, %s\"",
+        config->token != NULL ? "their keys aren't listed in this node's join token"
+                              : "they have a different cluster secret, or none",
+        advice);
+}
+
+void membership_log_bootstrap_status(struct membership *membership, time_ns now)
+{
+    if (now < membership->report_at) return;
+    membership->report_at = now + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
+    log_untrusted_cluster(membership, now);
+    if (log_join_status(membership)) return;
+    bool lost = membership->state->bootstrap_nonce == 0;
+    struct buffer missing = {0};
+    bootstrap_append_missing(&membership->others, &membership->members, membership->state, &missing);
+    logger_line(membership->ports->logger, lost ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
+                lost ? "the Raft state was lost; waiting for a majority of the other members to be in a cluster"
+                     : "waiting for the other initial members to bootstrap the cluster",
+                "missing=\"%s\"", buffer_string(&missing));
+    buffer_free(&missing);
+}
+
+/* Appends the names of the members that this recovering member still needs a message from. */
+static void append_awaited_members(const struct replog *replog, struct buffer *out)
+{
+    struct raft_peer_status peers[MEMBERS_MAX];
+    uint32_t count = replog_peers(replog, peers);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!peers[i].awaited) continue;
+        const struct configured_member *member = configuration_find(replog_members(replog), peers[i].id);
+        buffer_append_format(out, "%s%s", out->size > 0 ? ", " : "", member->node_id);
+    }
+}
+
+void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now)
+{
+    struct replog_status status = replog_status(replog);
+    if (status.raft.recovering && now < membership->report_at) return;
+    membership->report_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
+    if (!status.raft.recovering) return;
+    struct buffer awaited = {0};
+    append_awaited_members(replog, &awaited);
+    if (awaited.size > 0) {
+        logger_warn(membership->ports->logger,
+                    "this member lost its data and can't vote; waiting for a response from every other member",
+                    "missing=\"%s\"", buffer_string(&awaited));
+    } else {
+        /* This member can't vote, so it waits for the others to elect a leader. That might take several elections: a
+           leader that needs this member's acknowledgments for a quorum soon steps down. */
+        logger_warn(membership->ports->logger,
+                    "this member lost data and can't vote; waiting for the other members to elect a leader",
+                    "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),
+                    membership->config->raft_state_file);
+    }
+    buffer_free(&awaited);
+}
+
+/* Warns if this member rejects its peers' public keys as unknown, or if they reject its key. This happens to a member
+   that was down while all the others were replaced, and to a new member whose join token expired before a leader had
+   pinned its key. */
+static void advise_on_unknown_keys(struct membership *membership, const struct replog *replog,
+                                   const struct peers *peers, time_ns now)
+{
+    time_ns seen_at = peers_unknown_key_seen_at(peers);
+    bool rejects = seen_at != 0 && now < seen_at + REJECTION_LIFETIME;
+    enum error reason = membership->rejected.reason;
+    bool is_rejected =
+        (reason == ERR_PEER_UNAUTHENTICATED || reason == ERR_JOIN_TOKEN_EXPIRED) && is_rejected_for(membership, 0);
+    if (now < membership->advise_at || !(rejects || is_rejected)) return;
+
+    membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
+    if (rejects && membership->stale && replog_members(replog)->policy != ADMISSION_CREDENTIALS) {
+        logger_warn(membership->ports->logger,
+                    "not admitting new keys by address: this member can't reach all other members to confirm the "
+                    "admission policy",
+                    "advice=\"start the members that are down; if they are permanently lost, restart this one with "
+                    "--force-start\"");
+    }
+    char advice[ERROR_TEXT_BYTES];
+    format_join_token_advice(membership, advice, sizeof advice);
+    logger_warn(membership->ports->logger,
+                rejects ? "this member has no leader, and is rejecting peers with unknown keys"
+                        : "this member has no leader, and its peers reject its key as unknown",
+                "advice=\"if the other members have a leader, %s. Otherwise restart all members with the same "
+                "--cluster-secret-file\"",
+                advice);
+}
+
+void membership_log_leader_status(struct membership *membership, const struct replog *replog, const struct peers *peers,
+                                  time_ns now)
+{
+    struct logger *logger = membership->ports->logger;
+    bool has_leader = replog_current(replog)->leader != 0;
+    if (has_leader && membership->leaderless_logged) logger_info(logger, "the cluster has a leader again", "");
+    if (has_leader || membership->leader_seen == 0) {
+        membership->leaderless_logged = false;
+        membership->leader_seen = now;
+    }
+    if (now < membership->leader_seen + MEMBERSHIP_LEADERLESS_LOG_DELAY) return;
+    advise_on_unknown_keys(membership, replog, peers, now);
+    if (membership->leaderless_logged) return;
+    membership->leaderless_logged = true;
+    struct peer_stats stats[MEMBERS_MAX];
+    struct buffer unreachable = {0};
+    for (uint32_t i = 0, count = peers_get_stats(peers, stats); i < count; i++) {
+        const struct configured_member *other = configuration_find(replog_members(replog), stats[i].id);
+        if (!stats[i].reachable && other != NULL)
+            buffer_append_format(&unreachable, "%s%s", unreachable.size > 0 ? "," : "", other->node_id);
+    }
+    logger_error(logger, "no leader; reads and writes are blocked until a majority of the members is available",
+                 "away=%.*s", (int)unreachable.size, (const char *)unreachable.data);
+    buffer_free(&unreachable);
+}

@@ -1,0 +1,174 @@
+/*
+ * membership.h - how this node enters its cluster: what it sends in the handshake, how it evaluates its peers, and when
+ * it bootstraps or joins.
+ *
+ * This module neither owns connections (see peers/peer_connections.h) nor steps the replog. It sees only peers that
+ * admission.h has admitted. A node enters its cluster in one of three ways:
+ *
+ * - It bootstraps the cluster together with the other initial members in its settings (bootstrap.h).
+ * - It is an initial member whose disk was wiped. It rejoins with its old id, and catches up before it votes.
+ * - It is new. Its Hello requests that it be added; or, if an operator has added it, it finds its entry in the
+ *   configuration by its join token or peer URL. Its id is random, so if its disk is wiped, it returns as a new member
+ *   that replaces the old one (membership_change.h).
+ *
+ * From then on, the log defines the members. Members also exchange their committed configurations in the handshake.
+ * This lets a member find the others after a long outage, and tells a removed member that it was removed.
+ */
+#ifndef CORACLE_REPLOG_JOIN_MEMBERSHIP_H
+#define CORACLE_REPLOG_JOIN_MEMBERSHIP_H
+
+#include "replog/core/membership_change.h"
+#include "replog/core/replog.h"
+#include "replog/files/raft_state_file.h"
+#include "replog/join/bootstrap.h"
+#include "replog/peers/peer_connections.h"
+#include "replog/recovery/stale_disk.h"
+
+/* All pointers are borrowed. */
+struct membership {
+    const struct member_config *config;
+    const struct member_ports *ports;
+    struct raft_state *state;
+    struct state_file *state_file;
+
+    /* The members as far as this node knows them before it has a log. The list comes from the node's settings, from its
+       Raft state file, or from a peer. */
+    struct configuration members;
+    struct public_key key; /* this node's public key */
+    /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if no cluster secret is
+       configured. */
+    struct public_key secret_key;
+    bool has_received_members; /* `members` came from a peer that is in the cluster */
+    bool joins;                /* this node is new, and hasn't been added yet */
+    bool has_changed;          /* `members` or `joins` has changed since the connections were last updated */
+    bool has_users;            /* client authentication is enabled; kept up to date by struct member */
+    /* True if this node was down, and so might have missed a change of the admission policy (admission.h). The struct
+       member that owns this struct clears the flag. */
+    bool stale;
+    struct {
+        enum error reason; /* the reason for the last rejection */
+        time_ns since, last_at;
+    } rejected; /* The current run of consecutive rejections by members. The reason is ERR_OK if there is none. */
+
+    struct incarnation_record
+        /* The term and last entry that were on disk when this process opened its log, and the incarnation number that
+           it started with. */
+        files;
+    struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
+    /* This member's disk might lack state from its previous incarnations (process runs) up to this number. The
+       member has already entered recovery, which restores that state, so these incarnations needn't trigger another
+       recovery. */
+    uint64_t accounted_for;
+    struct {
+        member_id peer;
+        uint64_t incarnation;
+        /* For each peer: the incarnation (process run) of this member that the peer last saw. It is recorded once this
+           member has checked its disk against the peer's report. */
+    } compared[RAFT_STATE_OTHERS_MAX];
+    uint32_t compared_count;
+    time_ns report_at; /* the time of the next log message about what this node is waiting for */
+    time_ns leader_seen;
+    time_ns advise_at;      /* earliest time of the next warning about unknown keys */
+    bool leaderless_logged; /* the lack of a leader was already logged */
+    time_ns distrusted_at; /* when this node last failed to authenticate a peer found at a listed address; 0 if never */
+};
+
+/* Returns the hash of the configured cluster token, or 0 if there is none. */
+uint64_t membership_cluster_token_hash(const struct member_config *config);
+
+/* Records the configuration in the Raft state as the cluster's initial members. */
+void membership_record_initial_members(const struct configuration *members, struct raft_state *state);
+
+/* Sets a new cluster's admission policy from the settings. */
+void membership_set_initial_policy(const struct member_config *config, const struct keys *keys,
+                                   struct configuration *members);
+
+/* Initializes membership->members. Call it after the Raft state was loaded. The initial members get their addresses
+   from the current settings. Logs a warning if the settings list different members. */
+void membership_init(struct membership *membership);
+
+/* In the following functions, `replog` is NULL if this node has no log yet. */
+
+/* Returns this node's inputs to admission_decide. The result is valid until the next replog_step. */
+struct admission_rules membership_rules(const struct membership *membership, const struct replog *replog);
+
+/* These return what this node sends in the handshake (peers_handler). They reveal only durable state. */
+struct peer_hello membership_hello(const struct membership *membership, const struct replog *replog);
+const struct configuration *membership_committed(const struct membership *membership, const struct replog *replog);
+struct peer_history membership_history(struct membership *membership, member_id receiver, const struct replog *replog);
+
+/* Implements peers_handler.evaluate, but never returns HANDSHAKE_ESTABLISHED. A connection reaches that state only
+   through membership_compare_history. */
+enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
+                                              const struct replog *replog, struct peer_reject *rejection);
+
+/* Processes the committed configuration that a peer has sent. Returns true if it is newer than this node's. In that
+   case, unless `replog` is NULL, the caller must pass the configuration to the replicated log. */
+bool membership_receive_configuration(struct membership *membership, const struct configuration *members,
+                                      const struct replog *replog);
+
+/* Returns true if a peer that was admitted with this credential is trusted when it reports that this member was
+   removed. A removal is final, so a peer admitted only by its address or by a join token isn't trusted. */
+bool membership_may_announce_removal(enum admission_credential credential);
+/* Records that a peer rejected this node. Returns true if the rejection proves that this member was removed. */
+bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
+                                  const struct peer_reject *rejection, const struct replog *replog);
+
+/* Returns true, and the change in `out`, if this peer in HANDSHAKE_WAITING should be added to the cluster. The caller
+   must propose the change with *requester as its requester (replog/core/replog.h). */
+bool membership_build_join_request(const struct peer_identity *peer, const struct replog *replog,
+                                   struct member_change *out, uint64_t *requester);
+/* Returns true if this member's entry in the configuration differs from its settings, and fills `out` with the change
+   that corrects it. */
+bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
+                                  struct member_change *out);
+
+/* The result of checking a peer's History message for signs that this member's disk is stale (rolled back). */
+struct membership_comparison {
+    bool is_complete; /* each side has saved the other's incarnation number to disk */
+    bool save;        /* the Raft state has changed, and must be saved */
+    /* True if the peer remembers something about this member that this member's disk doesn't record: an incarnation
+       (process run), a term or log entries. This member must then switch to an incarnation number above
+       `known_incarnation`. If `forgotten` isn't NULL, it describes what was lost, and this member must also enter
+       recovery as if its disk had been wiped. */
+    bool needs_new_incarnation;
+    uint64_t known_incarnation;
+    const char *forgotten;
+};
+struct membership_comparison membership_compare_history(struct membership *membership, const struct peer_identity *peer,
+                                                        const struct replog *replog);
+/* Updates the incarnation records in membership->state. Call this before the state is saved. */
+void membership_record_incarnations(struct membership *membership, const struct replog *replog);
+
+void membership_connected(struct membership *membership, const struct peer_identity *peer);
+void membership_lost(struct membership *membership, member_id member);
+/* Stores in `out` the nodes to connect to while this node has no log. If this node is joining and isn't connected to
+   any cluster member, `out` also includes the addresses in its settings. These are a fallback: the member list that
+   this node received might be outdated, for example if it came from a member that was removed long ago. */
+void membership_contacts(const struct membership *membership, struct configuration *out);
+
+/*
+ * Bootstraps or joins the cluster if enough peers are known; otherwise does nothing. Once it has succeeded,
+ * state->cluster_id is nonzero and saved to disk.
+ *
+ * Errors, described in `text`, are those of state_file_save_now. In addition, a new node that the members keep
+ * rejecting eventually gets ERR_PEER_UNAUTHENTICATED (it has no credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_IN_USE,
+ * ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE or ERR_TOO_MANY_WITNESSES.
+ */
+enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
+
+/* The membership_log_* functions periodically log what this node is waiting for. A node without a log waits for the
+   members that it hasn't connected to. A recovering member waits for the members that haven't responded yet, or for a
+   leader to be elected without its vote. */
+#define MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL (5 * TIME_NS_PER_S)
+#define MEMBERSHIP_RECOVERING_REPORT_INTERVAL (30 * TIME_NS_PER_S)
+/* How long the cluster may lack a leader before an error is logged. This is longer than an election takes. */
+#define MEMBERSHIP_LEADERLESS_LOG_DELAY (10 * TIME_NS_PER_S)
+void membership_log_bootstrap_status(struct membership *membership, time_ns now);
+void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now);
+/* Logs an error after MEMBERSHIP_LEADERLESS_LOG_DELAY without a leader, and logs when there is a leader again. If this
+   member and its peers reject each other's keys meanwhile, also logs how to rejoin. */
+void membership_log_leader_status(struct membership *membership, const struct replog *replog, const struct peers *peers,
+                                  time_ns now);
+
+#endif

@@ -1,0 +1,62 @@
+/*
+ * startup_verification.h - keeps a node that has just started from trusting the first peer that it connects to. Pure.
+ *
+ * Raft isn't Byzantine fault tolerant: an attacker who deceives one member can take over the cluster. A restarted node
+ * is vulnerable, because admission.h can only use the configuration on its disk, which may still contain a revoked key,
+ * an old cluster secret, or the ADDRESSES policy. An empty node without credentials can rely only on addresses. So such
+ * a node first queries all peers, and cross-checks their responses:
+ *
+ *      IDLE ──first peer──▶ COLLECTING ──all have reported, or timeout──▶ CHECKING ──no dispute──▶ DONE
+ *
+ * - COLLECTING: the node acts on no configuration, removal notice, join request or Raft message. It waits for the
+ *   configuration of each reachable member. That takes a few round trips, and at most the timeout.
+ * - CHECKING: a peer is trusted only if admission_decide would also admit it under every newer configuration that
+ *   another peer has reported. This catches any key, cluster secret, join token or address that was revoked in the
+ *   meantime. If peers dispute each other, the node can't know which one is lying, and trusts none of them while they
+ *   are connected.
+ *
+ * An impostor must not be able to impersonate the members that would contradict it. So until DONE, a node with a log
+ * admits only pinned keys, each of which maps to one identity. Other peers are rejected, and reconnect later. A node
+ * without a log has no pinned keys, so it counts the addresses that it has dialed: more of them must accept it than
+ * reject it.
+ *
+ * Independently of these phases, a restarted member is `stale` (admission_rules) until it knows a leader, or until
+ * every voter has either reported its configuration or presented an unknown key. In the latter case, no member is left
+ * that could know a newer policy. This state has no timeout, since an attacker could simply wait for it.
+ */
+#ifndef CORACLE_REPLOG_JOIN_STARTUP_VERIFICATION_H
+#define CORACLE_REPLOG_JOIN_STARTUP_VERIFICATION_H
+
+#include "replog/peers/peer_identity.h"
+
+enum verification_phase { VERIFICATION_IDLE, VERIFICATION_COLLECTING, VERIFICATION_CHECKING, VERIFICATION_DONE };
+
+/* Zero-initialize at startup. */
+struct startup_verification {
+    enum verification_phase phase;
+    time_ns deadline;        /* when the COLLECTING phase times out */
+    bool has_logged_dispute; /* not used by this module; lets the caller log a dispute only once */
+};
+
+/* Returns true if this peer must be cross-checked against the other peers before it is trusted. If this node has no
+   log, two kinds of peer are exempt: those that aren't in a cluster either, and those that have shown that they know
+   this node's cluster secret. */
+bool startup_verification_applies(const struct startup_verification *verification, const struct peer_identity *peer,
+                                  bool has_log);
+/* Enters COLLECTING if the phase is IDLE. */
+void startup_verification_begin(struct startup_verification *verification, time_ns deadline);
+/* Returns true if this node must still ignore the peer's messages. Call it only if startup_verification_applies returns
+   true for the peer. `rules` are this node's own admission rules. */
+bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
+                                 const struct peer_identity *peer, const struct admission_rules *rules);
+/* Advances to the next phase if possible. Returns true if the phase changed, in which case the caller must reevaluate
+   all peers. A node without a log never gets past CHECKING. */
+bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
+                                  const struct admission_rules *rules, time_ns now);
+/* Returns true if, for every voter other than `self`, either the voter has reported its configuration, or a different
+   node was found at the voter's address. No voter is then left that could report a newer configuration. */
+bool startup_verification_has_queried_all(const struct startup_verification *verification,
+                                          const struct peer_survey *survey, const struct configuration *members,
+                                          member_id self);
+
+#endif

@@ -15,7 +15,7 @@
 #include "cli/terminal.h"
 #include "codec/json.h"
 #include "os/limits.h"
-#include "os/tls.h"
+#include "os/net/tls.h"
 
 static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);

@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/run/local_cluster.h"
-#include "os/tls.h"
+#include "os/net/tls.h"
 
 static const char default_endpoints[] = "127.0.0.1:7777";
 

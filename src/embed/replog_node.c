@@ -16,13 +16,13 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/types.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "os/disk.h"
 #include "os/disk_queue.h"
 #include "os/loop.h"
-#include "os/net.h"
+#include "os/net/net.h"
+#include "os/net/tls.h"
 #include "os/thread.h"
-#include "os/tls.h"
 #include "replog/host/running_member.h"
 
 _Static_assert(REPLOG_MEMBERS_MAX == VOTERS_MAX, "the public member limit must match the internal one");

@@ -12,7 +12,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/options.h"
-#include "os/bcrypt.h"
+#include "os/crypto/bcrypt.h"
 #include "replog/files/disk_tools.h"
 #include "replog/log/entry.h"
 

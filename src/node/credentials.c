@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "node/config.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "replog/join/join_token.h"
 
 #define SECRET_FILE_BYTES_MAX 4096u

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "node/config.h"
-#include "os/jwt_signature.h"
+#include "os/crypto/jwt_signature.h"
 #include "replog/configuration/member_config.h"
 
 /* The minimum length of the cluster secret, which must resist brute force. A node proves that it knows the secret to

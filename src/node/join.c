@@ -14,7 +14,7 @@
 #include "node/config.h"
 #include "node/join_k8s.h"
 #include "node/tls_config.h"
-#include "os/socket.h"
+#include "os/net/socket.h"
 
 bool join_host_is_loopback(const char *host)
 {

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 #define SECONDS_PER_DAY 86400
 

@@ -1,7 +1,7 @@
 /*
  * tls_config.h - validates and loads the TLS settings of a node's client port and peer port.
  *
- * The client port uses TLS if it has a certificate. The peer port always uses TLS (os/tls.h). The settings have the
+ * The client port uses TLS if it has a certificate. The peer port always uses TLS (os/net/tls.h). The settings have the
  * same meaning as in etcd: if a trusted CA file is set, the other side must present a certificate issued by one of
  * those CAs.
  */
@@ -9,7 +9,7 @@
 #define CORACLE_NODE_TLS_CONFIG_H
 
 #include "node/config.h"
-#include "os/tls.h"
+#include "os/net/tls.h"
 #include "replog/configuration/configuration.h"
 
 enum tls_port { TLS_CLIENT_PORT, TLS_PEER_PORT };

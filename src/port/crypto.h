@@ -9,7 +9,7 @@
 #include "base/key.h"
 #include "base/types.h"
 
-/* Ed25519 signatures (RFC 8032), with which peers authenticate each other. Implementations: os/crypto.c (OpenSSL);
+/* Ed25519 signatures (RFC 8032), with which peers authenticate each other. Implementations: os/crypto/crypto.c (OpenSSL);
    test/sim/ports/sim_keys.c (simulated: fast, but not secure). */
 
 struct keys {
@@ -23,7 +23,7 @@ struct keys {
 
 /*
  * Signs and verifies JWTs with keys from files, so that other services can verify or issue auth tokens. Implemented by
- * os/jwt_signature.c (OpenSSL). Without a signer, the cluster signs auth tokens with its replicated secret.
+ * os/crypto/jwt_signature.c (OpenSSL). Without a signer, the cluster signs auth tokens with its replicated secret.
  */
 
 struct signer {
@@ -51,7 +51,7 @@ static inline bool signer_verify(struct signer *signer, struct bytes text, struc
 
 /*
  * Password hashing is asynchronous, because a hash deliberately takes tens of milliseconds. Implementations:
- * os/bcrypt.c (bcrypt, on worker threads); test/sim/ports/sim_passwords.c (simulated).
+ * os/crypto/bcrypt.c (bcrypt, on worker threads); test/sim/ports/sim_passwords.c (simulated).
  */
 
 #define PASSWORD_HASH_BYTES 128u /* including the terminating NUL */

@@ -5,7 +5,7 @@
  * stream. No function invokes a callback synchronously. Once `closed` has been called, or net_close or net_abort has
  * returned, the stream must not be used and gets no more callbacks.
  *
- * Implementations: os/net.c (TCP_NODELAY; names are resolved off the core thread); test/sim/ports/sim_net.c
+ * Implementations: os/net/net.c (TCP_NODELAY; names are resolved off the core thread); test/sim/ports/sim_net.c
  * (simulated).
  */
 #ifndef CORACLE_PORT_NET_H

@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "client/response_error.h"
 #include "codec/utf8.h"
-#include "os/net.h"
-#include "os/tls.h"
+#include "os/net/net.h"
+#include "os/net/tls.h"
 #include "session/rejection.h"
 #include "session/response_check.h"
 

@@ -18,7 +18,7 @@
 #include "client/methods.h"
 #include "codec/json.h"
 #include "os/loop.h"
-#include "os/tls_settings.h"
+#include "os/net/tls_settings.h"
 
 /*
  * Connection settings and credentials. All pointers are borrowed.

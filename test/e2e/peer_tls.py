@@ -1,4 +1,4 @@
-"""Speaks TLS as members do (src/os/tls.h), for tests that connect to a peer port or stand in for one."""
+"""Speaks TLS as members do (src/os/net/tls.h), for tests that connect to a peer port or stand in for one."""
 
 import functools
 import socket

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "codec/utf8.h"
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
  * fuzz_srv.c - reads any bytes as the response of a DNS server.
  */
 #include "base/check.h"
-#include "os/dns_srv.h"
+#include "os/net/dns_srv.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -23,7 +23,7 @@
 #include "backup/storage/s3_xml.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 
 #define BUCKET_NAME_BYTES 64u
 #define KEY_PREFIX_BYTES 512u

@@ -18,7 +18,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "os/disk.h"
 
 #define TEMPORARY_PREFIX ".unfinished-"

@@ -35,7 +35,7 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 
 #define CHUNK_BYTES 65536u
 #define SEALED_CHUNK_BYTES (CHUNK_BYTES + AEAD_TAG_BYTES)

@@ -17,7 +17,7 @@
 #include "node/config.h"
 #include "node/join.h"
 #include "node/pod.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "os/log_output.h"
 
 static const char usage[] =

@@ -14,7 +14,7 @@
 #include "cli/cluster/node_view.h"
 #include "cli/remote.h"
 #include "codec/json.h"
-#include "os/tls.h"
+#include "os/net/tls.h"
 
 struct bench_options {
     struct remote_options remote;

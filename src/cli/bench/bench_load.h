@@ -12,7 +12,7 @@
 #include "cli/bench/histogram.h"
 #include "client/client.h"
 #include "client/load_calls.h"
-#include "os/socket.h"
+#include "os/net/socket.h"
 
 enum bench_operation {
     BENCH_PUT,    /* puts random keys */

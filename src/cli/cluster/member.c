@@ -12,7 +12,7 @@
 #include "cli/terminal.h"
 #include "codec/base64.h"
 #include "codec/json.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "replog/configuration/configuration.h"
 #include "replog/join/join_token.h"
 

@@ -31,7 +31,7 @@
 #include "node/context.h"
 #include "node/join.h"
 #include "node/tls_config.h"
-#include "os/dns_srv.h"
+#include "os/net/dns_srv.h"
 #include "replog/files/disk_tools.h"
 
 /* ==== flag values ==== */

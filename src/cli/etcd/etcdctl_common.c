@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 #include "cli/etcd/etcdctl_common.h"
 #include "node/config.h"
-#include "os/dns_srv.h"
+#include "os/net/dns_srv.h"
 
 /* ==== global flags ==== */
 

@@ -15,7 +15,7 @@
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
 #include "node/join.h"
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 /* ==== formatting certificates ==== */
 

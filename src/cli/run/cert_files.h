@@ -13,7 +13,7 @@
 #ifndef CORACLE_CLI_RUN_CERT_FILES_H
 #define CORACLE_CLI_RUN_CERT_FILES_H
 
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 #define CERT_FILES_CA "ca"
 #define CERT_FILES_ADMINISTRATOR "root" /* the root user's name */

@@ -18,8 +18,8 @@
 #include "codec/json.h"
 #include "node/context.h"
 #include "node/join.h"
-#include "os/crypto.h"
-#include "os/socket.h"
+#include "os/crypto/crypto.h"
+#include "os/net/socket.h"
 
 #define POLL_MS 10u
 #define CUT_TIMEOUT_MS 10000u

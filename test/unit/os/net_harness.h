@@ -15,8 +15,8 @@
 #include <cmocka.h>
 
 #include "base/logger.h"
-#include "os/net.h"
-#include "os/tls.h"
+#include "os/net/net.h"
+#include "os/net/tls.h"
 
 #define STREAMS_MAX 5000
 

@@ -1,5 +1,5 @@
 /* Passwords are hashed on another thread, and also verified against hashes from other implementations. */
-#include "os/bcrypt.h"
+#include "os/crypto/bcrypt.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 #include <dirent.h>
 #include <setjmp.h>

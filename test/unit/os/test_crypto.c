@@ -1,4 +1,4 @@
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

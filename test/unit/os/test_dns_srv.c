@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "os/dns_srv.h"
+#include "os/net/dns_srv.h"
 
 /* A header with one question for the SRV records of "s.x", and the given ANCOUNT. */
 #define HEADER(responses) "\0\1\201\200\0\1\0" responses "\0\0\0\0\1s\1x\0\0\41\0\1"

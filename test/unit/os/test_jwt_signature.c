@@ -1,5 +1,5 @@
 /* Signatures of tokens: each algorithm with its own key, an example from an RFC, and keys that can't be used. */
-#include "os/jwt_signature.h"
+#include "os/crypto/jwt_signature.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "os/socket.h"
+#include "os/net/socket.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

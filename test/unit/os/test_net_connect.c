@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "os/limits.h"
-#include "os/socket.h"
+#include "os/net/socket.h"
 
 /* ---- connecting ---- */
 

@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 #include "os/limits.h"
-#include "os/tls_handshakes.h"
+#include "os/net/tls_handshakes.h"
 
 /* ---- accepted and rejected peers ---- */
 

@@ -4,8 +4,8 @@
 #ifndef CORACLE_TEST_OS_TLS_FILES_H
 #define CORACLE_TEST_OS_TLS_FILES_H
 
-#include "os/certificate.h"
-#include "os/tls.h"
+#include "os/crypto/certificate.h"
+#include "os/net/tls.h"
 
 void tls_files_begin(void);
 void tls_files_end(void);

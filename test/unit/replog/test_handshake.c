@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "peer_fixture.h"
 #include "test/sim/ports/sim_keys.h"
 

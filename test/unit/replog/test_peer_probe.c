@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "peer_fixture.h"
 
 static struct peer_fixture fixture;

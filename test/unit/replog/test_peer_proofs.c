@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/types.h"
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 #include "replog/peers/handshake_codec.h"
 
 static const struct private_key own = {"the key of a node"}, other = {"the key of another node"};

@@ -1,4 +1,4 @@
-#include "os/crypto.h"
+#include "os/crypto/crypto.h"
 
 #include <limits.h>
 #include <openssl/core_names.h>

@@ -1,8 +1,8 @@
 /*
  * tls_settings.h - the TLS settings of a port: its certificate files, and its requirements on peer certificates.
  */
-#ifndef CORACLE_OS_TLS_SETTINGS_H
-#define CORACLE_OS_TLS_SETTINGS_H
+#ifndef CORACLE_OS_NET_TLS_SETTINGS_H
+#define CORACLE_OS_NET_TLS_SETTINGS_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "os/tls.h"
+#include "os/net/tls.h"
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -15,8 +15,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/certificate.h"
-#include "os/tls_context.h"
+#include "os/crypto/certificate.h"
+#include "os/net/tls_context.h"
 
 #define RECORD_BYTES 16384u            /* the largest content of a record (RFC 8446 §5.1) */
 #define BATCH_BYTES (8 * RECORD_BYTES) /* on a peer connection, the most data that is encrypted for one send(2) */

@@ -10,8 +10,8 @@
  *
  * Sources: RFC 5280 (certificates), RFC 7468 (PEM), RFC 6125 (host name matching).
  */
-#ifndef CORACLE_OS_CERTIFICATE_H
-#define CORACLE_OS_CERTIFICATE_H
+#ifndef CORACLE_OS_CRYPTO_CERTIFICATE_H
+#define CORACLE_OS_CRYPTO_CERTIFICATE_H
 
 #include "base/bytes.h"
 #include "base/error.h"

@@ -2,8 +2,8 @@
  * crypto.h - Ed25519 signatures (port/crypto.h), key generation and authenticated encryption, using OpenSSL. Signatures
  * and PBKDF2 always use the built-in provider, regardless of openssl.cnf.
  */
-#ifndef CORACLE_OS_CRYPTO_H
-#define CORACLE_OS_CRYPTO_H
+#ifndef CORACLE_OS_CRYPTO_CRYPTO_H
+#define CORACLE_OS_CRYPTO_CRYPTO_H
 
 #include "base/bytes.h"
 #include "port/crypto.h"

@@ -1,4 +1,4 @@
-#include "os/jwt_signature.h"
+#include "os/crypto/jwt_signature.h"
 
 #include <errno.h>
 #include <openssl/ec.h>

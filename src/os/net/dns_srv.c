@@ -1,4 +1,4 @@
-#include "os/dns_srv.h"
+#include "os/net/dns_srv.h"
 
 #include <arpa/nameser.h>
 #include <netdb.h>

@@ -1,8 +1,8 @@
 /*
  * dns_srv.h - DNS SRV lookups (RFC 2782).
  */
-#ifndef CORACLE_OS_DNS_SRV_H
-#define CORACLE_OS_DNS_SRV_H
+#ifndef CORACLE_OS_NET_DNS_SRV_H
+#define CORACLE_OS_NET_DNS_SRV_H
 
 #include "base/bytes.h"
 #include "base/error.h"

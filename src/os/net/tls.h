@@ -26,14 +26,14 @@
  *   The peer protocol authenticates the peer instead, and binds its proof to the connection with net_exporter.
  * - net_common_name returns a name only if the port requires certificates and the peer's was verified.
  */
-#ifndef CORACLE_OS_TLS_H
-#define CORACLE_OS_TLS_H
+#ifndef CORACLE_OS_NET_TLS_H
+#define CORACLE_OS_NET_TLS_H
 
 #include "base/error.h"
 #include "base/logger.h"
 #include "os/loop.h"
-#include "os/socket.h"
-#include "os/tls_settings.h"
+#include "os/net/socket.h"
+#include "os/net/tls_settings.h"
 
 #define OS_TLS_WATCH_MS 1000
 #define OS_TLS_CONTROL_MESSAGES_MAX 32u

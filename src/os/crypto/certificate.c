@@ -1,4 +1,4 @@
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

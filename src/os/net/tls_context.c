@@ -1,6 +1,6 @@
 /* RAND_set_rand_method is deprecated, but its replacement would require a custom provider */
 #define OPENSSL_SUPPRESS_DEPRECATED 1
-#include "os/tls_context.h"
+#include "os/net/tls_context.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,7 +18,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/certificate.h"
+#include "os/crypto/certificate.h"
 
 #define HOSTS_TEXT_BYTES 200 /* for a certificate's host names; longer lists are truncated */
 

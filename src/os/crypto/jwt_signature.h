@@ -2,8 +2,8 @@
  * jwt_signature.h - creates and verifies JWT signatures with OpenSSL. Supports the algorithms of RFC 7518 §3.1 and RFC
  * 8037: HS, RS, PS and ES with 256, 384 or 512 bits, and EdDSA (Ed25519).
  */
-#ifndef CORACLE_OS_JWT_SIGNATURE_H
-#define CORACLE_OS_JWT_SIGNATURE_H
+#ifndef CORACLE_OS_CRYPTO_JWT_SIGNATURE_H
+#define CORACLE_OS_CRYPTO_JWT_SIGNATURE_H
 
 #include "base/error.h"
 #include "port/crypto.h"

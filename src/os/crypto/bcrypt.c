@@ -1,4 +1,4 @@
-#include "os/bcrypt.h"
+#include "os/crypto/bcrypt.h"
 
 #include <crypt.h>
 #include <openssl/evp.h>

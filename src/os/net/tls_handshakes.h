@@ -18,12 +18,12 @@
  * - A rejected peer's socket stays open until the peer closes it, the deadline passes, or the slot is needed. Closing
  *   it while the peer is sending would cause a TCP reset, and the peer might never read the alert.
  */
-#ifndef CORACLE_OS_TLS_HANDSHAKES_H
-#define CORACLE_OS_TLS_HANDSHAKES_H
+#ifndef CORACLE_OS_NET_TLS_HANDSHAKES_H
+#define CORACLE_OS_NET_TLS_HANDSHAKES_H
 
 #include "base/logger.h"
 #include "os/loop.h"
-#include "os/socket.h"
+#include "os/net/socket.h"
 
 #define HANDSHAKE_MS 10000
 #define HANDSHAKES_MAX 512u

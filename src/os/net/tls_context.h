@@ -2,14 +2,14 @@
  * tls_context.h - builds OpenSSL's SSL_CTX from an os_tls's settings, verifies peer certificates, and explains
  * verification failures. Internal to tls.c.
  */
-#ifndef CORACLE_OS_TLS_CONTEXT_H
-#define CORACLE_OS_TLS_CONTEXT_H
+#ifndef CORACLE_OS_NET_TLS_CONTEXT_H
+#define CORACLE_OS_NET_TLS_CONTEXT_H
 
 #include <openssl/ssl.h>
 
 #include "base/error.h"
-#include "os/certificate.h"
-#include "os/tls_settings.h"
+#include "os/crypto/certificate.h"
+#include "os/net/tls_settings.h"
 
 #define TLS_WHY_BYTES 640u
 

@@ -1,4 +1,4 @@
-#include "os/tls_handshakes.h"
+#include "os/net/tls_handshakes.h"
 
 #include <errno.h>
 #include <fcntl.h>

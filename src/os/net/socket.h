@@ -4,8 +4,8 @@
  * A connection is plain TCP or TLS (tls.h), behind a table of operations. It is a value type: passing it to another
  * thread transfers ownership.
  */
-#ifndef CORACLE_OS_SOCKET_H
-#define CORACLE_OS_SOCKET_H
+#ifndef CORACLE_OS_NET_SOCKET_H
+#define CORACLE_OS_NET_SOCKET_H
 
 #include <netdb.h>
 #include <stdbool.h>

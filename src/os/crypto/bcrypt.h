@@ -10,8 +10,8 @@
  *   completes immediately, and so do identical jobs that are already queued. The HMAC covers the stored hash, so a
  *   password change invalidates the entry. A wrong password always costs a full hash.
  */
-#ifndef CORACLE_OS_BCRYPT_H
-#define CORACLE_OS_BCRYPT_H
+#ifndef CORACLE_OS_CRYPTO_BCRYPT_H
+#define CORACLE_OS_CRYPTO_BCRYPT_H
 
 #include "os/loop.h"
 #include "port/crypto.h"

@@ -16,12 +16,12 @@
  * - On a secured port, streams are `accepted` or `connected` after their TLS handshake (tls_handshakes.h). A stream may
  *   be used through any port of the same network.
  */
-#ifndef CORACLE_OS_NET_H
-#define CORACLE_OS_NET_H
+#ifndef CORACLE_OS_NET_NET_H
+#define CORACLE_OS_NET_NET_H
 
 #include "base/logger.h"
 #include "os/loop.h"
-#include "os/socket.h"
+#include "os/net/socket.h"
 #include "port/net.h"
 
 #define NET_RECEIVE_BYTES 65536 /* size of the shared receive buffer: the most data in one `received` callback */
@@ -47,7 +47,7 @@ struct os_net *os_net_new(struct os_loop *loop, struct logger *logger);
 struct net *os_net_port(struct os_net *net);
 
 /* Returns an additional network interface whose listeners and streams are secured with `security`, such as that of
-   os/tls.h. The interface is valid until os_net_free. `security` is borrowed until the loop is freed. */
+   os/net/tls.h. The interface is valid until os_net_free. `security` is borrowed until the loop is freed. */
 struct net *os_net_secured_port(struct os_net *net, struct connection_security *security);
 
 /* Starts or ends a simulated network partition of the network interface `port`. When the partition starts, the

@@ -1,4 +1,4 @@
-#include "os/net.h"
+#include "os/net/net.h"
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -11,9 +11,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/socket.h"
+#include "os/net/socket.h"
+#include "os/net/tls_handshakes.h"
 #include "os/thread.h"
-#include "os/tls_handshakes.h"
 
 #define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
 #define READS_TO_END 256             /* maximum reads when draining a broken stream; enough for any socket buffer */

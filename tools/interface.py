@@ -106,7 +106,7 @@ def errors():
 
 Metric = collections.namedtuple("Metric", "name type labels help")
 
-NODE_METRICS_SOURCES = ["src/api/metrics.c", "src/api/usage_report.c"]
+NODE_METRICS_SOURCES = ["src/api/status/metrics.c", "src/api/status/usage_report.c"]
 ARCHIVER_METRICS_SOURCE = "src/backup/archive/archiver_service.c"
 
 

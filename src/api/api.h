@@ -9,7 +9,7 @@
 #ifndef CORACLE_API_API_H
 #define CORACLE_API_API_H
 
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "base/duration_histogram.h"
 #include "base/shares.h"
 #include "http/http1.h"

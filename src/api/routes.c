@@ -3,7 +3,7 @@
 #include "api/etcd/json_gateway.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
-#include "api/usage_report.h"
+#include "api/status/usage_report.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "console/console.h"

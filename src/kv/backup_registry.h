@@ -2,7 +2,7 @@
  * backup_registry.h - the cluster's record of its archives, their restore drills, and its last backup.
  *
  * The registry is replicated state, so reported problems survive restarts and the replacement of members. It changes no
- * key and no revision. It only records events; api/backup_status.h decides which reports become events, and evaluates
+ * key and no revision. It only records events; api/status/backup_status.h decides which reports become events, and evaluates
  * the records. A *target* is the name of an archive, and its *writer* is the archiver that currently writes to it.
  *
  * - Log order, not the timestamp, decides which event is the newest. A timestamp comes from the proposing member's

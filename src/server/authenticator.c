@@ -4,7 +4,7 @@
 
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
-#include "api/usage_report.h"
+#include "api/status/usage_report.h"
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
    Shared by HTTP/1.1 and HTTP/2. */
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
-#include "api/usage_report.h"
+#include "api/status/usage_report.h"
 #include "base/mem.h"
 #include "server/connection.h"
 

@@ -9,9 +9,9 @@
 #include "server/server.h"
 
 #include "api/audit/audit.h"
-#include "api/cluster_status.h"
 #include "api/etcd/watch_service.h"
-#include "api/usage_report.h"
+#include "api/status/cluster_status.h"
+#include "api/status/usage_report.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"

@@ -1,4 +1,4 @@
-"""Sends the reports of an archiver or a restore drill (src/api/backup_status.h) to a node."""
+"""Sends the reports of an archiver or a restore drill (src/api/status/backup_status.h) to a node."""
 
 import socket
 import struct

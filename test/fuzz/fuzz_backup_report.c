@@ -3,7 +3,7 @@
  * since the previous report. An accepted report must be a valid command, and must leave a registry that survives a
  * snapshot and can be diagnosed.
  */
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "base/check.h"
 #include "base/protobuf_wire.h"
 #include "kv/command.h"

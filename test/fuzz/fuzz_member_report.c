@@ -2,7 +2,7 @@
  * Reads any bytes as another member's report. An accepted report must fit into a Status message, and survive a round
  * trip.
  */
-#include "api/member_report.h"
+#include "api/status/member_report.h"
 #include "base/check.h"
 #include "replog/peers/handshake_codec.h"
 

@@ -4,8 +4,8 @@
  * A plaintext password never enters the log. The server hashes or verifies it first, off the core thread
  * (API_HASH_PASSWORD, API_CHECK_PASSWORD).
  */
-#include "api/cluster_status.h"
 #include "api/etcd/etcd.h"
+#include "api/status/cluster_status.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/coracle.pb-c.h"

@@ -1,6 +1,6 @@
 /* maintenance_service.c - the Maintenance service: alarms, status, hashes, snapshot downloads and leadership
    transfer. */
-#include "api/cluster_status.h"
+#include "api/status/cluster_status.h"
 
 #include <inttypes.h>
 #include <sys/param.h>

@@ -1,6 +1,6 @@
 /* rest_backups.c - /v1/backups: lists or forgets the archives and the last backup in the registry. Also POST
    /v1/snapshot. */
-#include "api/cluster_status.h"
+#include "api/status/cluster_status.h"
 
 #include <inttypes.h>
 

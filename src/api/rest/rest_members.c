@@ -4,9 +4,9 @@
  */
 #include <inttypes.h>
 
-#include "api/cluster_status.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
+#include "api/status/cluster_status.h"
 #include "base/hex.h"
 #include "base/release.h"
 #include "codec/base64.h"

@@ -8,7 +8,7 @@
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
 
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "backup/archive/base_backup.h"
 #include "backup/archive/change_feed.h"
 #include "backup/archive/retention.h"

@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "backup/archive/change_feed.h"
 #include "backup/archive/jobs.h"
 #include "backup/snapshot_download.h"

@@ -21,7 +21,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "backup/storage/storage.h"
 #include "base/bytes.h"
 #include "base/error.h"

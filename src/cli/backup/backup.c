@@ -8,7 +8,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "backup/restore/node_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/digest.h"

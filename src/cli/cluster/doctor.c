@@ -1,6 +1,6 @@
 /*
  * doctor.c - `coracle doctor`: prints the cluster's problems and how to fix them. The nodes evaluate the rules in
- * api/diagnostics.h, so this command and the console always agree.
+ * api/status/diagnostics.h, so this command and the console always agree.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -9,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/usage_report.h"
+#include "api/status/usage_report.h"
 #include "base/mem.h"
 #include "base/release.h"
 #include "cli/backup/new_file.h"

@@ -2,7 +2,7 @@
  * Scenarios with archivers, drills and backups. Reports follow the same path as in a node: the wire format, the
  * decision to log, the command, the registry. The tests check the resulting diagnostics.
  */
-#include "api/diagnostics.h"
+#include "api/status/diagnostics.h"
 #include "base/protobuf_wire.h"
 #include "kv/command.h"
 

@@ -8,8 +8,8 @@
 #include <cmocka.h>
 #include <jansson.h>
 
-#include "api/cluster_status.h"
-#include "api/member_report.h"
+#include "api/status/cluster_status.h"
+#include "api/status/member_report.h"
 #include "codec/json.h"
 #include "fixture.h"
 

@@ -1,7 +1,7 @@
 /*
  * Diagnostics for clusters with one problem each: the message, the level, and which diagnostic comes first.
  */
-#include "api/diagnostics.h"
+#include "api/status/diagnostics.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

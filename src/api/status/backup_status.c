@@ -1,4 +1,4 @@
-#include "api/backup_status.h"
+#include "api/status/backup_status.h"
 #include "codec/protobuf_message.h"
 #include "kv/backup_registry.h"
 #include "proto/binary.h"

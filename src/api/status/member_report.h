@@ -4,8 +4,8 @@
  *
  * Encoded as MemberReport of proto/coracle.proto. Unknown fields are skipped, and missing ones are 0.
  */
-#ifndef CORACLE_API_MEMBER_REPORT_H
-#define CORACLE_API_MEMBER_REPORT_H
+#ifndef CORACLE_API_STATUS_MEMBER_REPORT_H
+#define CORACLE_API_STATUS_MEMBER_REPORT_H
 
 #include "base/bytes.h"
 #include "base/types.h"

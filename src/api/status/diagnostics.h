@@ -8,12 +8,12 @@
  * The rules are stateless. Their inputs are the members' reports (member_report.h), this member's view of its peers,
  * the backup status (backup_status.h), and the use of prefixes (kv/prefix_quota.h).
  */
-#ifndef CORACLE_API_DIAGNOSTICS_H
-#define CORACLE_API_DIAGNOSTICS_H
+#ifndef CORACLE_API_STATUS_DIAGNOSTICS_H
+#define CORACLE_API_STATUS_DIAGNOSTICS_H
 
 #include "api/api.h"
-#include "api/backup_status.h"
-#include "api/member_report.h"
+#include "api/status/backup_status.h"
+#include "api/status/member_report.h"
 #include "kv/prefix_quota.h"
 #include "replog/host/running_member.h"
 

@@ -8,8 +8,8 @@
  * The metrics cover the top-level prefixes. If one of them has nearly all data, like "/registry/" in Kubernetes, they
  * cover the prefixes below it instead.
  */
-#ifndef CORACLE_API_USAGE_REPORT_H
-#define CORACLE_API_USAGE_REPORT_H
+#ifndef CORACLE_API_STATUS_USAGE_REPORT_H
+#define CORACLE_API_STATUS_USAGE_REPORT_H
 
 #include "api/api.h"
 #include "store/prefix_usage.h"

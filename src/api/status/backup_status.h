@@ -11,10 +11,10 @@
  * An age that a running member sends doesn't depend on synchronized clocks, but a timestamp from the log does. A
  * timestamp in the future has the age BACKUP_AGE_UNKNOWN, which exceeds every limit.
  */
-#ifndef CORACLE_API_BACKUP_STATUS_H
-#define CORACLE_API_BACKUP_STATUS_H
+#ifndef CORACLE_API_STATUS_BACKUP_STATUS_H
+#define CORACLE_API_STATUS_BACKUP_STATUS_H
 
-#include "api/member_report.h"
+#include "api/status/member_report.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "kv/backup_registry.h"

@@ -7,11 +7,11 @@
 #include <sys/param.h>
 
 #include "api/audit/audit.h"
-#include "api/cluster_status.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/watch_service.h"
 #include "api/handlers.h"
-#include "api/usage_report.h"
+#include "api/status/cluster_status.h"
+#include "api/status/usage_report.h"
 
 #define METRICS_TEXT "text/plain; version=0.0.4; charset=utf-8"
 

@@ -1,4 +1,4 @@
-#include "api/member_report.h"
+#include "api/status/member_report.h"
 
 #include "codec/protobuf_message.h"
 #include "proto/coracle.pb-c.h"

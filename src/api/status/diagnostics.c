@@ -1,4 +1,4 @@
-#include "api/diagnostics.h"
+#include "api/status/diagnostics.h"
 #include "base/types.h"
 
 #include <inttypes.h>

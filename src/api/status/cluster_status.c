@@ -1,12 +1,12 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "api/cluster_status.h"
+#include "api/status/cluster_status.h"
 
 #include "api/audit/audit.h"
-#include "api/diagnostics.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
+#include "api/status/diagnostics.h"
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/release.h"

@@ -2,8 +2,8 @@
  * cluster_status.h - this member's view of the whole cluster, from its own stats and from the reports of the other
  * members.
  */
-#ifndef CORACLE_API_CLUSTER_STATUS_H
-#define CORACLE_API_CLUSTER_STATUS_H
+#ifndef CORACLE_API_STATUS_CLUSTER_STATUS_H
+#define CORACLE_API_STATUS_CLUSTER_STATUS_H
 
 #include "api/api.h"
 

@@ -1,4 +1,4 @@
-#include "api/usage_report.h"
+#include "api/status/usage_report.h"
 
 #include <inttypes.h>
 

@@ -13,7 +13,7 @@ subdir('server')
 subdir('os')
 subdir('client')
 subdir('node')
-subdir('session')
+subdir('client/blocking')
 subdir('backup')
 subdir('cli')
 
@@ -33,9 +33,9 @@ libraries = {
     'client': [client_sources, [], ['http', 'codec', 'base']],
     'node': [node_sources, [], ['server', 'replog', 'os', 'codec', 'base']],
     'sim': [sim_sources, [], ['server', 'client', 'base']],
-    'session': [session_sources, [], ['client', 'os', 'kv', 'base']],
-    'backup': [backup_sources, backup_dependencies, ['session', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
-    'cli': [cli_sources, cli_dependencies, ['backup', 'session', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
+    'blocking': [blocking_sources, [], ['client', 'os', 'kv', 'base']],
+    'backup': [backup_sources, backup_dependencies, ['blocking', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
+    'cli': [cli_sources, cli_dependencies, ['backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
     'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],
 }
 

@@ -6,7 +6,7 @@
 #define CORACLE_BACKUP_KEY_PAGES_H
 
 #include "backup/archive/point_in_time.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 struct key_pages {
     struct session *session;

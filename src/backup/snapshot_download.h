@@ -5,7 +5,7 @@
 #define CORACLE_BACKUP_SNAPSHOT_DOWNLOAD_H
 
 #include "backup/observer.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 #define SNAPSHOT_VERSION_BYTES 32u
 

@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/options.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 enum credentials_source { CREDENTIALS_FLAGS, CREDENTIALS_CORACLE, CREDENTIALS_ETCDCTL, CREDENTIALS_SOURCE_COUNT };
 

@@ -10,7 +10,7 @@
 #include "base/options.h"
 #include "cli/cli.h"
 #include "cli/credentials.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 struct os_tls;
 

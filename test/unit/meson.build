@@ -16,7 +16,6 @@ unit_folders = [
     'os',
     'client',
     'node',
-    'session',
     'backup',
     'cli',
     'sim',
@@ -34,7 +33,6 @@ subdir('server')
 subdir('os')
 subdir('client')
 subdir('node')
-subdir('session')
 subdir('backup')
 subdir('cli')
 subdir('sim')
@@ -54,6 +52,9 @@ foreach directory : unit_folders
     unit_deps = [get_variable(directory + '_dep'), cmocka, jansson, nghttp2]
     if directory in ['replog', 'server', 'client']
         unit_deps += [sim_dep, proto_dep]
+    endif
+    if directory == 'client'
+        unit_deps += blocking_dep
     endif
     if directory == 'etcd_files'
         unit_deps += os_dep

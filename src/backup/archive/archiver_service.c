@@ -16,11 +16,11 @@
 #include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
+#include "client/blocking/session.h"
 #include "kv/kv.h"
 #include "kv/lessor.h"
 #include "os/notify.h"
 #include "os/thread.h"
-#include "session/session.h"
 #include "store/store_leases.h"
 
 /* ---- the feed client ---- */

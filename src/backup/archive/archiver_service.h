@@ -10,7 +10,7 @@
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_SERVICE_H
 
 #include "backup/archive/archiver.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 /* All pointers are borrowed. */
 struct archiver_service_options {

@@ -19,7 +19,7 @@
 
 #include "backup/observer.h"
 #include "base/logger.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 #define MIRROR_ACCEPT_TOKEN_BYTES 17u
 

@@ -14,7 +14,7 @@
 #define CORACLE_BACKUP_MIRROR_POSITION_H
 
 #include "base/types.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 /* The key in the destination that stores the mirror's position. It is neither copied nor compared. */
 #define MIRROR_KEY "coracle-mirror"

@@ -26,6 +26,7 @@
 #include "backup/restore/restore.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
+#include "client/blocking/session.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "node/join.h"
@@ -33,7 +34,6 @@
 #include "os/loop.h"
 #include "replog/files/disk_tools.h"
 #include "replog/snapshot/snapshot_format.h"
-#include "session/session.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 

@@ -15,7 +15,7 @@
 #define CORACLE_BACKUP_RESTORE_DRILL_H
 
 #include "backup/observer.h"
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 /* The drill fails if the archive is behind the cluster, and its newest state is older than the archiver's --interval
    plus this margin. */

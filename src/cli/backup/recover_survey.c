@@ -10,8 +10,8 @@
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/cluster/node_view.h"
+#include "client/blocking/response_check.h"
 #include "codec/json.h"
-#include "session/response_check.h"
 
 #define METRICS_PATH "/metrics"
 #define TOO_OLD "its version doesn't report its log position; use --data-dir"

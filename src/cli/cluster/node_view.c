@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "cli/remote.h"
+#include "client/blocking/response_check.h"
 #include "codec/json.h"
 #include "codec/utf8.h"
-#include "session/response_check.h"
 
 /* ==== querying several nodes ==== */
 

@@ -8,7 +8,7 @@
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
 #include "cli/users/role.h"
-#include "session/rejection.h"
+#include "client/blocking/rejection.h"
 #include "store/store_request.h"
 
 const char *const permission_types[] = {"read", "write", "readwrite"};

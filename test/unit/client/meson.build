@@ -2,6 +2,7 @@ client_tests = [
     'client',
     'endpoints',
     'methods',
+    'rejection',
     'response_error',
     'response_text',
 ]

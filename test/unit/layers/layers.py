@@ -22,9 +22,9 @@ MAY_INCLUDE = {
     "client": {"http", "codec", "port", "base"},
     "embed": {"include", "replog", "os", "port", "base"},
     "node": {"server", "replog", "os", "codec", "port", "base"},
-    "session": {"client", "os", "codec", "kv", "store", "port", "base"},
-    "backup": {"session", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
-    "cli": {"backup", "session", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
+    "blocking": {"client", "os", "codec", "kv", "store", "port", "base"},
+    "backup": {"blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
+    "cli": {"backup", "blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "simulator": {"sim", "cli", "os", "codec", "base"},
     "sim": {"server", "client", "port", "base"},
 }
@@ -126,6 +126,8 @@ def folder_of(path, root):
     parts = path.relative_to(root).parts
     if parts[:3] == ("test", "sim", "program"):
         return "simulator"
+    if parts[:3] == ("src", "client", "blocking"):
+        return "blocking"
     return parts[1]
 
 
@@ -181,7 +183,7 @@ def include_violation(directory, file_name, quoted, header, pure):
         if pure and header not in PURE_SYSTEM_HEADERS:
             return f"a deterministic file may not include <{header}>"
         return None
-    used, slash, _ = header.removeprefix("test/").partition("/")
+    used, slash, _ = header.removeprefix("test/").replace("client/blocking/", "blocking/").partition("/")
     if not slash:
         return f'"{header}" names no directory; the include roots are src/ and the repo\'s root'
     if used == "replog" and directory in FACE and header not in FACE[directory]:

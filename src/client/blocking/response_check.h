@@ -15,8 +15,8 @@
  *
  * Keys, values, users and roles are data, and aren't modified.
  */
-#ifndef CORACLE_SESSION_RESPONSE_CHECK_H
-#define CORACLE_SESSION_RESPONSE_CHECK_H
+#ifndef CORACLE_CLIENT_BLOCKING_RESPONSE_CHECK_H
+#define CORACLE_CLIENT_BLOCKING_RESPONSE_CHECK_H
 
 #include "client/methods.h"
 #include "codec/json.h"

@@ -1,4 +1,4 @@
-#include "session/response_check.h"
+#include "client/blocking/response_check.h"
 
 #include "base/mem.h"
 #include "codec/utf8.h"

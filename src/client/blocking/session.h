@@ -10,8 +10,8 @@
  * connection, and the password file is reread for each login. If the files are incomplete or don't match, the old
  * credentials stay in use. Sessions share no state, so each one may run on its own thread.
  */
-#ifndef CORACLE_SESSION_SESSION_H
-#define CORACLE_SESSION_SESSION_H
+#ifndef CORACLE_CLIENT_BLOCKING_SESSION_H
+#define CORACLE_CLIENT_BLOCKING_SESSION_H
 
 #include "client/client.h"
 #include "client/endpoints.h"

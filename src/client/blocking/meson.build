@@ -1,4 +1,4 @@
-session_sources = files(
+blocking_sources = files(
     'rejection.c',
     'response_check.c',
     'session.c',

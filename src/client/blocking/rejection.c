@@ -1,4 +1,4 @@
-#include "session/rejection.h"
+#include "client/blocking/rejection.h"
 
 #include "base/types.h"
 #include "store/store_request.h"

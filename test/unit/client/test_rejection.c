@@ -10,8 +10,8 @@
 
 #include "base/types.h"
 
-#include "session/rejection.h"
-#include "session/session.h"
+#include "client/blocking/rejection.h"
+#include "client/blocking/session.h"
 
 static void ranges_are_named_as_people_mean_them(void **state)
 {

@@ -1,4 +1,4 @@
-#include "session/session.h"
+#include "client/blocking/session.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -7,12 +7,12 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "client/blocking/rejection.h"
+#include "client/blocking/response_check.h"
 #include "client/response_error.h"
 #include "codec/utf8.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"
-#include "session/rejection.h"
-#include "session/response_check.h"
 
 struct session {
     struct session_options options; /* owns copies of the credentials */

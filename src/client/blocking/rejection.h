@@ -2,8 +2,8 @@
  * rejection.h - error messages for requests that a server rejected because of users, roles, permissions or membership
  * changes. The messages name the user and the keys, and suggest a fix.
  */
-#ifndef CORACLE_SESSION_REJECTION_H
-#define CORACLE_SESSION_REJECTION_H
+#ifndef CORACLE_CLIENT_BLOCKING_REJECTION_H
+#define CORACLE_CLIENT_BLOCKING_REJECTION_H
 
 #include "base/error.h"
 #include "client/client.h"

@@ -1,3 +1,0 @@
-session_tests = [
-    'rejection',
-]

@@ -3,7 +3,7 @@
 name: coracle
 
 x-node: &node
-  image: coracle:0.5.0
+  image: coracle:0.6.0
   build:
     context: ..
     dockerfile: deploy/Dockerfile

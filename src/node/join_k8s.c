@@ -128,6 +128,18 @@ static void check_namespace(struct bytes text, struct buffer *problems)
     }
 }
 
+/* Returns the domain of the pods, which the caller frees. If the label has the form SERVICE.NAMESPACE.svc, the pod's own
+   namespace replaces the one in it: a copy of a StatefulSet in another namespace has the original's labels, and must not
+   reach the original's pods. */
+static char *domain_in_own_namespace(const char *service, struct bytes name_space)
+{
+    const char *first = strchr(service, '.'), *second = first != NULL ? strchr(first + 1, '.') : NULL;
+    bool has_namespace = second != NULL && (strcmp(second, ".svc") == 0 || strncmp(second, ".svc.", 5) == 0);
+    name_space = without_line_breaks(name_space);
+    if (!has_namespace || name_space.size == 0 || name_space.size > LABEL_BYTES_MAX) return mem_copy_string(service);
+    return mem_format("%.*s.%.*s%s", (int)(first - service), service, (int)name_space.size, name_space.data, second);
+}
+
 bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint32_t size, uint16_t rpc_port,
                     uint16_t api_port, struct configuration *out, struct buffer *problems)
 {
@@ -153,16 +165,18 @@ bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint32_t 
        invalid. */
     if (!named) size = 0;
     out->count = size;
+    char *domain = domain_in_own_namespace(service, name_space);
     for (uint32_t i = 0; i < size; i++) {
         struct configured_member *member = &out->items[i];
         char pod[POD_NAME_BYTES_MAX + sizeof "-4294967295"];
         snprintf(pod, sizeof pod, "%.*s-%u", POD_NAME_BYTES_MAX - 2, id, i);
         configured_member_set_name(member, pod);
         char host[ADDRESS_BYTES_MAX + 1];
-        snprintf(host, sizeof host, "%s.%s", pod, service);
+        snprintf(host, sizeof host, "%s.%s", pod, domain);
         member->peer_urls = member_urls_of(host, rpc_port);
         member->client_urls = member_urls_of(host, api_port);
     }
+    mem_free(domain);
     return problems->size == problems_before;
 }
 

@@ -286,6 +286,12 @@ static void labels_name_the_pods(void **state)
         bytes_of_string("prod\n"), 0, 1, 2, &cluster, &problems));
     assert_int_equal(cluster.count, 1);
     assert_string_equal(cluster.items[0].peer_urls.items[0].host, "x-0.y.z");
+
+    /* A copy in another namespace has the original's labels. */
+    static const char copied[] = "raft-cluster/id=\"x\"\nraft-cluster/svcName=\"y.prod.svc.cluster.local\"";
+    assert_true(join_k8s_parse(bytes_of_string(copied), bytes_of_string("copy\n"), 1, 1, 2, &cluster, &problems));
+    assert_string_equal(cluster.items[0].peer_urls.items[0].host, "x-0.y.copy.svc.cluster.local");
+    assert_string_equal(cluster.items[0].client_urls.items[0].host, "x-0.y.copy.svc.cluster.local");
 }
 
 static const struct {

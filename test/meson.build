@@ -66,6 +66,7 @@ if unit_tests
             'history',
             'interface',
             'hostile_server',
+            'identity',
             'k8s',
             'kill',
             'lifecycle',

@@ -120,7 +120,9 @@
     X(ERR_PREFIX_QUOTA,           "prefix_quota_exceeded",   "prefix quota exceeded",                                               507,  8, false, SCOPE_REQUEST) \
     X(ERR_TOO_MANY_QUOTAS,        "too_many_quotas",         "a cluster can have at most 256 quotas; remove one, or use a wildcard", 409,  9, false, SCOPE_REQUEST) \
     /* memory */ \
-    X(ERR_NO_MEMORY,              "no_memory",               "memory is full; delete keys, or give the members more memory",        507,  8, false, SCOPE_REQUEST)
+    X(ERR_NO_MEMORY,              "no_memory",               "memory is full; delete keys, or give the members more memory",        507,  8, false, SCOPE_REQUEST) \
+    /* clones */ \
+    X(ERR_WRONG_ADDRESS,          "wrong_address",           "the node wasn't found at the member's address",                       403,  7, false, SCOPE_CONNECTION)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

@@ -63,6 +63,9 @@
     X(SECOND_PROCESS, "a duplicate process of a member was rejected")                                                  \
     X(PEER_ADMITTED_BY_TOKEN, "a node was admitted by a join token")                                                   \
     X(PEER_ADMITTED_BY_SECRET, "a node was admitted by the cluster secret")                                            \
+    X(NODE_MOVED, "a node found that it isn't at its listed address")                                                  \
+    X(PEER_NOT_FOUND, "a peer was rejected because it wasn't found at its address")                                    \
+    X(ADDRESSES_RECORDED, "the leader recorded the addresses of members that had moved")                               \
     X(PEER_ADMITTED_BY_ADDRESS, "a node was admitted by its address")                                                  \
     X(POLICY_TIGHTENED, "the admission policy changed from addresses to credentials")                                  \
     X(EXPECTED_NODE_JOINS, "a node that is listed but isn't a member started without a credential")                    \

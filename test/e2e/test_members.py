@@ -499,18 +499,23 @@ class LostMajorityTest(e2e.TestCase):
 
 
 class AddressTest(e2e.TestCase):
-    """Members must find each other at new addresses, without a membership command."""
+    """Members must find each other at new addresses. A single one needs `member update`. test_identity.py has more cases."""
 
     def move(self, node):
         """Stops the machine, and gives it other ports."""
         self.assertEqual(node.stop(), 0)
         node.api_port, node.rpc_port = e2e.free_ports(2)
 
+    def update(self, node, other):
+        arguments = ("member", "update", node.name, peer_address(node), f"--endpoints={other.endpoint()}")
+        e2e.wait_until(lambda: e2e.coracle(*arguments).returncode == 0, "the address is updated")
+
     def test_initial_members_move_one_after_the_other(self):
         machines = Machines(self, 3)
         nodes = machines.bootstrap(3)
         for node in nodes:
             self.move(node)
+            self.update(node, nodes[nodes.index(node) - 1])
             # Only the node's own file has the new address. The others' files don't change.
             path = machines.write_configuration({other.name: other for other in nodes})
             machines.start(node, node.name, f"--cluster-config-path={path}")
@@ -546,6 +551,8 @@ class AddressTest(e2e.TestCase):
         for node in others:
             self.move(node)
             machines.join(node, node.name, [one])
+            e2e.wait_until(lambda: "code=wrong_address" in node.log(), "it is kept out")
+            self.update(node, one)
             e2e.wait_until_writable(node)
             self.wait_for_addresses(machines.nodes)
         one.kill()  # the others know each other's new addresses

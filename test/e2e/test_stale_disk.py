@@ -1,4 +1,4 @@
-"""Tests stale disks, which lack state that their member has acknowledged: restored, copied, or in use twice. Also tests members whose address has changed."""
+"""Tests stale disks, which lack state that their member has acknowledged: restored, copied, or in use twice."""
 
 import json
 import re
@@ -79,7 +79,7 @@ class StaleDiskTest(e2e.TestCase):
         second.flags = [f"--cluster-config-path={config}"]
         second.start()
         try:
-            e2e.wait_until(lambda: "another process is already connected as this member" in second.log(), "the copy says why")
+            e2e.wait_until(lambda: "code=wrong_address" in second.log(), "the copy says why")
             self.write(original, "beside")
         finally:
             second.end()
@@ -109,24 +109,7 @@ class StaleDiskTest(e2e.TestCase):
         self.assert_all_have(cluster, "before")
 
 
-class MovedTest(e2e.TestCase):
-    def test_a_member_comes_back_with_another_address(self):
-        """Only the member's own configuration has the new address."""
-        cluster = self.cluster(3).start()
-        cluster.wait_until_writable()
-        for number, node in enumerate(cluster.nodes):
-            self.assertEqual(node.stop(), 0)
-            members = json.loads(cluster.config_file.read_text())
-            (port,) = e2e.free_ports(1)
-            members[number]["rpc_url"] = f"127.0.0.1:{port}"
-            config = cluster.directory / f"{node.name}.json"
-            config.write_text(json.dumps(members))
-            node.flags = [f"--cluster-config-path={config}"]
-            node.start()
-            e2e.wait_until(lambda: node.cluster() is not None, "it responds")
-            e2e.wait_until(lambda: node.request("GET", "/readyz").status == 200, "it is ready again")
-            self.assertEqual(node.request("PUT", f"/v1/data/{node.name}", b"x").status, 200)
-
+class WipedTest(e2e.TestCase):
     def test_an_emptied_member_with_another_token(self):
         cluster = self.cluster(3, {"initial-cluster-token": "one"}).start()
         cluster.wait_until_writable()

@@ -113,11 +113,25 @@ struct member_urls member_urls_of(const char *host, uint16_t port)
     return urls;
 }
 
+const struct member_url member_url_unknown = {.host = "unknown.invalid", .port = 1};
+
+bool member_url_is_same_address(const struct member_url *a, const struct member_url *b)
+{
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+bool member_urls_contain(const struct member_urls *urls, const struct member_url *url)
+{
+    for (uint32_t i = 0; i < urls->count; i++) {
+        if (member_url_is_same_address(&urls->items[i], url)) return true;
+    }
+    return false;
+}
+
 const struct member_url *member_urls_find_common(const struct member_urls *a, const struct member_urls *b)
 {
-    for (uint32_t i = 0; i < a->count * b->count; i++) {
-        const struct member_url *left = &a->items[i % a->count], *right = &b->items[i / a->count];
-        if (left->port == right->port && strcmp(left->host, right->host) == 0) return right;
+    for (uint32_t i = 0; i < b->count; i++) {
+        if (member_urls_contain(a, &b->items[i])) return &b->items[i];
     }
     return NULL;
 }
@@ -140,6 +154,15 @@ const struct configured_member *configuration_find_name(const struct configurati
 {
     for (uint32_t i = members->count; i > 0; i--) {
         if (strcmp(members->items[i - 1].node_id, node_id) == 0) return &members->items[i - 1];
+    }
+    return NULL;
+}
+
+const struct configured_member *configuration_find_address(const struct configuration *members,
+                                                           const struct member_url *url)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (member_urls_contain(&members->items[i].peer_urls, url)) return &members->items[i];
     }
     return NULL;
 }

@@ -40,6 +40,12 @@ bool member_url_is_host_byte(uint8_t c);
 /* Returns true if the URL has a port and a host name or IP address, or else the printable path of a Unix socket. */
 bool member_url_is_valid(const struct member_url *url);
 
+/* Returns true if host and port are equal. */
+bool member_url_is_same_address(const struct member_url *a, const struct member_url *b);
+/* Stands in the configuration for the address of a member that was absent when the others moved (join/address_rule.h).
+   Its name never resolves (RFC 6761 §6.4), and it is never dialed. */
+extern const struct member_url member_url_unknown;
+
 /* The maximum length of a member's list of addresses. The addresses are tried in list order. */
 #define MEMBER_URLS_MAX 4u
 struct member_urls {
@@ -50,6 +56,7 @@ struct member_urls {
 struct member_urls member_urls_of(const char *host, uint16_t port);
 /* Returns the first address in `b` that is also in `a`, ignoring the scheme, or NULL if there is none. */
 const struct member_url *member_urls_find_common(const struct member_urls *a, const struct member_urls *b);
+bool member_urls_contain(const struct member_urls *urls, const struct member_url *url);
 
 enum member_role {
     MEMBER_VOTER,
@@ -78,6 +85,11 @@ struct configured_member {
 static inline bool configured_member_has_started(const struct configured_member *member)
 {
     return member->node_id[0] != 0;
+}
+
+static inline bool configured_member_has_address(const struct configured_member *member)
+{
+    return !member_urls_contain(&member->peer_urls, &member_url_unknown);
 }
 
 /* Sets an initial member's name (at most NODE_ID_BYTES_MAX bytes), and derives its id from the name, because initial
@@ -166,6 +178,9 @@ bool configuration_of_entry(const struct entry *entry, struct configuration *out
 /* These return the member with this id, or the most recently added one with this name, or NULL if there is none. */
 const struct configured_member *configuration_find(const struct configuration *members, member_id id);
 const struct configured_member *configuration_find_name(const struct configuration *members, const char *node_id);
+/* Returns the first member that has this peer address, or NULL if there is none. */
+const struct configured_member *configuration_find_address(const struct configuration *members,
+                                                           const struct member_url *url);
 /* Returns the member that is replacing the member `id`, or NULL if there is none. */
 const struct configured_member *configuration_successor(const struct configuration *members, member_id id);
 /* Returns the member's index in `items`, or MEMBERS_MAX if it isn't a member. */

@@ -15,16 +15,21 @@
 
 static bool concerns_one_member(enum member_change_kind kind)
 {
-    return kind != MEMBERS_RAISE_RELEASE && kind != MEMBERS_SET_POLICY;
+    return kind < MEMBERS_RAISE_RELEASE;
 }
 
 struct entry *member_change_entry(const struct member_change *change)
 {
-    struct configuration one = {.release = change->release,
+    struct configuration one = {.index = change->based_on,
+                                .release = change->release,
                                 .policy = change->policy,
                                 .secret_key = change->secret_key,
                                 .items = {change->member}};
     one.count = concerns_one_member(change->kind);
+    for (uint32_t i = 0; i < change->address_count; i++) {
+        const struct member_address *address = &change->addresses[i];
+        one.items[one.count++] = (struct configured_member){.id = address->member, .peer_urls = {1, {address->url}}};
+    }
     const uint8_t head[] = {(uint8_t)change->kind, change->forced};
     return membership_entry(bytes_of(head, sizeof head), &one);
 }
@@ -34,8 +39,10 @@ bool member_change_read(const struct entry *entry, struct member_change *out)
     struct configuration one;
     uint8_t head[2];
     if (!membership_entry_read(entry, head, sizeof head, &one)) return false;
-    if (head[0] < MEMBER_ADD || head[0] > MEMBERS_SET_POLICY || head[1] > 1) return false;
-    if (one.count != concerns_one_member((enum member_change_kind)head[0]) || one.removed_count > 0) return false;
+    if (head[0] < MEMBER_ADD || head[0] > MEMBERS_SET_ADDRESSES || head[1] > 1) return false;
+    bool has_addresses = head[0] == MEMBERS_SET_ADDRESSES;
+    if (!has_addresses && one.count != concerns_one_member((enum member_change_kind)head[0])) return false;
+    if (one.removed_count > 0) return false;
     if ((head[0] == MEMBERS_SET_POLICY) != (one.policy != ADMISSION_UNDECIDED)) return false;
     *out = (struct member_change){.kind = (enum member_change_kind)head[0],
                                   .forced = head[1] == 1,
@@ -43,6 +50,14 @@ bool member_change_read(const struct entry *entry, struct member_change *out)
                                   .release = one.release,
                                   .policy = one.policy,
                                   .secret_key = one.secret_key};
+    if (!has_addresses) return true;
+
+    *out = (struct member_change){.kind = MEMBERS_SET_ADDRESSES, .address_count = one.count, .based_on = one.index};
+    for (uint32_t i = 0; i < one.count; i++) {
+        const struct member_urls *urls = &one.items[i].peer_urls;
+        if (urls->count != 1 || !member_url_is_valid(&urls->items[0])) return false;
+        out->addresses[i] = (struct member_address){.member = one.items[i].id, .url = urls->items[0]};
+    }
     return true;
 }
 
@@ -149,8 +164,24 @@ static enum error apply_policy_change(const struct member_change *change, struct
     return ERR_OK;
 }
 
+/* An address may belong to two members afterward, until the second one is found at its new address, too. A member's
+   client URLs are dropped with its address: they would lead the clients of clones to the original. */
+static enum error apply_addresses(const struct member_change *change, struct configuration *members)
+{
+    if (change->based_on != members->index) return ERR_BAD_REQUEST;
+    for (uint32_t i = 0; i < change->address_count; i++) {
+        uint32_t slot = configuration_slot(members, change->addresses[i].member);
+        if (slot == MEMBERS_MAX) return ERR_NO_MEMBER;
+        struct configured_member *member = &members->items[slot];
+        member->peer_urls = (struct member_urls){1, {change->addresses[i].url}};
+        if (!configured_member_has_address(member)) member->client_urls.count = 0;
+    }
+    return ERR_OK;
+}
+
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max, struct configuration *members)
 {
+    if (change->kind == MEMBERS_SET_ADDRESSES) return apply_addresses(change, members);
     if (change->kind == MEMBERS_SET_POLICY) return apply_policy_change(change, members);
     if (change->kind == MEMBER_ADD) return apply_member_add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
@@ -226,7 +257,7 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     const struct configuration *now = raft_members(log->raft);
     bool adds = change->kind == MEMBER_ADD;
     if (!keeps_data_voter(next) && keeps_data_voter(now)) return ERR_LAST_VOTER;
-    if (change->kind == MEMBER_UPDATE || change->kind == MEMBERS_SET_POLICY) return ERR_OK;
+    if (change->kind == MEMBER_UPDATE || !concerns_one_member(change->kind)) return ERR_OK;
     if (adds && change->member.node_id[0] != 0) return ERR_OK;
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
     if (configuration_count_voters(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
@@ -280,7 +311,7 @@ bool release_may_rise(struct replog *log, uint32_t release)
     for (uint32_t i = 0; i < members->count; i++) {
         if (!replog_member_is_active(log, members->items[i].id)) return false;
     }
-    return release_is_read_by_all(log, release);
+    return !log->is_upgrade_held && release_is_read_by_all(log, release);
 }
 
 /* Checks that the requester may change the membership, using the state machine's latest committed state. Returns

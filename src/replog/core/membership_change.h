@@ -73,8 +73,8 @@
  * ENCODING
  *
  * A change request is an ENTRY_MEMBERSHIP entry (configuration.h). Its header has two bytes: the enum
- * member_change_kind, and `forced`. Its configuration holds only what is to change: one member, the release, or the
- * policy.
+ * member_change_kind, and `forced`. Its configuration holds only what is to change: one member, the release, the
+ * policy, or the addresses.
  */
 #ifndef CORACLE_REPLOG_CORE_MEMBERSHIP_CHANGE_H
 #define CORACLE_REPLOG_CORE_MEMBERSHIP_CHANGE_H
@@ -87,7 +87,13 @@ enum member_change_kind {
     MEMBER_UPDATE,  /* sets the name, key, peer URLs or client URLs of member.id; empty fields are left unchanged */
     MEMBER_PROMOTE, /* uses member.id */
     MEMBERS_RAISE_RELEASE,
-    MEMBERS_SET_POLICY, /* sets the admission policy, which can only get stricter, and the cluster secret */
+    MEMBERS_SET_POLICY,    /* sets the admission policy, which can only get stricter, and the cluster secret */
+    MEMBERS_SET_ADDRESSES, /* records that several members have moved, in one step (join/address_rule.h) */
+};
+
+struct member_address {
+    member_id member;
+    struct member_url url;
 };
 
 struct member_change {
@@ -97,6 +103,10 @@ struct member_change {
     uint32_t release;             /* for MEMBERS_RAISE_RELEASE */
     enum admission_policy policy; /* only for MEMBERS_SET_POLICY, as is secret_key */
     struct public_key secret_key;
+    /* For MEMBERS_SET_ADDRESSES. The change is void unless the leader's latest configuration has the index based_on. */
+    struct member_address addresses[MEMBERS_MAX];
+    uint32_t address_count;
+    raft_index based_on;
 };
 
 /* Encodes the request as a new log entry, which the caller owns. The entry's identity field is left zero. */
@@ -109,8 +119,8 @@ bool member_change_read(const struct entry *entry, struct member_change *out);
  *
  * Errors: ERR_MEMBER_EXISTS, ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE, ERR_TOO_MANY_MEMBERS, ERR_TOO_MANY_LEARNERS,
  * ERR_TOO_MANY_WITNESSES, ERR_NO_MEMBER, ERR_NOT_A_LEARNER, ERR_LEARNER_BEHIND (the member has never started),
- * ERR_REMOVED (the id belonged to a removed member), ERR_BAD_REQUEST (no peer URL, an invalid role, or a weaker
- * policy). After an error, `members` may be partly modified.
+ * ERR_REMOVED (the id belonged to a removed member), ERR_BAD_REQUEST (no peer URL, an invalid role, a weaker policy,
+ * or outdated addresses). After an error, `members` may be partly modified.
  */
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max,
                                struct configuration *members);

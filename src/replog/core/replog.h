@@ -483,6 +483,8 @@ uint64_t replog_incarnation(const struct replog *replog);
 /* Returns how much of replog_config.upgrade_wait has elapsed. The caller saves this value periodically, and passes it
    in replog_config.upgrade_waited at the next start. */
 time_ns replog_upgrade_waited(const struct replog *replog);
+/* While `is_held`, this member doesn't finish an upgrade, because the new release's rules would keep a member out. */
+void replog_hold_upgrade(struct replog *replog, bool is_held);
 /* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */
 struct incarnation_record replog_own_incarnation_record(const struct replog *replog);
 struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer);

@@ -392,22 +392,6 @@ void member_prepare(struct member *member)
     (member->is_witness ? member_compact_witness : member_repair)(member);
 }
 
-/* Copies the addresses that the peers announced into the Raft state, because the configured addresses might be outdated
-   or missing at the next start. This member's own address is skipped, since it changes only through the log. Each URL
-   keeps its scheme (http or https), because after a restart clients use these URLs to find members. */
-static void member_record_addresses(struct member *member)
-{
-    for (uint32_t i = 0; i < member->state.members.count; i++) {
-        struct configured_member *other = &member->state.members.items[i];
-        if (other->id == member->state.member) continue;
-        const struct member_url *announced = peers_address(member->peers, other->id);
-        if (announced == NULL) continue;
-        bool https = other->peer_urls.items[0].https;
-        other->peer_urls = member_urls_of(announced->host, announced->port);
-        other->peer_urls.items[0].https = https;
-    }
-}
-
 static void member_save_state(struct member *member, const struct raft_save *save)
 {
     struct raft_state *state = &member->state;
@@ -420,7 +404,6 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     if (incarnation > state->incarnation) stale_disk_switch_incarnation(state, incarnation);
     if (!save->recovering) wal_clear_uncertainty(member->wal);
     membership_record_incarnations(&member->membership, member->replog);
-    member_record_addresses(member);
     member->save_began = member_now(member);
     state_file_save(member->startup.state_file, state, save->number);
 }
@@ -539,6 +522,7 @@ void member_tick(struct member *member)
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
     member_update_admission(member);
+    member_record_addresses(member);
     membership_log_leader_status(&member->membership, member->replog, member->peers, now);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
@@ -673,16 +657,13 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     member_id self = member->state.member;
     member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
     peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
-    for (uint32_t i = 0; i < member->state.members.count; i++) {
-        const struct configured_member *other = &member->state.members.items[i];
-        peers_restore_address(member->peers, other->id, &other->peer_urls.items[0]);
-    }
     if (member->state.cluster_id == 0) {
         member->membership.report_at = member_now(member) + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
     } else {
         member_start_replog(member);
     }
     if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
+    if (member->replog != NULL) member_update_peers(member);
     member->started = true;
     return ERR_OK;
 }
@@ -729,6 +710,7 @@ void member_get_stats(const struct member *member, struct member_stats *out)
     *out = member->stats;
     out->log_sync_recent_mean = recent_durations_mean(&out->recent_log_syncs, member_now(member));
     out->peer_count = peers_get_stats(member->peers, out->peers);
+    out->copy = peers_own_copy(member->peers);
     out->key = member->membership.key;
     out->secret_key = member->membership.secret_key;
     out->log_bytes = wal_bytes(member->wal);

@@ -161,6 +161,14 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     return admission_decide(&rules, evidence, claim);
 }
 
+static struct expected_addresses member_expect_peer(void *user, const struct own_location *own,
+                                                    const struct peer_identity *peer, const struct dial_records *dialed)
+{
+    struct member *member = user;
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
+    return address_rule_expect(&rules, own, peer, dialed);
+}
+
 static void member_get_hello(void *user, struct peer_hello *out)
 {
     struct member *member = user;
@@ -376,6 +384,56 @@ static void log_policy_change(const struct member *member, const struct configur
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
+void member_update_peers(struct member *member)
+{
+    peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
+    peers_check_location(member->peers, replog_status(member->replog).members);
+}
+
+/* The interval between warnings that an address holds up the upgrade. */
+#define UPGRADE_HOLD_LOG_INTERVAL (60 * TIME_NS_PER_S)
+
+/* Keeps the leader from finishing the upgrade that enables the address rule, while that rule would part two members. */
+static void member_check_upgrade(struct member *member)
+{
+    const struct configuration *members = replog_members(member->replog);
+    const struct configured_member *violator = NULL;
+    if (members->release < ADDRESS_RULE_RELEASE && replog_current(member->replog)->leader == member->state.member) {
+        struct peer_survey survey;
+        peers_survey(member->peers, &survey);
+        violator = address_rule_find_violation(members, member->state.member, &survey);
+    }
+    replog_hold_upgrade(member->replog, violator != NULL);
+
+    time_ns now = member_now(member);
+    if (violator == NULL) member->hold_log_at = now + 5 * member->config->rpc_timeout;
+    if (violator == NULL || now < member->hold_log_at) return;
+    member->hold_log_at = now + UPGRADE_HOLD_LOG_INTERVAL;
+    logger_warn(member->ports.logger,
+                "the upgrade can't be finished: this member and another can't both dial each other's listed address",
+                "node=%s advice=\"open the peer port in both directions, or run `coracle member update`\"",
+                violator->node_id);
+}
+
+void member_record_addresses(struct member *member)
+{
+    time_ns now = member_now(member);
+    if (replog_current(member->replog)->leader != member->state.member || now < member->addresses_after) return;
+
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
+    struct own_location own = peers_own_location(member->peers);
+    struct peer_survey survey;
+    struct member_change change;
+    peers_survey(member->peers, &survey);
+    if (!address_rule_build_change(&rules, &own, &survey, &change)) return;
+
+    PROBE(ADDRESSES_RECORDED);
+    member->addresses_after = now + member->config->rpc_timeout;
+    logger_info(member->ports.logger, "recording the addresses of members that have moved", "members=%u",
+                change.address_count);
+    member_propose_change(member, &change, 0);
+}
+
 /* Passes a new or newly committed configuration to the peer connections. A newly committed configuration is also saved
    in the Raft state. */
 void member_sync_membership(struct member *member)
@@ -395,12 +453,13 @@ void member_sync_membership(struct member *member)
         return;
     }
     member_sync_auth_state(member);
+    member_check_upgrade(member);
     struct replog_status status = replog_status(member->replog);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
     if (!member_config_is_compatible(member->config, replog_members(member->replog), member->state.member, text))
         member_fail(member, text);
-    peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
+    member_update_peers(member);
     if (configuration_find(status.members, member->state.member) == NULL) member_mark_removed(member);
 
     /* If the configuration doesn't have this member's public key, the log entry that recorded the key may have been
@@ -431,8 +490,12 @@ void member_correct_own_entry(struct member *member)
     const struct replog_current *current = replog_current(member->replog);
     struct member_change change;
     if (member->corrected || current->leader == 0 || now < member->correct_after) return;
-    member->corrected = !membership_build_self_update(&member->membership, member->replog, &change);
-    if (member->corrected) return;
+    struct own_location location = peers_own_location(member->peers);
+    if (!membership_build_self_update(&member->membership, member->replog, &location, &change)) {
+        member->corrected = location.state == LOCATION_LISTED;
+        member->correct_after = member->corrected ? 0 : now + member->config->rpc_timeout;
+        return;
+    }
     member->correct_after = now + member->config->request_timeout;
     member_propose_change(member, &change, 0);
 }
@@ -559,6 +622,7 @@ static void member_on_peer_message(void *user, const struct peer_message *messag
 }
 
 const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
+                                                   .expect = member_expect_peer,
                                                    .hello = member_get_hello,
                                                    .members = member_get_members,
                                                    .history = member_get_history,

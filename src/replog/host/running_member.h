@@ -104,6 +104,7 @@ struct snapshot_store *member_snapshots(const struct member *member);
 struct member_stats {
     struct peer_stats peers[MEMBERS_MAX];
     uint32_t peer_count;
+    struct copy_sighting copy; /* of this member; peers[N].copy has those of the others */
     /* `key` is this node's public key. `secret_key` is also a public key: the one derived from the cluster secret, or
        all zero if the node has no cluster secret. */
     struct public_key key, secret_key;

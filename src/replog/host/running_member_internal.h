@@ -10,6 +10,7 @@
 
 #include "replog/files/raft_state_file.h"
 #include "replog/host/running_member.h"
+#include "replog/join/address_rule.h"
 #include "replog/join/membership.h"
 #include "replog/join/startup_verification.h"
 #include "replog/log/wal.h"
@@ -95,6 +96,8 @@ struct member {
     time_ns correct_after;    /* don't propose an update of this member's entry in the configuration before this time */
     /* Don't propose to change the admission policy, or to record a member's public key, before this time. */
     time_ns policy_after;
+    time_ns addresses_after; /* likewise, for the addresses of members that have moved */
+    time_ns hold_log_at;     /* when to warn that an address holds up the upgrade */
     /* This member's name, addresses and key in the configuration are up to date, so member_correct_own_entry has
        nothing to propose. */
     bool corrected;
@@ -122,6 +125,10 @@ void member_correct_own_entry(struct member *member);
 /* On the leader, proposes the change that admission_next_policy returns. If there is none, proposes to record the
    public key of a connected member whose key isn't in the configuration yet. */
 void member_update_admission(struct member *member);
+/* On the leader, proposes to record the addresses of members that have moved. */
+void member_record_addresses(struct member *member);
+/* Passes the log's configurations to the peer connections. */
+void member_update_peers(struct member *member);
 void member_start_replog(struct member *member);
 void member_try_bootstrap(struct member *member);
 

@@ -36,8 +36,9 @@ void membership_record_initial_members(const struct configuration *members, stru
     state->members.assumed = false;
 }
 
-/* Copies the addresses from this node's settings into `initial_members`. Members are matched by name, except for this
-   node: it is matched by its ID, `self`, because it may have been renamed since the bootstrap. */
+/* Completes the addresses of `initial_members` from this node's settings, since the Raft state has only one of each.
+   Members are matched by name, except for this node: it is matched by its ID, `self`, because it may have been renamed
+   since the bootstrap. Settings can't move a member, unless it is the only one (address_rule.h). */
 static void apply_configured_addresses(const struct member_config *config, member_id self,
                                        struct configuration *initial_members, struct logger *logger)
 {
@@ -52,7 +53,8 @@ static void apply_configured_addresses(const struct member_config *config, membe
             continue;
         }
         struct configured_member *member = &initial_members->items[known - initial_members->items];
-        if (!config->members.assumed || initial_members->count == config->members.count)
+        bool is_alone = initial_members->count == 1 && config->members.count == 1;
+        if (is_alone || member_urls_contain(&configured->peer_urls, &member->peer_urls.items[0]))
             member->peer_urls = configured->peer_urls;
         member->client_urls = configured->client_urls;
     }
@@ -489,7 +491,7 @@ static bool is_etcd_default_peer_url(const struct member_url *url)
 }
 
 bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
-                                  struct member_change *out)
+                                  const struct own_location *location, struct member_change *out)
 {
     const struct configured_member *own = member_config_self(membership->config);
     /* Until the log contains a configuration, the other members know only the details of this member that were recorded
@@ -503,7 +505,8 @@ bool membership_build_self_update(const struct membership *membership, const str
     bool clients_differ = own->client_urls.count > 0 && !clients_known;
     bool keeps_urls = membership->config->members.assumed &&
                       !(members->count == 1 && is_etcd_default_peer_url(&listed->peer_urls.items[0]));
-    bool peers_differ = !keeps_urls && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
+    bool leader_records_move = location->state != LOCATION_LISTED && members->count > 1;
+    bool peers_differ = !keeps_urls && !leader_records_move && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
     bool key_differs = !public_key_equal(&membership->key, &listed->key);
     if (!clients_differ && !peers_differ && !key_differs && strcmp(own->node_id, listed->node_id) == 0) return false;
     *out = (struct member_change){.kind = MEMBER_UPDATE, .member = *own};

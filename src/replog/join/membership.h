@@ -119,9 +119,9 @@ bool membership_receive_rejection(struct membership *membership, const struct pe
 bool membership_build_join_request(const struct peer_identity *peer, const struct replog *replog,
                                    struct member_change *out, uint64_t *requester);
 /* Returns true if this member's entry in the configuration differs from its settings, and fills `out` with the change
-   that corrects it. */
+   that corrects it. If this member has moved, its address is left to the leader (address_rule.h). */
 bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
-                                  struct member_change *out);
+                                  const struct own_location *location, struct member_change *out);
 
 /* The result of checking a peer's History message for signs that this member's disk is stale (rolled back). */
 struct membership_comparison {

@@ -9,10 +9,6 @@
 
 #include <stdio.h>
 
-/* After this node has dialed an address and found a peer with some public key there, it associates the key with that
-   address for this many times rpc_timeout. Admission by address relies on this. */
-#define FOUND_KEY_LIFETIME 10
-
 static bool handshake_is_closed(const struct peer_connection *connection)
 {
     return connection->state == HANDSHAKE_CLOSED;
@@ -25,36 +21,6 @@ static void reject_peer(struct peer_connection *connection, const struct peer_re
     peer_connection_log_rejection(connection, "rejected a peer", rejection->reason, logged_detail);
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = *rejection}, &connection->out);
     peer_connection_linger(connection);
-}
-
-/* ---- keys found at dialed addresses ---- */
-
-static bool is_same_address(const struct member_url *a, const struct member_url *b)
-{
-    return a->port == b->port && strcmp(a->host, b->host) == 0;
-}
-
-/* Records that dialing `url` found a peer with this public key. Overwrites the record for the same address, or else the
-   oldest record. */
-static void record_found_key(struct peers *peers, const struct member_url *url, const struct public_key *key)
-{
-    struct found_key *slot = &peers->found[0];
-    for (size_t i = 0; i < FOUND_KEYS_MAX && !is_same_address(&slot->url, url); i++) {
-        struct found_key *other = &peers->found[i];
-        if (is_same_address(&other->url, url) || other->found_at < slot->found_at) slot = other;
-    }
-    *slot = (struct found_key){.url = *url, .key = *key, .found_at = peers_now(peers)};
-}
-
-static struct member_urls addresses_of_key(const struct peers *peers, const struct public_key *key)
-{
-    struct member_urls urls = {0};
-    time_ns oldest = peers_now(peers) - FOUND_KEY_LIFETIME * peers->config->rpc_timeout;
-    for (size_t i = 0; i < FOUND_KEYS_MAX && urls.count < MEMBER_URLS_MAX; i++) {
-        const struct found_key *found = &peers->found[i];
-        if (public_key_equal(&found->key, key) && found->found_at >= oldest) urls.items[urls.count++] = found->url;
-    }
-    return urls;
 }
 
 /* Schedules a dial to every listed address that this node has no connection with. Call it after rejecting an incoming
@@ -78,13 +44,34 @@ static void schedule_dial_backs(struct peers *peers)
 
 static void send_hello(struct peer_connection *connection, const struct peer_hello *hello)
 {
-    struct handshake_message message = {.kind = HANDSHAKE_HELLO, .hello = *hello};
-    message.hello.peer_url = connection->peers->own_url;
-    handshake_encode(&message, &connection->out);
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_HELLO, .hello = *hello}, &connection->out);
     connection->sent.member = hello->member;
     connection->sent.incarnation = hello->incarnation;
     connection->sent.cluster_state = hello->cluster_state;
+    connection->sent.has_moved = hello->has_moved;
     connection->sent.has_history = false; /* a Hello makes the receiver discard the last History */
+}
+
+static struct peer_hello own_hello(const struct peers *peers)
+{
+    struct peer_hello hello;
+    peers->handler->hello(peers->user, &hello);
+    hello.peer_url = peers->own.url;
+    hello.locates = true;
+    hello.has_moved = peers->own.state == LOCATION_MOVED;
+    hello.listed_index =
+        member_urls_contain(&peers->listed, &hello.peer_url) && !peers->assumed ? peers->listed_index : 0;
+    return hello;
+}
+
+static void send_located_if_new(struct peer_connection *connection)
+{
+    const struct member_url *found_at = &connection->identity.found_at;
+    bool is_new = !connection->sent.has_located || !member_url_is_same_address(&connection->sent.located, found_at);
+    if (!is_new || !connection->identity.hello.locates) return;
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = *found_at}, &connection->out);
+    connection->sent.has_located = true;
+    connection->sent.located = *found_at;
 }
 
 static void send_members_if_new(struct peer_connection *connection)
@@ -111,48 +98,32 @@ static void send_history_if_new(struct peer_connection *connection)
     *sent = history;
 }
 
-/* Sends the Hello, Members and History messages whose content has changed, as far as the handshake state allows. If
+/* Sends the Hello, Located, Members and History messages whose content has changed, as far as the state allows. If
    this node's member ID has changed, closes the connection instead, because a connection is tied to one pair of IDs.
    That happens when a joining node adopts its final ID. */
 static void send_handshake_updates(struct peer_connection *connection)
 {
-    struct peers *peers = connection->peers;
-    struct peer_hello hello;
-    peers->handler->hello(peers->user, &hello);
+    struct peer_hello hello = own_hello(connection->peers);
     if (connection->sent.member != 0 && connection->sent.member != hello.member) {
         peer_connection_close(connection);
         return;
     }
-    if (hello.incarnation != connection->sent.incarnation || hello.cluster_state != connection->sent.cluster_state)
+    if (hello.incarnation != connection->sent.incarnation || hello.cluster_state != connection->sent.cluster_state ||
+        hello.has_moved != connection->sent.has_moved)
         send_hello(connection, &hello);
 
-    if (!peer_connection_is_identified(connection) || hello.cluster_state != PEER_IN_CLUSTER) return;
+    if (!peer_connection_is_identified(connection)) return;
+    send_located_if_new(connection);
+    if (hello.cluster_state != PEER_IN_CLUSTER) return;
     send_members_if_new(connection);
     send_history_if_new(connection);
 }
 
-/* Sends the peer the addresses that other members have announced to this node. If a member has moved, this node may be
-   the only one that knows its new address. */
-static void send_addresses(struct peer_connection *connection)
-{
-    const struct peers *peers = connection->peers;
-    struct handshake_message message = {.kind = HANDSHAKE_ADDRESSES, .addresses = {.count = 0}};
-    for (uint32_t i = 0; i < peers->count && message.addresses.count < MEMBERS_MAX; i++) {
-        const struct peer *peer = peers->peers[i];
-        if (peer->announced.incarnation != 0 && !peer->guest)
-            message.addresses.items[message.addresses.count++] = peer->announced;
-    }
-    handshake_encode(&message, &connection->out);
-}
-
-void handshake_send_status(struct peer_connection *connection)
+static void send_status(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     struct handshake_message message = {.kind = HANDSHAKE_STATUS, .status = {.report_bytes = 0}};
-    if (peer_connection_is_up(connection)) {
-        send_addresses(connection);
-        peers->handler->status(peers->user, &message.status);
-    }
+    if (peer_connection_is_up(connection)) peers->handler->status(peers->user, &message.status);
     handshake_encode(&message, &connection->out);
     connection->status_sent_at = peers_now(peers);
 }
@@ -221,8 +192,8 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
-    if (connection->outgoing) record_found_key(peers, &connection->url, &evidence->key);
-    evidence->found_at = addresses_of_key(peers, &evidence->key);
+    if (connection->outgoing) location_record_found(connection);
+    evidence->found_at = location_addresses_of_key(peers, &evidence->key);
 }
 
 /* Explains why the peer wasn't admitted. The text is only logged locally, and never sent to the peer. */
@@ -276,8 +247,7 @@ static void receive_authenticate(struct peer_connection *connection, const struc
     if (!verify_proofs(connection, message)) return;
     if (public_key_equal(&message->proofs[PROOF_OF_MEMBER_KEY].key,
                          &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
-        peer_connection_drop(connection, ERR_UNKNOWN_MEMBER,
-                             "it has this node's own key: it is this node, or runs on a copy of its data");
+        location_receive_own_key(connection);
         return;
     }
 
@@ -290,29 +260,6 @@ static void receive_authenticate(struct peer_connection *connection, const struc
     connection->identity.evidence = &connection->evidence;
     connection->state = HANDSHAKE_AWAITING_HELLO;
     if (!connection->outgoing) send_handshake_updates(connection);
-}
-
-/* ---- announced addresses ---- */
-
-/* Records the address that a member has announced. Ignores it if an announcement from the same or a later incarnation
-   (process run) of that member is known. Returns true if the member's address has changed. */
-static bool record_announced_address(struct peers *peers, const struct peer_address *address)
-{
-    struct peer *peer = peers_find(peers, address->member);
-    if (peer == NULL || address->incarnation <= peer->announced.incarnation) return false;
-    bool has_moved = !is_same_address(&peer->announced.url, &address->url);
-    peer->announced = *address;
-    return has_moved;
-}
-
-static void record_announced_addresses(struct peers *peers, const struct peer_address *addresses, uint32_t count)
-{
-    bool has_moved = false;
-    for (uint32_t i = 0; i < count; i++) has_moved |= record_announced_address(peers, &addresses[i]);
-    struct peer_connection *connection;
-    LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (has_moved && peer_connection_is_up(connection)) send_addresses(connection);
-    }
 }
 
 /* ---- the state of an identified connection ---- */
@@ -333,10 +280,6 @@ static void mark_peer_reachable(struct peer_connection *connection)
     peer->unreachable_logged = false;
     if (!connection->reported) peer->disconnected_time += peers_now(peers) - peer->lost_at;
     connection->reported = true;
-
-    const struct peer_hello *hello = &connection->identity.hello;
-    struct peer_address own = {.member = hello->member, .incarnation = hello->incarnation, .url = hello->peer_url};
-    record_announced_addresses(peers, &own, 1);
 }
 
 /* Calls peers_handler.evaluate, and returns the handshake state that it chose. If the result is HANDSHAKE_CLOSED, this
@@ -365,7 +308,7 @@ static void handshake_enter_state(struct peer_connection *connection, enum hands
     if (!peer_connection_is_up(connection) || !(has_changed || has_update)) return;
 
     mark_peer_reachable(connection);
-    if (has_changed) handshake_send_status(connection);
+    if (has_changed) send_status(connection);
     peers->handler->connected(peers->user, &connection->identity, state);
 }
 
@@ -376,22 +319,18 @@ static void reevaluate_peer(struct peer_connection *connection, bool has_update)
     if (state != HANDSHAKE_CLOSED) handshake_enter_state(connection, state, has_update);
 }
 
-void handshake_refresh(struct peer_connection *connection)
-{
-    if (peer_connection_is_identified(connection)) {
-        reevaluate_peer(connection, false);
-    } else if (connection->state == HANDSHAKE_AWAITING_HELLO) {
-        if (enforce_admission(connection, decide_admission(connection, NULL)) && !connection->outgoing)
-            send_handshake_updates(connection);
-    }
-}
+/* ---- from the first Hello to an identified connection ---- */
 
-/* ---- the first Hello ---- */
+/* Returns true if the peer's key identifies it, so that its name and address are only labels. */
+static bool is_known_member(const struct peer_identity *peer)
+{
+    return peer->admitted.credential == ADMITTED_BY_KEY;
+}
 
 /*
  * Returns true if the peer's certificate is valid for a host at which this node expects the peer:
  *
- * - for a member, one of its configured hosts;
+ * - for a member, one of its configured hosts, or the one to which it has moved;
  * - for a node admitted only by its certificate's common name, one of the hosts of the member with that name;
  * - for any other node, the host in its Hello message.
  *
@@ -405,7 +344,9 @@ static bool has_certificate_for_address(const struct peer_connection *connection
         peer = peers_find(connection->peers, admitted->member);
     if (peer == NULL || peer->guest)
         return net_certificate_covers_host(net, connection->stream, connection->identity.hello.peer_url.host);
-    const struct member_urls *lists[] = {&peer->hints, &peer->member.peer_urls};
+    const struct peer_identity *identity = &connection->identity;
+    struct member_urls found = {is_known_member(identity) && identity->found_at.host[0] != 0, {identity->found_at}};
+    const struct member_urls *lists[] = {&found, &peer->hints, &peer->member.peer_urls};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
         for (uint32_t j = 0; j < lists[i]->count; j++) {
             if (net_certificate_covers_host(net, connection->stream, lists[i]->items[j].host)) return true;
@@ -465,7 +406,18 @@ static bool keeps_current_connection(const struct peer_connection *connection, c
     const struct peers *peers = connection->peers;
     const struct peer_connection *current = peer->connection;
     bool is_recent = peers_now(peers) < current->since + peers->config->rpc_timeout;
-    return connection->outgoing || (current->outgoing && is_recent && peers->self < peer->id);
+    return connection->outgoing || (current->outgoing && is_recent && peers->own.member < peer->id);
+}
+
+/* Returns true if this node has dialed the same process, and sent Located. The peer may have adopted that connection. */
+static bool has_offered(const struct peer_connection *accepted)
+{
+    const struct peer_connection *other;
+    LIST_FOREACH (other, &accepted->peers->connections, in_peers) {
+        bool is_offer = other->outgoing && other->state == HANDSHAKE_LOCATING && other->sent.has_located;
+        if (is_offer && is_same_process(&other->identity, &accepted->identity)) return true;
+    }
+    return false;
 }
 
 /* Adds a guest: a peer that is authenticated, but isn't in the configuration. Returns NULL if there are too many
@@ -491,8 +443,10 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
 static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
-    bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member);
-    if (hello->member == connection->peers->self || (is_named && strcmp(peer->member.node_id, hello->node_id) != 0)) {
+    bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member) &&
+                    !is_known_member(&connection->identity);
+    if (hello->member == connection->peers->own.member ||
+        (is_named && strcmp(peer->member.node_id, hello->node_id) != 0)) {
         reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
     } else if (!has_certificate_for_address(connection, peer)) {
         reject_certificate(connection);
@@ -503,8 +457,83 @@ static bool may_adopt_connection(struct peer_connection *connection, struct peer
                    keeps_current_connection(connection, peer)) {
             peer_connection_close(connection);
         }
+    } else if (!connection->outgoing && connection->peers->own.member < hello->member && has_offered(connection)) {
+        peer_connection_close(connection);
     }
     return !handshake_is_closed(connection);
+}
+
+/* Makes the connection the active one of `peer`, or of a new guest if that is NULL. */
+static void adopt_connection(struct peer_connection *connection, struct peer *peer)
+{
+    struct peers *peers = connection->peers;
+    const struct peer_hello *hello = &connection->identity.hello;
+    enum handshake_state state = evaluate_peer(connection);
+    if (state == HANDSHAKE_CLOSED) return;
+    if (peer == NULL) peer = add_guest(peers, hello);
+    if (peer == NULL) {
+        /* The dialed node might be a real member, locked out by impostors. */
+        for (uint32_t i = 0; i < peers->count && connection->outgoing; i++) {
+            struct peer *dialed = peers->peers[i];
+            if (member_urls_contain(&dialed->member.peer_urls, &connection->url)) dialed->last_dial = DIAL_WAS_REJECTED;
+        }
+        reject_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED}, hello->node_id);
+        return;
+    }
+
+    if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
+    connection->identity.is_located = true;
+    connection->peer = peer;
+    peer->connection = connection;
+    peer->retry_at = TIME_NS_NEVER;
+    if (peer->copy.incarnation == hello->incarnation) peer->copy.seen_at = 0;
+    memcpy(peer->version, hello->version, sizeof peer->version);
+    peer->client_urls = hello->client_urls;
+    connection->status_sent_at = peers_now(peers);
+    handshake_enter_state(connection, state, true);
+}
+
+/* Adopts the connection once each side has found the other. The client says so first, so the server alone decides
+   whether the connection replaces another one. */
+static void continue_locating(struct peer_connection *connection)
+{
+    const struct peer_hello *hello = &connection->identity.hello;
+    if (!enforce_admission(connection, decide_admission(connection, hello))) return;
+    struct peer *peer = peers_find(connection->peers, hello->member);
+    bool is_found = location_find_peer(connection);
+    if (is_found && !may_adopt_connection(connection, peer)) return;
+    if (is_found && (connection->has_received_located || !hello->locates)) {
+        adopt_connection(connection, peer);
+        return;
+    }
+    send_handshake_updates(connection);
+    if (is_found && connection->outgoing && !handshake_is_closed(connection)) send_located_if_new(connection);
+}
+
+/* Until an upgrade is finished, a peer is identified without being found. The search then goes on, so that the leader
+   can tell whether the upgrade would keep the peer out. */
+static void continue_search(struct peer_connection *connection)
+{
+    if (connection->state == HANDSHAKE_LOCATING) {
+        continue_locating(connection);
+    } else if (peer_connection_is_identified(connection) && connection->identity.found_at.host[0] == 0) {
+        location_find_peer(connection);
+        send_handshake_updates(connection);
+    }
+}
+
+/* Call it after a Hello. On an outgoing connection, it shows who is at the dialed address. The peer's own connection
+   may be waiting for that, and takes precedence. */
+static void locate_peer(struct peer_connection *connection)
+{
+    if (connection->outgoing) {
+        location_record_found(connection);
+        struct peer_connection *other;
+        LIST_FOREACH (other, &connection->peers->connections, in_peers) {
+            if (other != connection) continue_search(other);
+        }
+    }
+    continue_search(connection);
 }
 
 static void receive_first_hello(struct peer_connection *connection, const struct peer_hello *hello)
@@ -529,26 +558,64 @@ static void receive_first_hello(struct peer_connection *connection, const struct
         peer_record_failure(peers, dialed, true);
     }
 
-    struct peer *peer = peers_find(peers, hello->member);
-    if (!may_adopt_connection(connection, peer)) return;
-    enum handshake_state state = evaluate_peer(connection);
-    if (state == HANDSHAKE_CLOSED) return;
-    if (peer == NULL) peer = add_guest(peers, hello);
-    if (peer == NULL) {
-        /* The dialed node might be a real member, locked out by impostors. */
-        if (dialed != NULL) dialed->last_dial = DIAL_WAS_REJECTED;
-        reject_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED}, hello->node_id);
+    connection->state = HANDSHAKE_LOCATING;
+    connection->since = connection->status_sent_at = peers_now(peers);
+    locate_peer(connection);
+}
+
+static void receive_located(struct peer_connection *connection, const struct member_url *url)
+{
+    connection->has_received_located = true;
+    connection->identity.found_us_at = *url;
+    location_found_self(connection->peers, url);
+    continue_search(connection);
+}
+
+void handshake_refresh(struct peer_connection *connection)
+{
+    if (peer_connection_is_identified(connection)) {
+        reevaluate_peer(connection, false);
+    } else if (connection->state == HANDSHAKE_LOCATING) {
+        continue_locating(connection);
+    } else if (connection->state == HANDSHAKE_AWAITING_HELLO) {
+        if (enforce_admission(connection, decide_admission(connection, NULL)) && !connection->outgoing)
+            send_handshake_updates(connection);
+    }
+}
+
+void handshake_tick(struct peer_connection *connection)
+{
+    connection->status_sent_at = peers_now(connection->peers);
+    continue_search(connection);
+    if (!peer_connection_is_identified(connection)) return;
+
+    /* Reevaluate a peer that isn't admitted by its own key, or isn't fully connected. Its join token may have expired,
+       or its join request may have to be proposed again. */
+    if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !peer_connection_is_up(connection))
+        reevaluate_peer(connection, false);
+    if (peer_connection_is_identified(connection)) send_status(connection);
+}
+
+void handshake_time_out(struct peer_connection *connection)
+{
+    if (connection->state != HANDSHAKE_LOCATING || location_find_peer(connection)) {
+        peer_connection_reset(connection, false);
         return;
     }
 
-    if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
-    connection->peer = peer;
-    peer->connection = connection;
-    peer->retry_at = TIME_NS_NEVER;
-    memcpy(peer->version, hello->version, sizeof peer->version);
-    peer->client_urls = hello->client_urls;
-    connection->status_sent_at = peers_now(peers);
-    handshake_enter_state(connection, state, true);
+    PROBE(PEER_NOT_FOUND);
+    const struct peer_hello *hello = &connection->identity.hello;
+    struct peer *peer = peers_find(connection->peers, hello->member);
+    bool is_listed = peer != NULL && !peer->guest;
+    if (is_listed && is_known_member(&connection->identity)) location_record_copy(&peer->copy, connection);
+    const struct member_url *url = is_listed ? &peer->member.peer_urls.items[0] : &hello->peer_url;
+    char address[ADDRESS_TEXT_BYTES];
+    address_format(address, sizeof address, url->host, url->port);
+    struct peer_reject rejection = {.reason = ERR_WRONG_ADDRESS};
+    snprintf(rejection.detail, sizeof rejection.detail,
+             "dialing %s doesn't lead to this process; it is a copy of the member, has moved, or is unreachable there",
+             address);
+    reject_peer(connection, &rejection, rejection.detail);
 }
 
 /* ---- later messages ---- */
@@ -566,7 +633,8 @@ static void receive_later_hello(struct peer_connection *connection, const struct
     identity->hello = *hello;
     identity->has_history = false;
     connection->sent.has_history = false; /* the last History described the peer's previous incarnation */
-    reevaluate_peer(connection, true);
+    if (peer_connection_is_identified(connection)) reevaluate_peer(connection, true);
+    if (!handshake_is_closed(connection)) locate_peer(connection);
 }
 
 /* Records that a peer rejected this node as a duplicate process. Either this process really is a duplicate, or the peer
@@ -594,7 +662,9 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     }
     /* Pass the peer's Reject message to the handler only if this node still admits that peer. Check again, because the
        configuration might have changed in this loop iteration. */
-    const struct peer_hello *hello = peer_connection_is_identified(connection) ? &connection->identity.hello : NULL;
+    const struct peer_hello *hello = connection->state >= HANDSHAKE_LOCATING ? &connection->identity.hello : NULL;
+    if (!peer_connection_is_identified(connection))
+        connection->identity.found_at = connection->outgoing ? connection->url : (struct member_url){0};
     if (decide_admission(connection, hello).error == ERR_OK)
         peers->handler->rejected(peers->user, &connection->identity, rejection);
     bool had_succeeded = connection->reported; /* if so, the backoff was reset, so the next dial is delayed below */
@@ -608,12 +678,8 @@ static void receive_reject(struct peer_connection *connection, const struct peer
 /* Handles a message from an identified peer. Returns false if the message isn't allowed in the current state. */
 static bool receive_handshake_update(struct peer_connection *connection, const struct handshake_message *message)
 {
-    struct peers *peers = connection->peers;
     bool is_in_cluster = connection->identity.hello.cluster_state == PEER_IN_CLUSTER;
     switch (message->kind) {
-    case HANDSHAKE_HELLO:
-        receive_later_hello(connection, &message->hello);
-        return true;
     case HANDSHAKE_MEMBERS:
         if (!is_in_cluster) return false;
         if (connection->members == NULL) connection->members = mem_alloc(sizeof *connection->members);
@@ -626,10 +692,6 @@ static bool receive_handshake_update(struct peer_connection *connection, const s
         connection->identity.history = message->history;
         connection->identity.has_history = true;
         reevaluate_peer(connection, true);
-        return true;
-    case HANDSHAKE_ADDRESSES:
-        if (peer_connection_is_up(connection))
-            record_announced_addresses(peers, message->addresses.items, message->addresses.count);
         return true;
     case HANDSHAKE_STATUS:
         if (peer_connection_is_up(connection)) connection->peer->status = message->status;
@@ -651,6 +713,12 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
         receive_reject(connection, &message.reject);
     } else if (state == HANDSHAKE_AWAITING_HELLO && message.kind == HANDSHAKE_HELLO) {
         receive_first_hello(connection, &message.hello);
+    } else if (state >= HANDSHAKE_LOCATING && message.kind == HANDSHAKE_HELLO) {
+        receive_later_hello(connection, &message.hello);
+    } else if (state >= HANDSHAKE_LOCATING && message.kind == HANDSHAKE_LOCATED) {
+        receive_located(connection, &message.located);
+    } else if (state == HANDSHAKE_LOCATING) {
+        handshake_time_out(connection); /* the peer hasn't waited for this node's Located */
     } else if (!peer_connection_is_identified(connection) || !receive_handshake_update(connection, &message)) {
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "unexpected handshake message");
     }

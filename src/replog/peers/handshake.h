@@ -20,12 +20,15 @@
  *         │ ◀─ Authenticate: member key; credentials if admitted ── │
  *         │ ◀─ Hello, or Reject ─────────────────────────────────── │
  *         │ ── Hello, or Reject ──────────────────────────────────▶ │
+ *         │ ── Located: I have found you at your address ─────────▶ │  dials back
+ *         │ ◀─ Located, or Reject ───────────────────────────────── │
  *         │ ◀──────────── Members, History, on every change ──────▶ │  only from nodes that are in a cluster
- *         │ ◀──────────── Addresses, Status, Raft messages ───────▶ │
+ *         │ ◀──────────── Status, Raft messages ──────────────────▶ │
  *
  * Hello claims an identity: member id, name, incarnation, and whether the sender is bootstrapping, joining or in a
- * cluster. Members carries the sender's committed configuration. History carries the sender's durable record of the
- * receiver, from which the receiver detects that its own disk was rolled back.
+ * cluster. Located says that the sender has found this very process at its address, so that it is no clone
+ * (join/address_rule.h). Members carries the sender's committed configuration. History carries the sender's durable
+ * record of the receiver, from which the receiver detects that its own disk was rolled back.
  *
  * STATES (peer_identity.h)
  *
@@ -33,6 +36,8 @@
  *
  *      CONNECTING ──TLS──▶ AUTHENTICATING ──Authenticate──▶ AWAITING_HELLO
  *                                                                │ Hello
+ *                                                             LOCATING
+ *                                                                │ found; Located
  *                           ┌────────────────────────────────────┼──────────────────────────┐
  *                           ▼                                    ▼                          ▼
  *                        WAITING ──Members, History; added──▶ BOOTSTRAPPING ──both have──▶ COMPARING
@@ -42,7 +47,7 @@
  *
  * A side that sends a Reject lingers in CLOSING, so that the peer can read the reason.
  *
- * From the first Hello on, the state is a function of what both sides have sent (peers_handler.evaluate). Both the
+ * After LOCATING, the state is a function of what both sides have sent (peers_handler.evaluate). Both the
  * state and the admission decision are recomputed after each Hello, Members or History, and whenever this node's
  * configuration changes. Revoking a key or a credential therefore also closes the connections that relied on it.
  *
@@ -56,6 +61,7 @@
  *   other connection.
  * - A Hello is accepted only if the peer's credential supports the identity that it claims. Until then, no message but
  *   Reject is processed.
+ * - Until both sides have found each other, neither records or reveals anything but its Hello.
  * - A node that has just started cross-checks its peers before it acts on their messages
  *   (join/startup_verification.h).
  * - Raft messages pass only after both sides have persisted each other's incarnation, and have checked their disks
@@ -68,8 +74,8 @@
  * since finding the key at one of them may admit the peer. The peer can't choose these addresses, and the attempts are
  * rate limited.
  *
- * If two processes claim to be the same member, the first one is kept for as long as it is connected. The second one
- * wins only if it alone has the pinned key, or it alone is in a cluster.
+ * If two processes are found as the same member, for example at its old and its new address, the first one is kept for
+ * as long as it is connected. The second one wins only if it alone has the pinned key, or it alone is in a cluster.
  *
  * Sources: RFC 8446 (TLS 1.3), RFC 9266 (channel binding), RFC 9261 (exported authenticators).
  */
@@ -88,7 +94,9 @@ void handshake_begin(struct peer_connection *connection);
 void handshake_receive(struct peer_connection *connection, const struct peer_frame *frame);
 /* Reevaluates an authenticated peer, and sends it whatever has changed on this side. */
 void handshake_refresh(struct peer_connection *connection);
-/* Sends a Status message, which also serves as a keep-alive. Call this only after the peer's Hello was accepted. */
-void handshake_send_status(struct peer_connection *connection);
+/* Call this periodically after the peer's Hello has arrived. Sends a Status message, which serves as a keep-alive. */
+void handshake_tick(struct peer_connection *connection);
+/* Closes a connection whose peer is silent, or wasn't found at its address in time. */
+void handshake_time_out(struct peer_connection *connection);
 
 #endif

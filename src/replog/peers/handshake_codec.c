@@ -88,6 +88,9 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
     to.incarnation = from->incarnation;
     to.version = binary_of_text(from->version);
     to.peer_url = pack_url(&from->peer_url, &peer_url);
+    to.locates = from->locates;
+    to.has_moved = from->has_moved;
+    to.listed_index = from->listed_index;
     to.client_urls = client_url_list;
     to.n_client_urls = from->client_urls.count;
     for (size_t i = 0; i < to.n_client_urls; i++) {
@@ -144,20 +147,12 @@ static void encode_history(const struct peer_history *from, struct buffer *out)
     APPEND_HANDSHAKE(HISTORY, history, &to, out);
 }
 
-static void encode_addresses(const struct peer_addresses *from, struct buffer *out)
+static void encode_located(const struct member_url *from, struct buffer *out)
 {
-    Coracle__Peer__Addresses to = CORACLE__PEER__ADDRESSES__INIT;
-    Coracle__Peer__Address addresses[MEMBERS_MAX], *list[MEMBERS_MAX];
-    Coracle__Peer__Url urls[MEMBERS_MAX];
-    for (uint32_t i = 0; i < from->count; i++) {
-        coracle__peer__address__init(list[i] = &addresses[i]);
-        addresses[i].member = from->items[i].member;
-        addresses[i].incarnation = from->items[i].incarnation;
-        addresses[i].url = pack_url(&from->items[i].url, &urls[i]);
-    }
-    to.addresses = list;
-    to.n_addresses = from->count;
-    APPEND_HANDSHAKE(ADDRESSES, addresses, &to, out);
+    Coracle__Peer__Located to = CORACLE__PEER__LOCATED__INIT;
+    Coracle__Peer__Url url;
+    if (from->host[0] != 0) to.url = pack_url(from, &url);
+    APPEND_HANDSHAKE(LOCATED, located, &to, out);
 }
 
 static void encode_peer_status(const struct peer_status *from, struct buffer *out)
@@ -184,7 +179,7 @@ void handshake_encode(const struct handshake_message *message, struct buffer *ou
     if (message->kind == HANDSHAKE_HELLO) encode_hello(&message->hello, out);
     if (message->kind == HANDSHAKE_MEMBERS) encode_peer_members(&message->members, out);
     if (message->kind == HANDSHAKE_HISTORY) encode_history(&message->history, out);
-    if (message->kind == HANDSHAKE_ADDRESSES) encode_addresses(&message->addresses, out);
+    if (message->kind == HANDSHAKE_LOCATED) encode_located(&message->located, out);
     if (message->kind == HANDSHAKE_STATUS) encode_peer_status(&message->status, out);
     if (message->kind == HANDSHAKE_REJECT) encode_reject(&message->reject, out);
 }
@@ -257,7 +252,11 @@ static bool decode_cluster_state(const Coracle__Peer__Hello *from, struct peer_h
 
 static bool decode_hello(const Coracle__Peer__Hello *from, struct peer_hello *out)
 {
-    *out = (struct peer_hello){.member = from->member, .incarnation = from->incarnation};
+    *out = (struct peer_hello){.member = from->member,
+                               .incarnation = from->incarnation,
+                               .locates = from->locates,
+                               .has_moved = from->has_moved,
+                               .listed_index = from->listed_index};
     if (from->member == 0 || from->incarnation == 0 || from->n_client_urls > MEMBER_URLS_MAX) return false;
     if (!node_id_is_valid(bytes_of(from->node_id.data, from->node_id.len))) return false;
     memcpy(out->node_id, from->node_id.data, from->node_id.len);
@@ -287,18 +286,6 @@ static struct peer_history decode_history(const Coracle__Peer__History *from)
                                            .last_term = from->known_last_term,
                                            .last_index = from->known_last_index},
                                  .compared = from->compared};
-}
-
-static bool decode_addresses(const Coracle__Peer__Addresses *from, struct peer_addresses *out)
-{
-    if (from->n_addresses > MEMBERS_MAX) return false;
-    out->count = (uint32_t)from->n_addresses;
-    for (uint32_t i = 0; i < out->count; i++) {
-        out->items[i].member = from->addresses[i]->member;
-        out->items[i].incarnation = from->addresses[i]->incarnation;
-        if (!decode_peer_url(from->addresses[i]->url, &out->items[i].url)) return false;
-    }
-    return true;
 }
 
 static bool decode_status(const Coracle__Peer__Status *from, struct peer_status *out)
@@ -339,9 +326,10 @@ static bool decode_handshake(const Coracle__Peer__Handshake *from, struct handsh
         out->kind = HANDSHAKE_HISTORY;
         out->history = decode_history(from->history);
         return true;
-    case CORACLE__PEER__HANDSHAKE__KIND_ADDRESSES:
-        out->kind = HANDSHAKE_ADDRESSES;
-        return decode_addresses(from->addresses, &out->addresses);
+    case CORACLE__PEER__HANDSHAKE__KIND_LOCATED:
+        out->kind = HANDSHAKE_LOCATED;
+        out->located = (struct member_url){0};
+        return from->located->url == NULL || decode_peer_url(from->located->url, &out->located);
     case CORACLE__PEER__HANDSHAKE__KIND_STATUS:
         out->kind = HANDSHAKE_STATUS;
         return decode_status(from->status, &out->status);

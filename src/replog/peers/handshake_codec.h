@@ -69,14 +69,17 @@ enum peer_cluster_state {
 };
 enum peer_join_role { PEER_JOINS_AS_VOTER, PEER_JOINS_AS_LEARNER, PEER_JOINS_AS_WITNESS };
 
-/* The Hello message, which identifies the sender. It is sent again whenever `incarnation` or `cluster_state`
-   changes. */
+/* The Hello message, which identifies the sender. It is sent again whenever `incarnation`, `has_moved` or
+   `cluster_state` changes. */
 struct peer_hello {
     member_id member; /* never 0 */
     char node_id[NODE_ID_BYTES_MAX + 1];
     uint64_t incarnation;
     char version[PEER_VERSION_BYTES]; /* of the sender's binary, such as "0.5.0" */
-    struct member_url peer_url;
+    struct member_url peer_url;       /* where the sender claims to be (join/address_rule.h) */
+    bool locates;                     /* the sender sends Located, and waits for it; false in release 0.5 */
+    bool has_moved;
+    raft_index listed_index; /* of the sender's latest configuration, if that lists it at peer_url; otherwise 0 */
     struct member_urls client_urls;
     enum peer_cluster_state cluster_state;
     union {
@@ -110,18 +113,6 @@ struct peer_history {
     uint64_t compared;
 };
 
-/* An address that a member has announced. An announcement with a higher `incarnation`, from a later run of the member's
-   process, replaces it. */
-struct peer_address {
-    member_id member;
-    uint64_t incarnation;
-    struct member_url url;
-};
-struct peer_addresses {
-    struct peer_address items[MEMBERS_MAX];
-    uint32_t count;
-};
-
 /* The sender's status report (member_handler.report). It also serves as a keep-alive. */
 struct peer_status {
     uint8_t report[PEER_REPORT_BYTES_MAX];
@@ -141,7 +132,7 @@ enum handshake_kind {
     HANDSHAKE_HELLO,
     HANDSHAKE_MEMBERS,
     HANDSHAKE_HISTORY,
-    HANDSHAKE_ADDRESSES,
+    HANDSHAKE_LOCATED,
     HANDSHAKE_STATUS,
     HANDSHAKE_REJECT,
     HANDSHAKE_UNKNOWN, /* a message kind from a later release; it can be decoded, but not encoded */
@@ -155,7 +146,9 @@ struct handshake_message {
         /* The sender's latest committed configuration. It has at least one member, and each member has a peer URL. */
         struct configuration members;
         struct peer_history history;
-        struct peer_addresses addresses;
+        /* The sender accepts the receiver's address. This is where it has found the receiver; all zero if it hasn't,
+           and doesn't need to. */
+        struct member_url located;
         struct peer_status status;
         struct peer_reject reject;
     };

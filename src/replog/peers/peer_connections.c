@@ -29,6 +29,15 @@ struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_
     return connection;
 }
 
+struct peer_connection *peer_connection_dial(struct peers *peers, const struct member_url *url)
+{
+    struct peer_connection *connection = peer_connection_new(peers, HANDSHAKE_CONNECTING);
+    connection->outgoing = true;
+    connection->url = *url;
+    connection->stream = net_connect(peers->ports->net, url->host, url->port, peers->stream_handler, connection);
+    return connection;
+}
+
 void peer_connection_mark_closed(struct peer_connection *connection)
 {
     connection->state = HANDSHAKE_CLOSED;
@@ -52,7 +61,7 @@ void peer_connections_free_closed(struct peers *peers)
 bool peer_should_dial_us(const struct peers *peers, const struct peer *peer)
 {
     if (peers->unnamed || (peers->assumed && peers->config->members.joins)) return false;
-    return peer->id < peers->self || !configured_member_has_started(&peer->member);
+    return peer->id < peers->own.member || !configured_member_has_started(&peer->member);
 }
 
 void peer_schedule_retry(struct peers *peers, struct peer *peer)

@@ -3,7 +3,8 @@
  *
  * Two members share one connection, which carries the frames of peer_codec.h. The member with the smaller id dials. The
  * other member dials too: immediately after a restart, so that its new incarnation becomes known quickly, and at long
- * intervals after that, in case only its own configuration has the right address.
+ * intervals after that, in case only its own configuration has the right address. A node also dials back each new
+ * process that connects to it, to see that it is at its address (location.c).
  *
  * Each connection begins with a handshake (handshake.h). If the handshake fails or a frame is malformed, the connection
  * is closed, with no other effect. Each rejection reason is logged once, and at most one per PEERS_REJECTION_INTERVAL.
@@ -36,8 +37,8 @@
 /* The minimum interval between warnings about rejected connections. It applies to each member separately, and to all
    unknown peers as one group. */
 #define PEERS_REJECTION_INTERVAL (10 * TIME_NS_PER_S)
-/* An unauthenticated peer can cause this node to dial the listed addresses (a dial-back, see handshake.h). This is the
-   minimum interval between such dials to one address. */
+/* A peer can cause this node to dial an address (a dial-back, see handshake.h). This is the minimum interval between
+   such dials to one address. */
 #define PEERS_DIAL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
 
 struct peers;
@@ -47,9 +48,12 @@ struct peers_handler {
     /* See admission_decide. */
     struct admission_decision (*admit)(void *user, const struct admission_evidence *evidence,
                                        const struct admission_claim *claim);
+    /* See address_rule_expect. */
+    struct expected_addresses (*expect)(void *user, const struct own_location *own, const struct peer_identity *peer,
+                                        const struct dial_records *dialed);
 
     /* These four callbacks provide the current content of this node's handshake messages. `hello` need not fill in
-       peer_url. `members` and `history` are called only while this node is PEER_IN_CLUSTER. The configuration that
+       the address. `members` and `history` are called only while this node is PEER_IN_CLUSTER. The configuration that
        `members` returns is valid until `members` is called again. */
     void (*hello)(void *user, struct peer_hello *out);
     const struct configuration *(*members)(void *user);
@@ -59,7 +63,8 @@ struct peers_handler {
     /* Returns the connection's new state: HANDSHAKE_WAITING or a later one. To reject the peer, fills in the
        zero-initialized `rejection` and returns HANDSHAKE_CLOSED. */
     enum handshake_state (*evaluate)(void *user, const struct peer_identity *peer, struct peer_reject *rejection);
-    /* The peer has rejected this node. Its Hello may not have been received yet. */
+    /* The peer has rejected this node. Its Hello may not have been received yet. peer->found_at is then the address
+       that this node has dialed, if it did. */
     void (*rejected)(void *user, const struct peer_identity *peer, const struct peer_reject *rejection);
 
     /* Called when the connection's state becomes HANDSHAKE_BOOTSTRAPPING or HANDSHAKE_ESTABLISHED, and again after each
@@ -83,10 +88,12 @@ void peers_free(struct peers *peers);
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
 
-/* peers_address returns the address that a member has announced, or NULL if there is none. peers_restore_address sets
-   that address from the saved Raft state, and must be called before peers_start. */
-const struct member_url *peers_address(const struct peers *peers, member_id member);
-void peers_restore_address(struct peers *peers, member_id member, const struct member_url *url);
+/* Compares this node's settings with its address in the committed configuration. Call it before peers_start, which
+   then finds out whether the node has moved, and after each change of that configuration, which may record the move. */
+void peers_check_location(struct peers *peers, const struct configuration *committed);
+struct own_location peers_own_location(const struct peers *peers);
+/* Returns when a process with this node's own key last connected. */
+struct copy_sighting peers_own_copy(const struct peers *peers);
 
 /* Starts listening and dialing. Returns the errors of net_listen, described in ports->net->error_text. */
 enum error peers_start(struct peers *peers);
@@ -125,6 +132,7 @@ struct peer_stats {
     time_ns round_trip;               /* the round-trip time of the last heartbeat; 0 if unknown */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
+    struct copy_sighting copy;
     uint64_t disconnected_s; /* the total time without a connection to this peer since this node started */
 };
 /* Fills in `out`, which must have MEMBERS_MAX elements. Returns the number of peers. */

@@ -1,6 +1,6 @@
 /*
- * peer_connections_internal.h - the connection state shared by peers.c, handshake.c and peer_connections.c. Each of
- * these calls only the files listed after it.
+ * peer_connections_internal.h - the connection state shared by peers.c, handshake.c, location.c and peer_connections.c.
+ * Each of these calls only the files listed after it.
  */
 #ifndef CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
 #define CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
@@ -52,7 +52,8 @@ struct peer_connection {
     struct peer *peer;
     enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
-    bool reported;         /* peers_handler.connected was called, so `lost` must follow */
+    bool reported; /* peers_handler.connected was called, so `lost` must follow */
+    bool has_received_located;
     bool goodbye;          /* the peer has announced a graceful shutdown */
     struct member_url url; /* the dialed address; for an accepted connection, `host` is the remote address */
     uint64_t origin;       /* the remote host of an accepted connection (address_origin) */
@@ -65,11 +66,12 @@ struct peer_connection {
         member_id member;
         uint64_t incarnation;
         enum peer_cluster_state cluster_state;
-        bool has_members, has_history;
+        bool has_moved, has_located, has_members, has_history;
+        struct member_url located;
         raft_index members_index;
         struct peer_history history;
     } sent;
-    time_ns since; /* when the TLS handshake completed */
+    time_ns since; /* when the TLS handshake completed, or the peer's first Hello arrived */
     time_ns last_received;
     time_ns status_sent_at;
     struct buffer in;
@@ -94,22 +96,13 @@ struct deferred_rejection {
     char detail[ERROR_TEXT_BYTES];
 };
 
-/* The public key of the node that responded when this node last dialed an address. */
-struct found_key {
-    struct member_url url;
-    struct public_key key;
-    time_ns found_at; /* 0 if the slot is free */
-};
-#define FOUND_KEYS_MAX (4 * MEMBERS_MAX)
-
 struct peer {
     struct configured_member member;
     struct member_urls hints; /* additional addresses that are only in this node's settings */
     member_id id;
     bool guest;
     struct peer_connection *connection; /* the active connection, or the attempt in progress */
-    /* The address that the peer last announced; announced.incarnation is 0 if there is none. */
-    struct peer_address announced;
+    struct copy_sighting copy;
     char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
     struct member_urls client_urls;   /* as the member announced them */
     struct peer_status status;        /* the last status received from this member */
@@ -136,18 +129,22 @@ struct peers {
     /* This node's own key pair, and those of its cluster secret and join token. A pair is all zero if the node lacks
        that credential. */
     struct key_pair keys[PROOF_PURPOSE_COUNT];
-    member_id self;
     struct net_listener *listeners[MEMBER_URLS_MAX];
     struct peer *peers[MEMBERS_MAX + PEERS_GUESTS_MAX];
     uint32_t count;
-    bool assumed;              /* the member ids are provisional, because this node isn't in a cluster yet */
-    bool unnamed;              /* this node's name isn't in the configuration yet */
-    struct member_url own_url; /* this node's advertised address: from its settings, or else from the configuration */
+    bool assumed; /* the member ids are provisional, because this node isn't in a cluster yet */
+    bool unnamed; /* this node's name isn't in the configuration yet */
+    struct own_location own;
+    bool has_location_changed; /* own.state has, and the connections don't know yet */
+    struct member_urls listed; /* this node's addresses in the latest configuration, which has listed_index */
+    raft_index listed_index;
+    time_ns search_at; /* when to dial the listed address and those in the settings again; 0 at first */
+    struct copy_sighting own_copy;
     bool started;
     LIST_HEAD(, peer_connection) connections;  /* newest first */
     struct logged_rejection unknown_rejection; /* for peers that aren't members */
     struct deferred_rejection deferred;
-    struct found_key found[FOUND_KEYS_MAX];
+    struct dial_records dialed;
     time_ns unknown_key_seen_at;
     time_ns probe_at; /* when to dial the expected nodes (member_config); TIME_NS_NEVER if not scheduled */
     time_ns probed_at;
@@ -156,11 +153,32 @@ struct peers {
     bool stopped;
 };
 
+/* ---- location.c ---- */
+/* Records the key of the peer on an outgoing connection, and its incarnation once that is known. */
+void location_record_found(const struct peer_connection *connection);
+/* Returns the addresses at which a peer with this key was found recently. */
+struct member_urls location_addresses_of_key(const struct peers *peers, const struct public_key *key);
+/* Updates identity.found_at, and dials back if the peer hasn't been found yet. Returns true if the peer may stay. */
+bool location_find_peer(struct peer_connection *connection);
+void location_record_copy(struct copy_sighting *sighting, const struct peer_connection *connection);
+/* Call it with each new latest configuration. */
+void location_set_listed(struct peers *peers, const struct configuration *members);
+/* Call it when a dial of `url`, by a peer or by this node, has led to this node. */
+void location_found_self(struct peers *peers, const struct member_url *url);
+/* Closes a connection whose other end has this node's own key. That is this node, or a copy of it. */
+void location_receive_own_key(struct peer_connection *accepted);
+/* Dials each of these nodes that isn't this one, isn't at a member's address, and isn't being dialed. */
+void location_dial_unlisted(struct peers *peers, const struct configuration *nodes);
+void location_tick(struct peers *peers, time_ns now);
+time_ns location_deadline(const struct peers *peers);
+
 /* ---- peer_connections.c ---- */
 time_ns peers_now(const struct peers *peers);
 struct peer *peers_find(struct peers *peers, member_id id);
 /* Adds a connection without a stream. */
 struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_state state);
+/* Opens a connection that belongs to no peer yet. */
+struct peer_connection *peer_connection_dial(struct peers *peers, const struct member_url *url);
 /* Marks the connection as closed. peer_connections_free_closed frees it later, because its callbacks may still be on
    the stack. */
 void peer_connection_mark_closed(struct peer_connection *connection);

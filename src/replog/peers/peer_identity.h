@@ -14,7 +14,8 @@ enum handshake_state {
     HANDSHAKE_CONNECTING,
     HANDSHAKE_AUTHENTICATING,
     HANDSHAKE_AWAITING_HELLO,
-    HANDSHAKE_WAITING, /* the peer isn't a member yet, or this node hasn't learned or verified the member list yet */
+    HANDSHAKE_LOCATING, /* waiting until each side has found the other at its address */
+    HANDSHAKE_WAITING,  /* the peer isn't a member yet, or this node hasn't learned or verified the member list yet */
     HANDSHAKE_BOOTSTRAPPING, /* both belong to the same cluster, but at least one has no log yet */
     HANDSHAKE_COMPARING,     /* waiting until each side has saved the other's incarnation number to disk */
     HANDSHAKE_ESTABLISHED,
@@ -31,6 +32,45 @@ struct peer_identity {
     /* The keys and credentials that the handshake has verified. Startup verification rechecks them against the
        configurations that other peers report. */
     const struct admission_evidence *evidence;
+    /* Where this node has dialed the peer and found it, and the reverse. All zero if that hasn't happened. */
+    struct member_url found_at, found_us_at;
+    bool is_located; /* both sides have accepted each other's address */
+};
+
+/* What was at an address when this node last dialed it. */
+struct dial_record {
+    struct member_url url; /* all zero if the record is unused */
+    struct public_key key; /* all zero if nobody has responded yet */
+    uint64_t incarnation;  /* 0 if no Hello followed */
+    time_ns found_at, dialed_at, dialed_back_at;
+};
+struct dial_records {
+    struct dial_record items[4 * MEMBERS_MAX];
+};
+
+/* Where a peer may be found (join/address_rule.h). */
+struct expected_addresses {
+    bool is_required; /* if false, the peer is accepted even if it isn't found */
+    uint32_t count;
+    struct member_url items[2 * MEMBER_URLS_MAX + 1];
+};
+
+enum location_state {
+    LOCATION_LISTED,   /* this node is at the address that the configuration lists, as far as it knows */
+    LOCATION_CHECKING, /* its settings have another address, so it is dialing the listed one */
+    LOCATION_MOVED,    /* the listed address doesn't lead to it */
+};
+struct own_location {
+    member_id member;
+    enum location_state state;
+    struct member_url url; /* where this node claims to be: its settings' address if it has moved or has no log */
+};
+
+/* The last time that a process with a member's key was kept out, because it wasn't at the member's address. */
+struct copy_sighting {
+    time_ns seen_at; /* 0 if never, or if that process has been found at the address since */
+    uint64_t incarnation;
+    char host[ADDRESS_BYTES_MAX + 1];
 };
 
 static inline struct admission_claim peer_claim_of(const struct peer_hello *hello)

@@ -6,6 +6,7 @@
 #include "replog/peers/peer_connections_internal.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 static const struct net_stream_handler stream_handler;
 
@@ -65,7 +66,7 @@ static void peers_receive_message(struct peer_connection *connection, const stru
         return;
     }
     log_peer_message(peers, "<-", peer, &message);
-    if (message.from != peer->id || message.to != peers->self) {
+    if (message.from != peer->id || message.to != peers->own.member) {
         peer_connection_drop(connection, ERR_BAD_FRAME, "message with the wrong sender or recipient");
     } else if (message.type == PEER_GOODBYE) {
         connection->goodbye = true;
@@ -171,70 +172,41 @@ static void peers_on_accepted(void *user, struct net_stream *stream, const char 
 
 static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted};
 
-static struct peer_connection *dial_peer_url(struct peers *peers, const struct member_url *url)
-{
-    struct peer_connection *connection = peer_connection_new(peers, HANDSHAKE_CONNECTING);
-    connection->outgoing = true;
-    connection->url = *url;
-    connection->stream = net_connect(peers->ports->net, url->host, url->port, &stream_handler, connection);
-    return connection;
-}
-
 /* Each attempt dials the next of the member's addresses: those in the configuration, then those in this node's
-   settings, then the one that the member announced. */
+   settings. */
 static void dial_peer(struct peers *peers, struct peer *peer)
 {
     const struct member_urls *urls = &peer->member.peer_urls, *hints = &peer->hints;
-    uint32_t attempt = peer->failures % (urls->count + hints->count + (peer->announced.incarnation != 0));
-    const struct member_url *url = attempt < urls->count                  ? &urls->items[attempt]
-                                   : attempt - urls->count < hints->count ? &hints->items[attempt - urls->count]
-                                                                          : &peer->announced.url;
-    peer->retry_at = TIME_NS_NEVER;
+    uint32_t attempt = peer->failures % (urls->count + hints->count);
+    const struct member_url *url = attempt < urls->count ? &urls->items[attempt] : &hints->items[attempt - urls->count];
     peer->dialed_at = peers_now(peers);
-    peer->connection = dial_peer_url(peers, url);
+    if (member_url_is_same_address(url, &member_url_unknown)) {
+        peer->last_dial = DIAL_FOUND_NOTHING;
+        peer_record_failure(peers, peer, false);
+        return;
+    }
+    peer->retry_at = TIME_NS_NEVER;
+    peer->connection = peer_connection_dial(peers, url);
     peer->connection->peer = peer;
-}
-
-/* Returns true if `node` needn't be dialed: it is this node, or has the address of a known member, or an outgoing
-   connection to its address exists. */
-static bool is_address_dialed(const struct peers *peers, const struct configured_member *node)
-{
-    if (strcmp(node->node_id, peers->config->node_id) == 0) return true;
-    for (uint32_t i = 0; i < peers->count; i++) {
-        const struct peer *peer = peers->peers[i];
-        if (!peer->guest && member_urls_find_common(&peer->member.peer_urls, &node->peer_urls) != NULL) return true;
-    }
-    const struct member_url *url = &node->peer_urls.items[0];
-    const struct peer_connection *connection;
-    LIST_FOREACH (connection, &peers->connections, in_peers) {
-        bool is_dialed = connection->outgoing && connection->state != HANDSHAKE_CLOSED;
-        if (is_dialed && connection->url.port == url->port && strcmp(connection->url.host, url->host) == 0) return true;
-    }
-    return false;
 }
 
 /* Dials the nodes in member_config.expected_nodes that aren't members yet. This shows which public key is at each
    address, so that those nodes can be admitted by address. */
 static void probe_expected_nodes(struct peers *peers)
 {
-    const struct configuration *expected = peers->config->expected_nodes;
     peers->probe_at = TIME_NS_NEVER;
     peers->probed_at = peers_now(peers);
-    for (uint32_t i = 0; i < expected->count; i++) {
-        if (!is_address_dialed(peers, &expected->items[i]))
-            dial_peer_url(peers, &expected->items[i].peer_urls.items[0]);
-    }
+    location_dial_unlisted(peers, peers->config->expected_nodes);
 }
 
 /* ---- the list of members ---- */
 
-/* Dials a peer, or waits if the peer is responsible for dialing. If this node was ever connected to the peer before, it
-   always dials immediately, so that the peer learns quickly that this node has restarted. Because of backoff, the peer
-   might not dial again for a long time. */
+/* Dials a peer, or waits if the peer is responsible for dialing. A member that has just restarted always dials, so that
+   the peer learns of it quickly. Because of backoff, the peer might not dial again for a long time. */
 static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 {
-    bool was_met = peer->announced.incarnation != 0;
-    if (peer_should_dial_us(peers, peer) && !was_met) {
+    bool has_restarted = !peers->started && !peers->assumed && configured_member_has_started(&peer->member);
+    if (peer_should_dial_us(peers, peer) && !has_restarted) {
         peer_schedule_retry(peers, peer);
     } else {
         dial_peer(peers, peer);
@@ -266,13 +238,11 @@ static struct member_urls configured_hints_of(const struct peers *peers, const s
 
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed)
 {
-    peers->self = self;
+    peers->own.member = self;
     peers->assumed = assumed;
-    const struct configured_member *own = member_config_self(peers->config);
     const struct configured_member *listed = configuration_find(members, self);
     peers->unnamed = listed != NULL && !configured_member_has_started(listed);
-    if (peers->config->members.assumed && listed != NULL) own = listed;
-    peers->own_url = own->peer_urls.items[0];
+    location_set_listed(peers, members);
     for (uint32_t i = peers->count; i > 0; i--) {
         struct peer *peer = peers->peers[i - 1];
         if (configuration_find(members, peer->id) != NULL) continue;
@@ -298,21 +268,6 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
 
 /* ---- public functions ---- */
 
-const struct member_url *peers_address(const struct peers *peers, member_id member)
-{
-    for (uint32_t i = 0; i < peers->count; i++) {
-        const struct peer *peer = peers->peers[i];
-        if (peer->id == member && peer->announced.incarnation != 0) return &peer->announced.url;
-    }
-    return NULL;
-}
-
-void peers_restore_address(struct peers *peers, member_id member, const struct member_url *url)
-{
-    struct peer *peer = peers_find(peers, member);
-    if (peer != NULL) peer->announced = (struct peer_address){.member = member, .incarnation = 1, .url = *url};
-}
-
 static void peers_close_listeners(struct peers *peers)
 {
     for (uint32_t i = 0; i < MEMBER_URLS_MAX; i++) {
@@ -329,14 +284,15 @@ enum error peers_start(struct peers *peers)
                                       &listener_handler, peers, &peers->listeners[i]);
         if (error != ERR_OK) return error;
     }
-    peers->started = true;
     for (uint32_t i = 0; i < peers->count; i++) dial_or_await_peer(peers, peers->peers[i]);
+    peers->started = true;
     return ERR_OK;
 }
 
 void peers_refresh(struct peers *peers)
 {
     struct peer_connection *connection;
+    peers->has_location_changed = false;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         handshake_refresh(connection);
     }
@@ -372,7 +328,7 @@ void peers_stop(struct peers *peers)
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (connection->state == HANDSHAKE_CLOSED) continue;
         if (peer_connection_is_identified(connection)) {
-            struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->self, .to = connection->peer->id};
+            struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->own.member, .to = connection->peer->id};
             peer_message_encode(&goodbye, &connection->out);
             peer_connection_flush(connection);
         }
@@ -403,12 +359,16 @@ void peers_free(struct peers *peers)
 static time_ns peer_connection_deadline(const struct peer_connection *connection)
 {
     if (connection->state == HANDSHAKE_CLOSED || connection->state == HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
-    time_ns from = peer_connection_is_identified(connection) ? connection->last_received : connection->since;
-    return from + connection->peers->config->rpc_timeout;
+    time_ns timeout = connection->peers->config->rpc_timeout;
+    if (peer_connection_is_identified(connection)) return connection->last_received + timeout;
+    /* If only the peer is still searching, wait for its rejection, which says why. */
+    bool is_found = connection->state == HANDSHAKE_LOCATING && connection->identity.found_at.host[0] != 0;
+    return connection->since + (is_found ? 2 * timeout : timeout);
 }
 
 static time_ns next_status_time(const struct peer_connection *connection)
 {
+    if (connection->state == HANDSHAKE_LOCATING) return connection->status_sent_at + PEERS_DIAL_BACK_INTERVAL;
     if (!peer_connection_is_identified(connection)) return TIME_NS_NEVER;
     return connection->status_sent_at + connection->peers->config->rpc_timeout / 2;
 }
@@ -419,15 +379,13 @@ void peers_tick(struct peers *peers, time_ns now)
     struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (now >= peer_connection_deadline(connection)) {
-            peer_connection_reset(connection, false);
+            handshake_time_out(connection);
         } else if (now >= next_status_time(connection)) {
-            /* Reevaluate a peer that isn't admitted by its own key, or isn't fully connected. Its join token may have
-               expired, or its join request may have to be proposed again. */
-            if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !peer_connection_is_up(connection))
-                handshake_refresh(connection);
-            if (peer_connection_is_identified(connection)) handshake_send_status(connection);
+            handshake_tick(connection);
         }
     }
+    location_tick(peers, now);
+    if (peers->has_location_changed) peers_refresh(peers);
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
         if (peer->connection == NULL && now >= peer->retry_at) dial_peer(peers, peer);
@@ -439,7 +397,7 @@ void peers_tick(struct peers *peers, time_ns now)
 time_ns peers_deadline(const struct peers *peers)
 {
     if (peers->stopped) return TIME_NS_NEVER;
-    time_ns deadline = peers->probe_at < peers->deferred.log_at ? peers->probe_at : peers->deferred.log_at;
+    time_ns deadline = MIN(MIN(peers->probe_at, peers->deferred.log_at), location_deadline(peers));
     const struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         time_ns timeout = peer_connection_deadline(connection), status = next_status_time(connection);
@@ -475,6 +433,11 @@ struct public_key peers_secret_key(const struct peers *peers, member_id member)
     return (struct public_key){{0}};
 }
 
+struct copy_sighting peers_own_copy(const struct peers *peers)
+{
+    return peers->own_copy;
+}
+
 time_ns peers_unknown_key_seen_at(const struct peers *peers)
 {
     return peers->unknown_key_seen_at;
@@ -504,6 +467,7 @@ uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out)
                                          .round_trip = peer->round_trip.last,
                                          .round_trips = peer->round_trip.all,
                                          .report = bytes_of(peer->status.report, peer->status.report_bytes),
+                                         .copy = peer->copy,
                                          .bytes_sent = peer->bytes_sent,
                                          .bytes_received = peer->bytes_received,
                                          .disconnected_s = (uint64_t)(disconnected_time / TIME_NS_PER_S)};

@@ -221,11 +221,8 @@ static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind,
         message.history.known.last_index = forge_number(attacker, victim->raft.last_index);
         message.history.compared = forge_number(attacker, 0);
         break;
-    case HANDSHAKE_ADDRESSES:
-        message.addresses.count = 1;
-        message.addresses.items[0].member = any_member(attacker)->id;
-        message.addresses.items[0].incarnation = forge_number(attacker, UINT64_C(1) << 60);
-        message.addresses.items[0].url = own_url();
+    case HANDSHAKE_LOCATED:
+        message.located = own_url();
         break;
     case HANDSHAKE_STATUS:
         message.status.report_bytes = (uint32_t)below(attacker, PEER_REPORT_BYTES_MAX + 1);

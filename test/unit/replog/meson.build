@@ -1,4 +1,5 @@
 replog_tests = [
+    'address_rule',
     'admission',
     'bootstrap',
     'command_sessions',

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "replog/join/address_rule.h"
 
 #include <stdio.h>
 
@@ -36,6 +37,12 @@ static struct admission_decision on_admit(void *user, const struct admission_evi
                                           const struct admission_claim *claim)
 {
     return admission_decide(&((struct peer_fixture *)user)->rules, evidence, claim);
+}
+
+static struct expected_addresses on_expect(void *user, const struct own_location *own, const struct peer_identity *peer,
+                                           const struct dial_records *dialed)
+{
+    return address_rule_expect(&((struct peer_fixture *)user)->rules, own, peer, dialed);
 }
 
 static void on_hello(void *user, struct peer_hello *out)
@@ -101,6 +108,7 @@ static void on_message(void *user, const struct peer_message *message)
 }
 
 static const struct peers_handler handler = {.admit = on_admit,
+                                             .expect = on_expect,
                                              .hello = on_hello,
                                              .members = on_members,
                                              .history = on_history,
@@ -161,8 +169,13 @@ void peer_fixture_init(struct peer_fixture *fixture, const struct keys *keys, bo
 void peer_fixture_start(struct peer_fixture *fixture)
 {
     fixture->peers = peers_new(&fixture->config, &fixture->ports, &handler, fixture, &peer_fixture_own_key);
-    peers_set_members(fixture->peers, fixture->hello.member, &fixture->members, false);
+    /* A node dials all members that it knows at its start. Afterward, only the one with the smaller id dials. */
+    struct configuration alone = fixture->members;
+    alone.count = 1;
+    peers_set_members(fixture->peers, fixture->hello.member, &alone, false);
+    peers_check_location(fixture->peers, &alone);
     CHECK(peers_start(fixture->peers) == ERR_OK);
+    peers_set_members(fixture->peers, fixture->hello.member, &fixture->members, false);
 }
 
 void peer_fixture_free(struct peer_fixture *fixture)

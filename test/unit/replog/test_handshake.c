@@ -97,7 +97,8 @@ static void test_both_ends_prove_their_keys(void **unused)
 
         const struct fake_peer *fake = fixture.fakes[0];
         for (enum handshake_kind kind = 0; kind < HANDSHAKE_UNKNOWN; kind++)
-            assert_int_equal(fake_received(fake, kind, NULL) > 0, kind != HANDSHAKE_REJECT);
+            assert_int_equal(fake_received(fake, kind, NULL) > 0,
+                             kind != HANDSHAKE_REJECT && kind != HANDSHAKE_LOCATED);
         struct handshake_message message;
         fake_received(fake, HANDSHAKE_AUTHENTICATE, &message);
         struct proof_binding binding = {.signer_is_client = dials};
@@ -140,6 +141,7 @@ static void send_kind(struct fake_peer *fake, unsigned kind)
     if (kind == HANDSHAKE_AUTHENTICATE) message = fake_authenticate(fake, &member);
     if (kind == HANDSHAKE_HELLO) message.hello = member.hello;
     if (kind == HANDSHAKE_MEMBERS) message.members = fixture.members;
+    if (kind == HANDSHAKE_LOCATED) message.located = (struct member_url){0};
     if (kind == HANDSHAKE_REJECT) message.reject = (struct peer_reject){.reason = ERR_REMOVED};
     if (kind == RAFT_MESSAGE) {
         send_raft(fake, member.hello.member, fixture.hello.member);
@@ -157,7 +159,7 @@ static void send_kind(struct fake_peer *fake, unsigned kind)
 static void test_every_message_in_every_state(void **unused)
 {
     (void)unused;
-    /* The columns are Authenticate, Hello, Members, History, Addresses, Status, Reject, an unknown kind, and Raft.
+    /* The columns are Authenticate, Hello, Members, History, Located, Status, Reject, an unknown kind, and Raft.
        The connection stays open (o), and the message reaches the member (O). Or it is closed (x), after the message has
        reached the member (X). */
     static const struct {

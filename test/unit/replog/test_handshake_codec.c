@@ -149,14 +149,9 @@ static void test_the_other_messages(void **unused)
         .term = 1, .known = {.incarnation = 2, .term = 3, .last_term = 4, .last_index = 5}, .compared = UINT64_MAX};
     assert_round_trip();
 
-    begin(HANDSHAKE_ADDRESSES);
+    begin(HANDSHAKE_LOCATED);
     assert_round_trip();
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct peer_address *address = &sent.addresses.items[sent.addresses.count++];
-        address->member = UINT64_MAX - i;
-        address->incarnation = i;
-        set_longest_url(&address->url, i);
-    }
+    set_longest_url(&sent.located, 0);
     assert_round_trip();
 
     begin(HANDSHAKE_STATUS);
@@ -216,9 +211,9 @@ static void test_addresses_that_lead_nowhere(void **unused)
         begin_hello();
         sent.hello.client_urls = urls;
         assert_int_equal(transmit(), expected);
-        begin(HANDSHAKE_ADDRESSES);
-        sent.addresses = (struct peer_addresses){.count = 1, .items = {{.url = urls.items[0]}}};
-        assert_int_equal(transmit(), expected);
+        begin(HANDSHAKE_LOCATED);
+        sent.located = urls.items[0];
+        if (sent.located.host[0] != 0) assert_int_equal(transmit(), expected);
     }
 }
 
@@ -262,7 +257,7 @@ static enum error decode_with(enum handshake_kind kind, struct bytes fields, uin
     struct buffer message = {0}, handshake = {0};
     buffer_append(&message, fields.data, fields.size);
     for (size_t i = 0; i < count; i++) append_field(&message, number, content);
-    append_field(&handshake, (uint8_t)(kind + 1), buffer_bytes(&message));
+    append_field(&handshake, kind == HANDSHAKE_LOCATED ? 8 : (uint8_t)(kind + 1), buffer_bytes(&message));
     enum error error = decode(buffer_bytes(&handshake));
     buffer_free(&message);
     buffer_free(&handshake);
@@ -289,8 +284,6 @@ static void test_every_limit(void **unused)
         assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 2, name, 1), expected);
         assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 4, version, 1), expected);
         assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 6, BYTES(URL), MEMBER_URLS_MAX + over), expected);
-        assert_int_equal(decode_with(HANDSHAKE_ADDRESSES, BYTES(""), 1, BYTES("\x1a\x05" URL), MEMBERS_MAX + over),
-                         expected);
         assert_int_equal(decode_with(HANDSHAKE_STATUS, BYTES(""), 1, report, 1), expected);
         assert_int_equal(decode_with(HANDSHAKE_REJECT, BYTES("\x08\x01"), 3, detail, 1), expected);
 
@@ -310,7 +303,7 @@ static void test_required_parts(void **unused)
     struct bytes none = BYTES("");
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(IDENTITY BOOTSTRAPPING), 0, none, 0), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(IDENTITY), 5, BYTES(URL), 1), ERR_BAD_FRAME);
-    assert_int_equal(decode_with(HANDSHAKE_ADDRESSES, none, 1, none, 1), ERR_BAD_FRAME);
+    assert_int_equal(decode_with(HANDSHAKE_LOCATED, none, 1, none, 1), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_MEMBERS, none, 0, none, 0), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 2, BYTES("n\0n"), 1), ERR_BAD_FRAME);
 }

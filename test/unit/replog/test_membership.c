@@ -188,7 +188,7 @@ static void test_noted_members_rule(void **unused)
     set_member(&config.members.items[2], 4, 4);
     membership_init(&membership);
     assert_int_equal(members->count, 3);
-    assert_string_equal(members->items[1].peer_urls.items[0].host, "10.0.0.22");
+    assert_string_equal(members->items[1].peer_urls.items[0].host, "10.0.0.2"); /* settings move no member */
     assert_string_equal(members->items[2].node_id, "node-3");
     assert_string_equal(members->items[2].peer_urls.items[0].host, "10.0.0.3");
     /* Settings that name only this node, as flags do, don't change its address. */

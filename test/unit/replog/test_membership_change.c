@@ -436,7 +436,7 @@ static void test_other_entries_are_rejected(void **state)
         entry_unref(command);
     }
     uint8_t *kind = entry_payload(sources[0]) + ENTRY_IDENTITY_BYTES;
-    *kind = MEMBERS_SET_POLICY + 1;
+    *kind = MEMBERS_SET_ADDRESSES + 1;
     assert_false(member_change_read(sources[0], &received));
     *kind = MEMBER_ADD;
     kind[1] = 2; /* forced */

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "peer_fixture.h"
+#include "replog/join/address_rule.h"
 #include "test/sim/ports/sim_keys.h"
 
 static struct peer_fixture fixture;
@@ -262,6 +263,108 @@ static void a_new_connection_of_the_same_process_replaces_the_old_one(void **sta
     assert_non_null(second->stream);
     assert_int_equal(fixture.lost_count, 1);
     peer_fixture_free(&fixture);
+}
+
+/* ---- the address rule ---- */
+
+static void begin_locating(void)
+{
+    begin(false);
+    fixture.members.release = ADDRESS_RULE_RELEASE;
+    member.hello.locates = true;
+    peer_fixture_start(&fixture);
+    peer_fixture_settle(&fixture);
+}
+
+static void send_located(struct fake_peer *fake)
+{
+    struct member_url url = fixture.members.items[HOST_SELF].peer_urls.items[0];
+    fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = url});
+    peer_fixture_settle(&fixture);
+}
+
+static void a_peer_is_accepted_once_each_has_found_the_other(void **state)
+{
+    (void)state;
+    begin_locating();
+    fake_listen(&fixture, &member);
+    struct fake_peer *fake = connect_and_settle(&member);
+    peer_fixture_settle(&fixture);
+    assert_int_equal(fixture.accepted_count, 1);
+    assert_int_equal(fixture.verdict_count + fake_received(fake, HANDSHAKE_MEMBERS, NULL), 0);
+
+    send_located(fake);
+    struct handshake_message message;
+    assert_int_equal(fake_received(fake, HANDSHAKE_LOCATED, &message), 1);
+    assert_string_equal(message.located.host, fixture.other);
+    assert_int_equal(fixture.connected_count, 1);
+    peer_fixture_free(&fixture);
+}
+
+/* It makes no difference whether the original responds at its address. */
+static void a_clone_learns_nothing_but_why_it_is_rejected(void **state)
+{
+    (void)state;
+    for (unsigned is_original_up = 0; is_original_up < 2; is_original_up++) {
+        begin_locating();
+        if (is_original_up) fake_listen(&fixture, &member);
+        struct fake_script copy = member;
+        copy.hello.incarnation = 2;
+        struct fake_peer *clone = fake_connect(&fixture, HOST_THIRD, &copy);
+        peer_fixture_settle(&fixture);
+        send_located(clone);
+        peer_fixture_run(&fixture, fixture.config.rpc_timeout);
+
+        assert_int_equal(fake_rejection(clone), ERR_WRONG_ADDRESS);
+        assert_int_equal(fake_frame_count(clone), 3); /* with Authenticate and Hello */
+        assert_int_equal(fixture.verdict_count, 0);
+        assert_int_equal(fixture.accepted_count, is_original_up);
+        struct peer_stats stats[MEMBERS_MAX];
+        peers_get_stats(fixture.peers, stats);
+        assert_string_equal(stats[0].copy.host, "third");
+        peer_fixture_free(&fixture);
+    }
+}
+
+/* The first connection times out during the dial-back. */
+static void a_slow_dial_back_still_succeeds(void **state)
+{
+    (void)state;
+    begin_locating();
+    fake_listen(&fixture, &member);
+    fixture.network.links[HOST_SELF][HOST_OTHER].latency = 3 * fixture.config.rpc_timeout;
+    const struct fake_peer *first = fake_connect(&fixture, HOST_THIRD, &member);
+    peer_fixture_run(&fixture, 2 * fixture.config.rpc_timeout);
+    assert_int_equal(fake_rejection(first), ERR_WRONG_ADDRESS);
+
+    fixture.network.links[HOST_SELF][HOST_OTHER].latency = 0;
+    peer_fixture_run(&fixture, 5 * fixture.config.rpc_timeout / 4);
+    struct fake_peer *second = fake_connect(&fixture, HOST_THIRD, &member);
+    peer_fixture_settle(&fixture);
+    send_located(second);
+    assert_int_equal(fixture.connected_count, 1);
+    struct peer_stats stats[MEMBERS_MAX];
+    peers_get_stats(fixture.peers, stats);
+    assert_int_equal(stats[0].copy.seen_at, 0);
+    peer_fixture_free(&fixture);
+}
+
+static void a_node_has_moved_unless_its_listed_address_leads_to_it(void **state)
+{
+    (void)state;
+    for (unsigned leads_to_it = 0; leads_to_it < 2; leads_to_it++) {
+        begin(false);
+        fixture.config.members.items[HOST_SELF].peer_urls.items[0].port++;
+        if (!leads_to_it) fixture.config.listen.items[0].port++;
+        peer_fixture_start(&fixture);
+        assert_int_equal(peers_own_location(fixture.peers).state, LOCATION_CHECKING);
+        peer_fixture_settle(&fixture);
+        struct own_location own = peers_own_location(fixture.peers);
+        assert_int_equal(own.state, leads_to_it ? LOCATION_LISTED : LOCATION_MOVED);
+        assert_int_equal(own.url.port, PEER_FIXTURE_PORT + !leads_to_it);
+        assert_int_equal(fixture.logged_count + peers_own_copy(fixture.peers).seen_at, 0);
+        peer_fixture_free(&fixture);
+    }
 }
 
 /* ---- dialing ---- */
@@ -526,6 +629,10 @@ int main(void)
         cmocka_unit_test(the_pinned_key_wins),
         cmocka_unit_test(simultaneous_dials_keep_the_connection_of_the_smaller_id),
         cmocka_unit_test(a_new_connection_of_the_same_process_replaces_the_old_one),
+        cmocka_unit_test(a_peer_is_accepted_once_each_has_found_the_other),
+        cmocka_unit_test(a_clone_learns_nothing_but_why_it_is_rejected),
+        cmocka_unit_test(a_slow_dial_back_still_succeeds),
+        cmocka_unit_test(a_node_has_moved_unless_its_listed_address_leads_to_it),
         cmocka_unit_test(the_member_with_the_larger_id_dials_in_the_end),
         cmocka_unit_test(a_member_without_a_name_dials),
         cmocka_unit_test(all_addresses_of_a_member_are_tried),

@@ -1,0 +1,137 @@
+#include "replog/join/address_rule.h"
+
+static bool is_listed_at(const struct configuration *members, member_id id, const struct member_url *url)
+{
+    const struct configured_member *entry = configuration_find(members, id);
+    return entry != NULL && member_urls_contain(&entry->peer_urls, url);
+}
+
+/* ---- where a peer is expected ---- */
+
+static void expect_at(struct expected_addresses *expected, const struct member_url *url)
+{
+    for (uint32_t i = 0; i < expected->count; i++) {
+        if (member_url_is_same_address(&expected->items[i], url)) return;
+    }
+    expected->items[expected->count++] = *url;
+}
+
+static void expect_as_listed(struct expected_addresses *expected, const struct configured_member *entry)
+{
+    if (entry == NULL || !configured_member_has_address(entry)) return;
+    for (uint32_t i = 0; i < entry->peer_urls.count; i++) expect_at(expected, &entry->peer_urls.items[i]);
+}
+
+/* Returns true if the last dial of the member's listed address found another member there. */
+static bool was_address_taken(const struct configuration *members, const struct configured_member *entry,
+                              const struct dial_records *dialed)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(dialed->items); i++) {
+        const struct dial_record *record = &dialed->items[i];
+        if (!member_urls_contain(&entry->peer_urls, &record->url) || public_key_is_none(&record->key)) continue;
+        for (uint32_t j = 0; j < members->count; j++) {
+            if (members->items[j].id != entry->id && public_key_equal(&members->items[j].key, &record->key))
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool believes_claimed_address(const struct admission_rules *rules, const struct own_location *own,
+                                     const struct peer_hello *hello, const struct dial_records *dialed)
+{
+    const struct configured_member *entry = configuration_find(rules->latest, hello->member);
+    if (!rules->has_log)
+        return !hello->has_moved || configuration_find_address(rules->settings, &hello->peer_url) != NULL;
+    if (hello->listed_index > rules->committed->index) return true;
+    if (entry == NULL) return !hello->has_moved || own->state == LOCATION_MOVED;
+    if (!configured_member_has_address(entry)) return hello->has_moved || hello->cluster_state != PEER_IN_CLUSTER;
+    if (!hello->has_moved) return false;
+    return own->state == LOCATION_MOVED || rules->committed->release < ADDRESS_RULE_RELEASE ||
+           was_address_taken(rules->latest, entry, dialed);
+}
+
+/* Returns true if the peer takes itself for moved only because it has missed its own `member update`. It would then
+   accept any node that has moved. If this node has, without such an update, it is a clone, and must stay away. */
+static bool has_moved_separately(const struct admission_rules *rules, const struct own_location *own,
+                                 const struct peer_hello *hello)
+{
+    return own->state == LOCATION_MOVED && !is_listed_at(rules->latest, own->member, &own->url) && hello->has_moved &&
+           hello->listed_index == 0 && is_listed_at(rules->latest, hello->member, &hello->peer_url);
+}
+
+struct expected_addresses address_rule_expect(const struct admission_rules *rules, const struct own_location *own,
+                                              const struct peer_identity *peer, const struct dial_records *dialed)
+{
+    const struct peer_hello *hello = &peer->hello;
+    struct expected_addresses expected = {
+        .is_required = rules->has_log ? rules->committed->release >= ADDRESS_RULE_RELEASE : hello->locates};
+    if (has_moved_separately(rules, own, hello)) return expected;
+
+    /* The latest configuration may yet be rolled back, so the committed one counts, too. */
+    expect_as_listed(&expected, configuration_find(rules->latest, hello->member));
+    expect_as_listed(&expected, configuration_find(rules->committed, hello->member));
+    if (expected.count == 0) expect_as_listed(&expected, configuration_find(rules->latest, peer->admitted.member));
+    if (believes_claimed_address(rules, own, hello, dialed)) expect_at(&expected, &hello->peer_url);
+    return expected;
+}
+
+/* ---- recording a move ---- */
+
+static const struct peer_identity *find_identity(const struct peer_survey *survey, member_id id)
+{
+    for (uint32_t i = 0; i < survey->count; i++) {
+        if (survey->items[i].id == id) return survey->items[i].identity;
+    }
+    return NULL;
+}
+
+static void add_address(struct member_change *change, member_id id, const struct member_url *url)
+{
+    change->addresses[change->address_count++] = (struct member_address){.member = id, .url = *url};
+}
+
+bool address_rule_build_change(const struct admission_rules *rules, const struct own_location *own,
+                               const struct peer_survey *survey, struct member_change *out)
+{
+    const struct configuration *members = rules->latest;
+    *out = (struct member_change){.kind = MEMBERS_SET_ADDRESSES, .based_on = members->index};
+    bool all_have_moved = true, was_found = false;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct peer_identity *peer = find_identity(survey, members->items[i].id);
+        if (peer == NULL) continue;
+        const struct peer_hello *hello = &peer->hello;
+        all_have_moved &= hello->has_moved;
+        was_found |= member_url_is_same_address(&peer->found_us_at, &own->url);
+        if (hello->has_moved && member_url_is_same_address(&peer->found_at, &hello->peer_url) &&
+            !is_listed_at(members, hello->member, &hello->peer_url))
+            add_address(out, hello->member, &hello->peer_url);
+    }
+
+    /* etcd's flags for the first start may be outdated, so their address counts only if it has led a peer here. A node
+       without peers corrects its own entry (membership_build_self_update). */
+    bool has_moved = own->state == LOCATION_MOVED && members->count > 1 && (was_found || !rules->settings->assumed) &&
+                     configuration_find(members, own->member) != NULL && !is_listed_at(members, own->member, &own->url);
+    if (!has_moved) return out->address_count > 0;
+    add_address(out, own->member, &own->url);
+
+    bool forgets = all_have_moved && rules->committed->release >= ADDRESS_RULE_RELEASE;
+    for (uint32_t i = 0; i < members->count && forgets; i++) {
+        member_id id = members->items[i].id;
+        if (id != own->member && find_identity(survey, id) == NULL) add_address(out, id, &member_url_unknown);
+    }
+    return true;
+}
+
+const struct configured_member *address_rule_find_violation(const struct configuration *members, member_id self,
+                                                            const struct peer_survey *survey)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *member = &members->items[i];
+        const struct peer_identity *peer = find_identity(survey, member->id);
+        if (peer == NULL || !peer->hello.locates) continue;
+        if (!is_listed_at(members, member->id, &peer->found_at) || !is_listed_at(members, self, &peer->found_us_at))
+            return member;
+    }
+    return NULL;
+}

@@ -1,0 +1,166 @@
+"""Tests who counts as a member: after renames and moves, beside clones, after missed changes, and on copied directories
+(src/replog/join/address_rule.h). Clones must never disturb the original, and an intact majority must serve without an operator."""
+
+import shutil
+
+import cluster as e2e
+from test_members import Machines, members, peer_address, wait_for_members
+
+KEPT_OUT = "code=wrong_address"
+
+
+class IdentityCase(e2e.TestCase):
+    def begin(self, size=3, **options):
+        self.machines = Machines(self, size + 3, **options)
+        self.spares = self.machines.nodes[size:]
+        nodes = self.machines.bootstrap(size)
+        self.put(nodes[0], "owner", "original")
+        e2e.wait_until_equal(nodes)
+        return nodes
+
+    def put(self, node, key, value):
+        e2e.wait_until_writable(node)
+        with node.client() as client:
+            e2e.wait_until(lambda: client.put(key, value).status == 200, f"{node.name} accepts a write")
+
+    def assert_owner(self, nodes, owner):
+        for node in nodes:
+            e2e.wait_until_writable(node)
+            self.assertIn(f'"{owner}"', node.request("GET", "/v1/data/owner").body.decode())
+
+    def start_with(self, nodes, listed):
+        """Starts the nodes with a cluster.json that lists `listed`."""
+        path = self.machines.write_configuration({node.name: node for node in listed})
+        for node in nodes:
+            self.machines.start(node, node.name, f"--cluster-config-path={path}")
+
+    def clone(self, nodes, spares):
+        """Copies the nodes' directories to spare machines, while these nodes are stopped."""
+        for node, spare in zip(nodes, spares):
+            self.assertEqual(node.stop(), 0)
+            shutil.copytree(node.data_dir, spare.data_dir)
+            spare.name = node.name
+        for node in nodes:
+            node.start()
+        self.assert_owner(nodes, "original")
+        return spares[: len(nodes)]
+
+    def command(self, node, *arguments):
+        """Retries the command, since membership changes are rejected until the cluster is stable."""
+
+        def attempt():
+            done = e2e.coracle(*arguments, f"--endpoints={node.endpoint()}")
+            return done if done.returncode == 0 else None
+
+        return e2e.wait_until(attempt, " ".join(arguments), interval=0.2).stdout
+
+    def wait_for_log(self, node, text):
+        e2e.wait_until(lambda: text in node.log(), f"{node.name} logs '{text}'")
+
+    def wait_for_addresses(self, nodes):
+        def ports(node):
+            return {row["node_id"]: int(row["rpc_address"].rpartition(":")[2]) for row in members(node)}
+
+        for node in nodes:
+            e2e.wait_until(lambda: ports(node) == {one.name: one.rpc_port for one in nodes}, f"{node.name} lists the true addresses")
+
+    def assert_undisturbed(self, originals):
+        """Each original restarts, and is back at once. None has taken a clone's start for one of its own."""
+        for node in originals:
+            node.kill()
+            node.start()
+            self.assert_owner(originals, "original")
+        self.wait_for_addresses(originals)
+        for node in originals:
+            self.assertNotIn("stale disk", node.log())
+
+
+class CloneTest(IdentityCase):
+    def test_a_clone_does_not_take_the_place_of_a_stopped_member(self):
+        *others, original = nodes = self.begin()
+        (clone,) = self.clone([original], self.spares)
+        original.stop()
+        self.start_with([clone], [*others, clone])
+        self.wait_for_log(clone, KEPT_OUT)
+        self.assertFalse(e2e.accepts_write(clone))
+        original.start()
+        self.assert_undisturbed(nodes)
+        self.assertFalse(e2e.accepts_write(clone))
+
+    def test_clones_of_all_members_serve_their_own_data(self):
+        nodes = self.begin()
+        clones = self.clone(nodes, self.spares)
+        self.start_with(clones[:2], clones)
+        self.put(clones[0], "owner", "clone")
+        self.start_with(clones[2:], clones)
+        self.assert_owner(clones, "clone")
+        self.wait_for_addresses(clones)
+        self.assert_undisturbed(nodes)
+        self.assert_owner(clones, "clone")
+
+    def test_clones_of_a_majority_do_not_capture_the_third_member(self):
+        """Their list names it, and their configuration is newer than its own."""
+        *cloned, third = nodes = self.begin()
+        clones = self.clone(cloned, self.spares)
+        for node in cloned:
+            node.stop()
+        self.start_with(clones, [*clones, third])
+        self.put(clones[0], "owner", "clone")
+        e2e.wait_until(lambda: "unknown.invalid" in str(members(clones[1])), "the clones forget the original's address")
+        third.stop()
+        third.start()
+        self.wait_for_log(third, KEPT_OUT)
+        self.assertFalse(e2e.accepts_write(third))
+        for node in cloned:
+            node.start()
+        self.assert_undisturbed(nodes)
+
+
+class MoveTest(IdentityCase):
+    def test_a_rolling_restart_with_new_names(self):
+        nodes = self.begin()
+        for node in nodes:
+            node.name += ".example.org"
+        for node in nodes:
+            node.stop()
+            self.start_with([node], nodes)
+            self.assert_owner(nodes, "original")
+        wait_for_members(nodes)
+
+    def test_all_names_and_addresses_change_and_one_member_is_late(self):
+        *early, late = nodes = self.begin()
+        for node in nodes:
+            node.kill()
+            node.name = "new-" + node.name
+            (node.rpc_port,) = e2e.free_ports(1)
+        self.start_with(early, nodes)
+        self.assert_owner(early, "original")
+        self.start_with([late], nodes)
+        self.assert_owner(nodes, "original")
+        self.wait_for_addresses(nodes)
+
+    def test_two_members_swap_their_addresses(self):
+        one, two, _ = nodes = self.begin()
+        one.kill()
+        two.kill()
+        one.rpc_port, two.rpc_port = two.rpc_port, one.rpc_port
+        self.start_with([one, two], nodes)
+        self.assert_owner(nodes, "original")
+        self.wait_for_addresses(nodes)
+
+    def test_a_member_that_missed_an_update_accepts_the_new_address(self):
+        moved, other, away, *rest = nodes = self.begin(5)
+        away.stop()
+        moved.stop()
+        (moved.rpc_port,) = e2e.free_ports(1)
+        self.command(other, "member", "update", moved.name, peer_address(moved))
+        self.start_with([moved], nodes)
+        self.put(moved, "owner", "moved")
+        other.kill()
+        rest[0].kill()
+        away.start()
+        self.assert_owner([away, moved], "moved")
+
+
+if __name__ == "__main__":
+    e2e.main()

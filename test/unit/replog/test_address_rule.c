@@ -1,0 +1,240 @@
+/* Where a peer is expected, and what the leader records after a move (replog/join/address_rule.h). */
+#include "replog/join/address_rule.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { A = 1, B, C, UNLISTED };
+#define INDEX 10
+
+/* This node is A. The members are listed at the hosts a, b and c. */
+static struct configuration latest, committed, settings;
+static struct admission_rules rules;
+static struct own_location own;
+static struct dial_records dialed;
+static struct peer_identity identities[UNLISTED + 1];
+static struct peer_survey survey;
+
+static struct member_url at(const char *host)
+{
+    return member_urls_of(host, 6666).items[0];
+}
+
+static int begin(void **unused)
+{
+    (void)unused;
+    latest = (struct configuration){.count = 3, .index = INDEX, .release = ADDRESS_RULE_RELEASE};
+    for (uint8_t id = A; id <= C; id++) {
+        const char name[] = {(char)('a' + id - A), 0};
+        latest.items[id - A] =
+            (struct configured_member){.id = id, .node_id = {name[0]}, .key = {{id}}, .peer_urls = {1, {at(name)}}};
+    }
+    committed = latest;
+    settings = (struct configuration){0};
+    rules =
+        (struct admission_rules){.latest = &latest, .committed = &committed, .settings = &settings, .has_log = true};
+    own = (struct own_location){.member = A, .url = at("a")};
+    dialed = (struct dial_records){0};
+    survey = (struct peer_survey){0};
+    return 0;
+}
+
+static void move_self(void)
+{
+    own = (struct own_location){.member = A, .state = LOCATION_MOVED, .url = at("new-a")};
+}
+
+static struct peer_identity *claiming(member_id id, const char *host, bool has_moved)
+{
+    identities[id] = (struct peer_identity){.hello = {.member = id,
+                                                      .peer_url = at(host),
+                                                      .locates = true,
+                                                      .has_moved = has_moved,
+                                                      .cluster_state = PEER_IN_CLUSTER}};
+    return &identities[id];
+}
+
+/* Returns the expected hosts, separated by spaces. */
+static const char *expected(const struct peer_identity *peer)
+{
+    static char text[2048];
+    struct expected_addresses addresses = address_rule_expect(&rules, &own, peer, &dialed);
+    int size = snprintf(text, sizeof text, "%s", addresses.is_required ? "" : "optional:");
+    for (uint32_t i = 0; i < addresses.count; i++)
+        size += snprintf(text + size, sizeof text - (size_t)size, "%s%s", size > 0 ? " " : "", addresses.items[i].host);
+    return text;
+}
+
+static void a_clone_is_expected_only_at_the_listed_address(void **unused)
+{
+    (void)unused;
+    assert_string_equal(expected(claiming(B, "b", false)), "b");
+    assert_string_equal(expected(claiming(B, "clone", true)), "b");
+    assert_string_equal(expected(claiming(B, "clone", false)), "b");
+    assert_string_equal(expected(claiming(UNLISTED, "clone", true)), "");
+    assert_string_equal(expected(claiming(UNLISTED, "new", false)), "new");
+}
+
+static void an_update_counts_before_it_is_committed_and_if_it_was_missed(void **unused)
+{
+    (void)unused;
+    struct peer_identity *peer = claiming(B, "new-b", false);
+    peer->hello.listed_index = INDEX;
+    assert_string_equal(expected(peer), "b");
+    peer->hello.listed_index = INDEX + 1;
+    assert_string_equal(expected(peer), "b new-b");
+
+    latest.items[1].peer_urls.items[0] = at("next-b");
+    assert_string_equal(expected(claiming(B, "b", false)), "next-b b");
+}
+
+static void nodes_that_have_moved_accept_each_other(void **unused)
+{
+    (void)unused;
+    own.state = LOCATION_CHECKING;
+    assert_string_equal(expected(claiming(B, "new-b", true)), "b");
+    move_self();
+    assert_string_equal(expected(claiming(B, "new-b", true)), "b new-b");
+    assert_string_equal(expected(claiming(B, "new-b", false)), "b");
+}
+
+/* B is the original, and would accept this clone. */
+static void a_clone_avoids_a_member_that_has_missed_its_own_update(void **unused)
+{
+    (void)unused;
+    move_self();
+    assert_string_equal(expected(claiming(B, "b", true)), "");
+}
+
+static void a_member_without_an_address_must_have_moved(void **unused)
+{
+    (void)unused;
+    latest.items[1].peer_urls.items[0] = member_url_unknown;
+    committed = latest;
+    assert_string_equal(expected(claiming(B, "new-b", true)), "new-b");
+    assert_string_equal(expected(claiming(B, "b", false)), "");
+}
+
+static void members_may_swap_addresses(void **unused)
+{
+    (void)unused;
+    dialed.items[0] = (struct dial_record){.url = at("b"), .key = {{77}}};
+    assert_string_equal(expected(claiming(B, "c", true)), "b");
+    dialed.items[0].key = latest.items[1].key;
+    assert_string_equal(expected(claiming(B, "c", true)), "b");
+    dialed.items[0].key = latest.items[2].key;
+    assert_string_equal(expected(claiming(B, "c", true)), "b c");
+}
+
+static void an_empty_node_follows_no_clone_that_its_settings_lack(void **unused)
+{
+    (void)unused;
+    rules.has_log = false;
+    assert_string_equal(expected(claiming(B, "new-b", true)), "b");
+    settings = (struct configuration){.count = 1, .items = {{.peer_urls = {1, {at("new-b")}}}}};
+    assert_string_equal(expected(claiming(B, "new-b", true)), "b new-b");
+}
+
+static void nobody_is_kept_out_before_the_upgrade_is_finished(void **unused)
+{
+    (void)unused;
+    committed.release--;
+    assert_string_equal(expected(claiming(B, "new-b", true)), "optional: b new-b");
+}
+
+/* ---- the leader ---- */
+
+static struct peer_identity *connect_from(member_id id, const char *host, bool has_moved)
+{
+    struct peer_identity *peer = claiming(id, host, has_moved);
+    peer->found_at = at(host);
+    peer->found_us_at = own.url;
+    survey.items[survey.count++] = (struct surveyed_peer){.id = id, .identity = peer};
+    return peer;
+}
+
+/* Returns the listed hosts after the leader's change. */
+static const char *recorded(void)
+{
+    static char text[2048];
+    struct member_change change;
+    if (!address_rule_build_change(&rules, &own, &survey, &change)) return "nothing";
+    struct entry *entry = member_change_entry(&change);
+    assert_true(member_change_read(entry, &change));
+    entry_unref(entry);
+
+    struct configuration next = latest;
+    assert_int_equal(member_change_apply(&change, 1, &next), ERR_OK);
+    snprintf(text, sizeof text, "%s %s %s", next.items[0].peer_urls.items[0].host,
+             next.items[1].peer_urls.items[0].host, next.items[2].peer_urls.items[0].host);
+    next.index++;
+    assert_int_equal(member_change_apply(&change, 1, &next), ERR_BAD_REQUEST);
+    return text;
+}
+
+static void nodes_that_have_moved_forget_the_absent_members(void **unused)
+{
+    (void)unused;
+    move_self();
+    connect_from(B, "new-b", true);
+    assert_string_equal(recorded(), "new-a new-b unknown.invalid");
+    committed.release--;
+    assert_string_equal(recorded(), "new-a new-b c");
+    committed.release++;
+    connect_from(C, "new-c", true);
+    assert_string_equal(recorded(), "new-a new-b new-c");
+}
+
+static void a_member_that_has_stayed_shows_that_these_are_no_clones(void **unused)
+{
+    (void)unused;
+    move_self();
+    connect_from(B, "b", false);
+    assert_string_equal(recorded(), "new-a b c");
+}
+
+static void outdated_flags_move_nobody(void **unused)
+{
+    (void)unused;
+    struct peer_identity *peer = connect_from(B, "old-b", true);
+    peer->found_at = at("b");
+    move_self();
+    settings.assumed = true;
+    assert_string_equal(recorded(), "nothing");
+}
+
+static void an_address_that_fails_in_either_direction_holds_the_upgrade(void **unused)
+{
+    (void)unused;
+    struct peer_identity *peer = connect_from(B, "b", false);
+    assert_null(address_rule_find_violation(&latest, A, &survey));
+    peer->found_us_at = (struct member_url){0};
+    assert_int_equal(address_rule_find_violation(&latest, A, &survey)->id, B);
+    peer->found_us_at = at("a");
+    peer->found_at = at("elsewhere");
+    assert_int_equal(address_rule_find_violation(&latest, A, &survey)->id, B);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_clone_is_expected_only_at_the_listed_address, begin),
+        cmocka_unit_test_setup(an_update_counts_before_it_is_committed_and_if_it_was_missed, begin),
+        cmocka_unit_test_setup(nodes_that_have_moved_accept_each_other, begin),
+        cmocka_unit_test_setup(a_clone_avoids_a_member_that_has_missed_its_own_update, begin),
+        cmocka_unit_test_setup(a_member_without_an_address_must_have_moved, begin),
+        cmocka_unit_test_setup(members_may_swap_addresses, begin),
+        cmocka_unit_test_setup(an_empty_node_follows_no_clone_that_its_settings_lack, begin),
+        cmocka_unit_test_setup(nobody_is_kept_out_before_the_upgrade_is_finished, begin),
+        cmocka_unit_test_setup(nodes_that_have_moved_forget_the_absent_members, begin),
+        cmocka_unit_test_setup(a_member_that_has_stayed_shows_that_these_are_no_clones, begin),
+        cmocka_unit_test_setup(outdated_flags_move_nobody, begin),
+        cmocka_unit_test_setup(an_address_that_fails_in_either_direction_holds_the_upgrade, begin),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

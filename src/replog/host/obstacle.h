@@ -1,0 +1,81 @@
+/*
+ * obstacle.h - why a node doesn't take part in its cluster, and the one command that helps.
+ *
+ * This is the only list of such reasons. The node's log, /readyz, the status, `coracle doctor`, `coracle recover` and
+ * the console all print from it. An obstacle is computed from the member's current state (member_get_obstacle), and
+ * changes nothing. It has a form for people, `advice` and `command`, and one for programs, `remedy` and its arguments.
+ *
+ * A node can't know whether a silent member is down or lost. So `advice` first says how to lose nothing, and `command`
+ * is what gets out if that isn't possible.
+ */
+#ifndef CORACLE_REPLOG_HOST_OBSTACLE_H
+#define CORACLE_REPLOG_HOST_OBSTACLE_H
+
+#include "base/types.h"
+
+/* X(name, code, sentence). Scripts may depend on the codes. */
+// clang-format off
+#define OBSTACLE_REASONS(X) \
+    X(OBSTACLE_NONE,              "none",                  "this node takes part in its cluster") \
+    /* A node without a log. */ \
+    X(OBSTACLE_STANDING_BY,       "standing_by",           "this pod stands by, and is not a member") \
+    X(OBSTACLE_BOOTSTRAPPING,     "waiting_for_bootstrap", "waiting for the other initial members to bootstrap the cluster") \
+    X(OBSTACLE_STATE_LOST,        "state_lost",            "the Raft state was lost; waiting for a majority of the other members to be in a cluster") \
+    X(OBSTACLE_NO_CONTACT,        "waiting_to_connect",    "waiting to connect to a member of the cluster to join") \
+    X(OBSTACLE_NOT_ADDED,         "waiting_to_be_added",   "waiting to be added to the cluster") \
+    X(OBSTACLE_NOT_A_MEMBER,      "not_a_member",          "the cluster already exists, and this node is not a member") \
+    X(OBSTACLE_UNTRUSTED_CLUSTER, "untrusted_cluster",     "can't authenticate the nodes at the members' addresses") \
+    X(OBSTACLE_IN_USE,            "in_use",                "can't join the cluster: another node has this one's name, address or role") \
+    /* Any node. */ \
+    X(OBSTACLE_NO_CREDENTIAL,     "no_credential",         "the cluster rejected this node: no valid credential") \
+    X(OBSTACLE_WRONG_ADDRESS,     "wrong_address",         "the cluster rejected this node: it has moved, or is a copy of a member") \
+    X(OBSTACLE_DISPUTE,           "peers_disagree",        "not trusting a peer, because other members contradict it") \
+    /* A node with a log. */ \
+    X(OBSTACLE_UNKNOWN_PEERS,     "unknown_peers",         "this member has no leader, and is rejecting peers with unknown keys") \
+    X(OBSTACLE_NO_LEADER,         "no_leader",             "no leader, although a majority of the members is connected") \
+    X(OBSTACLE_NO_QUORUM,         "no_quorum",             "no leader; reads and writes are blocked until a majority of the members is available") \
+    X(OBSTACLE_DATA_LOST,         "data_lost",             "no leader; a majority of the members has lost data, and can't vote") \
+    X(OBSTACLE_AWAITING_MEMBERS,  "waiting_for_members",   "this member lost its data and can't vote; waiting for a response from every other member") \
+    X(OBSTACLE_DIVERGED,          "diverged",              "this member's data has diverged from its peers, so it serves no requests") \
+    X(OBSTACLE_REMOVED,           "removed",               "this member was removed from the cluster")
+// clang-format on
+
+#define OBSTACLE_REASON_NAME(name, code, sentence) name,
+enum obstacle_reason { OBSTACLE_REASONS(OBSTACLE_REASON_NAME) OBSTACLE_REASON_COUNT };
+#undef OBSTACLE_REASON_NAME
+
+/* What the command does. */
+enum obstacle_remedy {
+    REMEDY_INSPECT,        /* `coracle status`: the cause is elsewhere, or passes by itself */
+    REMEDY_START_MEMBERS,  /* start the nodes of `members` */
+    REMEDY_RESTART,        /* restart this node */
+    REMEDY_MEMBER_ADD,     /* add this node's address; then start it without data, with the join token */
+    REMEDY_MEMBER_REPLACE, /* replace this node's member; then start it without data, with the join token */
+    REMEDY_MEMBER_UPDATE,  /* record the address in this node's settings as that of its member */
+    REMEDY_MEMBER_REMOVE,  /* remove members[0] */
+    REMEDY_RECOVER,        /* `coracle recover --run` on the node of `runs_on`, with `names` as --gone */
+    REMEDY_RESTORE,        /* no connected member can continue with its files; `coracle recover` plans a restore */
+};
+
+/* Holds the IDs of all members, as hex digits with commas. */
+#define OBSTACLE_NAMES_BYTES (MEMBERS_MAX * 17u + 1)
+
+/* All zero if there is no obstacle. */
+struct obstacle {
+    enum obstacle_reason reason;
+    enum obstacle_remedy remedy;
+    member_id members[MEMBERS_MAX]; /* the members that this node is missing */
+    uint32_t member_count;
+    /* The same members, separated by commas. A name that is ambiguous or unfit for a shell is replaced by the ID. */
+    char names[OBSTACLE_NAMES_BYTES];
+    member_id runs_on; /* REMEDY_RECOVER: the connected member with the newest data, which may be this one */
+
+    char advice[480];  /* complete sentences */
+    char command[576]; /* for a POSIX shell */
+};
+
+/* Both return static text. A sentence begins in lowercase and has no final period, as a log message. */
+const char *obstacle_code(enum obstacle_reason reason);
+const char *obstacle_sentence(enum obstacle_reason reason);
+
+#endif

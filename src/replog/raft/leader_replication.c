@@ -58,9 +58,19 @@ void leader_propose(struct raft *raft, struct entry *entry, struct raft_effects 
 
 /* ---- sending ---- */
 
+/* Returns the last entry that the peer may get. A removed member gets the entry that removes it, so that it stops, but
+   no later one: those may hold secrets that replace the ones in its files. */
+static raft_index last_index_for(const struct raft *raft, const struct progress *peer)
+{
+    return progress_is_member(peer) ? raft->log.last_index : peer->removal_index;
+}
+
 static void send_append(struct raft *raft, struct progress *peer, struct entry *const *entries, uint32_t count,
                         uint64_t bytes, struct raft_effects *effects)
 {
+    while (count > 0 && entry_index(entries[count - 1]) > last_index_for(raft, peer))
+        bytes -= entries[--count]->record_bytes;
+
     struct peer_message message = raft_message_to(raft, PEER_APPEND, peer->id);
     message.index = peer->next - 1;
     message.log_term = raft_log_term(&raft->log, peer->next - 1);
@@ -87,6 +97,7 @@ static void replicate_to(struct raft *raft, struct progress *peer, struct raft_e
     if (peer->state == PROGRESS_REPLICATE && !progress_window_is_open(raft, peer)) PROBE(WINDOW_FULL);
     while (peer->connected && !peer->log_read_pending) {
         if (peer->next < log->first_index) {
+            if (!progress_is_member(peer)) return; /* the snapshot might be newer than its removal */
             if (peer->state != PROGRESS_SNAPSHOT) {
                 PROBE(FOLLOWER_NEEDS_SNAPSHOT);
                 progress_probe(peer);
@@ -98,8 +109,8 @@ static void replicate_to(struct raft *raft, struct progress *peer, struct raft_e
         }
         if (peer->state == PROGRESS_SNAPSHOT) progress_probe(peer);
         if (peer->state == PROGRESS_PROBE && peer->probe_sent) return;
-        if (peer->state == PROGRESS_REPLICATE && (peer->next > log->last_index || !progress_window_is_open(raft, peer)))
-            return;
+        bool has_all = peer->next > last_index_for(raft, peer);
+        if (peer->state == PROGRESS_REPLICATE && (has_all || !progress_window_is_open(raft, peer))) return;
         if (peer->next < log->cache_first) {
             if (peer->state == PROGRESS_PROBE) {
                 send_append(raft, peer, NULL, 0, 0, effects);

@@ -62,6 +62,11 @@ static enum error kv_before_append(void *machine, const struct entry *entry, str
     enum error error = memory_guard_admit(kv, &command);
     if (error != ERR_OK) return error;
 
+    /* A leader that has removed itself leaves a new secret to its successor, so that it isn't in its own files. */
+    bool is_secret = command.kind == COMMAND_USERS && command.users.kind == USERS_SECRET;
+    if (is_secret && configuration_find(replog_members(kv->replog), kv->replog_config->raft.self) == NULL)
+        return ERR_NO_LEADER;
+
     enum command_kind kind = command.kind;
     bool may_change =
         kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_TXN || kind == COMMAND_LEASE_REVOKE;

@@ -122,7 +122,8 @@ static enum error kv_load_secret(struct kv *kv, struct bytes secret)
 {
     bool is_set = false;
     for (size_t i = 0; i < secret.size; i++) is_set |= secret.data[i] != 0;
-    if (secret.size != USERS_SECRET_BYTES || kv->load_secret.size > 0) return ERR_CORRUPT_FILE;
+    bool has_valid_size = secret.size == USERS_SECRET_BYTES || secret.size == USERS_SECRET_BYTES_MAX;
+    if (!has_valid_size || kv->load_secret.size > 0) return ERR_CORRUPT_FILE;
     if (is_set) buffer_append(&kv->load_secret, secret.data, secret.size);
     return ERR_OK;
 }

@@ -229,6 +229,24 @@ uint64_t users_root(const struct users *users)
     return root != NULL ? root->id : 0;
 }
 
+/* ---- the secret that signs auth tokens ---- */
+
+struct bytes users_secret_of(uint8_t out[static USERS_SECRET_BYTES_MAX], uint32_t generation)
+{
+    put_u32(out + USERS_SECRET_BYTES, generation);
+    return bytes_of(out, generation > 0 ? USERS_SECRET_BYTES_MAX : USERS_SECRET_BYTES);
+}
+
+static uint32_t secret_generation(struct bytes secret)
+{
+    return secret.size == USERS_SECRET_BYTES_MAX ? get_u32(secret.data + USERS_SECRET_BYTES) : 0;
+}
+
+bool users_has_secret(const struct users *users, uint32_t generation)
+{
+    return users->secret.size > 0 && secret_generation(buffer_bytes(&users->secret)) >= generation;
+}
+
 /* ---- changes ---- */
 
 static bool name_is_root(struct bytes name)
@@ -433,7 +451,7 @@ enum error users_change(struct users *users, const struct users_change *change)
     case USERS_DISABLE:
         return users_disable(users);
     case USERS_SECRET:
-        if (users->secret.size == 0) buffer_set(&users->secret, change->secret);
+        if (!users_has_secret(users, secret_generation(change->secret))) buffer_set(&users->secret, change->secret);
         return ERR_OK;
     case USER_ADD:
         error = users_add_user(users, change);

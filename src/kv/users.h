@@ -18,6 +18,7 @@
 struct audit_call;
 struct command;
 struct lease;
+struct users;
 
 /* The name of the superuser, and of the role that allows everything. While authentication is enabled, this user always
    has this role. */
@@ -28,9 +29,21 @@ struct lease;
 /* bcrypt uses only this many bytes of a password, so longer passwords are rejected. */
 #define USERS_PASSWORD_BYTES_MAX 72u
 
-/* The size of the random secret that signs auth tokens. Turning authentication on, or restoring a backup, clears the
-   secret. The next login then proposes a new one. */
+/*
+ * Auth tokens are signed with a random secret. A login proposes one if there is none, as after turning authentication
+ * on or restoring a backup, or if the secret is revoked.
+ *
+ * Every member has the secret in its files, so it is revoked whenever a machine loses its membership. For that, its
+ * random bytes are followed by its *generation*: configuration.revocation_count when it was proposed, as a u32 that is
+ * omitted if it is 0. A member stops using the secret as soon as it knows of a committed configuration with a higher
+ * count. Nothing has to be written for that, so no crash or change of leader can delay it.
+ */
 #define USERS_SECRET_BYTES 32u
+#define USERS_SECRET_BYTES_MAX (USERS_SECRET_BYTES + 4u)
+/* Encodes a secret into `out`, whose first USERS_SECRET_BYTES are random. The result points into `out`. */
+struct bytes users_secret_of(uint8_t out[static USERS_SECRET_BYTES_MAX], uint32_t generation);
+/* Returns true if a secret is set, and is of this generation or a later one. */
+bool users_has_secret(const struct users *users, uint32_t generation);
 
 /* The values are those of etcd's Permission.Type. */
 enum permission_type { PERMISSION_READ = 0, PERMISSION_WRITE = 1, PERMISSION_READ_WRITE = 2 };
@@ -54,7 +67,7 @@ enum users_change_kind {
     ROLE_DELETE = 9,
     ROLE_GRANT = 10,
     ROLE_REVOKE = 11,
-    USERS_SECRET = 12, /* sets the secret that signs auth tokens; ignored if one is already set */
+    USERS_SECRET = 12, /* sets the secret that signs auth tokens, unless there is one of that generation or later */
     /* If authentication is off: creates root or replaces its password, grants it the root role, and enables
        authentication. It is one change, so no client can act in between. Ignored if authentication is on. */
     USERS_ENABLE_WITH_ROOT = 13,

@@ -5,6 +5,7 @@
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
 #include "api/status/usage_report.h"
+#include "base/crc32c.h"
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/mem.h"
@@ -23,8 +24,10 @@ struct cached_credential {
     uint64_t cache_key; /* part of an HMAC of the credentials, so clients can't choose their slot */
     uint64_t user;
     time_ns used;
-    uint64_t revision; /* the token's revision claim; this field and the next two are only for JWTs */
-    uint64_t not_before_s, expires_s;
+    /* For a JWT, its revision claim. For a built-in token that this member has issued, users.revision when its
+       signature was last valid. Otherwise 0. */
+    uint64_t revision;
+    uint64_t not_before_s, expires_s; /* only for JWTs */
 };
 
 struct authenticator {
@@ -155,18 +158,43 @@ static bool issue_jwt(struct authenticator *authenticator, uint64_t number, stru
     return jwt_issue(authenticator->signer, buffer_bytes(&user->name), users->revision, now_s, out);
 }
 
-/* A built-in token looks like "5.66a1b2c3.0123456789abcdef0123456789abcdef": the user's number, the Unix time in
-   seconds, and the signature of both. */
+/* The key covers the entire token, because a cached token may be accepted without verifying its signature. */
+static uint64_t token_cache_key(struct bytes token, const uint8_t signature[SIGNATURE_BYTES])
+{
+    return cache_key_of(signature) ^ (uint64_t)crc32c(0, token.data, token.size) << 32;
+}
+
+static void cache_token(struct authenticator *authenticator, uint64_t cache_key, uint64_t user, bool was_issued_here)
+{
+    uint64_t revision = was_issued_here ? kv_users(authenticator->api->kv)->revision : 0;
+    time_ns now = loop_now(authenticator->loop);
+    auth_cache_insert(authenticator, &(struct cached_credential){
+                                         .cache_key = cache_key, .user = user, .used = now, .revision = revision});
+}
+
+/* A built-in token looks like "5.66a1b2c3.9f86d081884c7d65.0123456789abcdef0123456789abcdef": the user's number, the
+   Unix time in seconds, a nonce, and the signature of these. Releases before REVOCATIONS_RELEASE know no nonce. */
 bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out)
 {
     if (authenticator->signer != NULL) return issue_jwt(authenticator, number, out);
     size_t begin = out->size;
     buffer_append_format(out, "%" PRIx64 ".%" PRIx64, number, (uint64_t)wall_clock_s(authenticator));
+    bool has_nonce = replog_members(authenticator->api->replog)->release >= REVOCATIONS_RELEASE;
+    if (has_nonce) {
+        uint64_t nonce;
+        loop_entropy(authenticator->loop, &nonce, sizeof nonce);
+        buffer_append_format(out, ".%016" PRIx64, nonce);
+    }
+
     uint8_t signature[SIGNATURE_BYTES];
     sign_with_cluster_secret(authenticator, "token ", bytes_of(out->data + begin, out->size - begin), signature);
     char hex[HEX_TEXT_BYTES(SIGNATURE_BYTES)];
     hex_encode(bytes_of(signature, sizeof signature), hex);
     buffer_append_format(out, ".%s", hex);
+
+    /* Without a nonce, whoever has the secret could compute the same token. */
+    struct bytes token = bytes_of(out->data + begin, out->size - begin);
+    if (has_nonce) cache_token(authenticator, token_cache_key(token, signature), number, true);
     return true;
 }
 
@@ -180,15 +208,15 @@ static bool parse_token_number(struct reader *reader, uint64_t *out)
     return hex_decode_number(digits, out);
 }
 
-/* Returns true if the rest of the token is the signature of the part before it. */
-static bool verify_token_signature(const struct authenticator *authenticator, struct bytes token,
-                                   const struct reader *rest, uint64_t *cache_key)
+/* Returns true if `given` is the signature of the text, made with a secret that isn't revoked. */
+static bool verify_token_signature(const struct authenticator *authenticator, struct bytes text,
+                                   const uint8_t given[SIGNATURE_BYTES])
 {
-    uint8_t signature[SIGNATURE_BYTES], given[SIGNATURE_BYTES];
-    size_t left = reader_left(rest);
-    if (!hex_decode(bytes_of(rest->at, left), given, sizeof given)) return false;
-    sign_with_cluster_secret(authenticator, "token ", bytes_of(token.data, token.size - left - 1), signature);
-    *cache_key = cache_key_of(signature);
+    const struct api *api = authenticator->api;
+    if (!users_has_secret(kv_users(api->kv), replog_revocation_count(api->replog))) return false;
+
+    uint8_t signature[SIGNATURE_BYTES];
+    sign_with_cluster_secret(authenticator, "token ", text, signature);
     return hmac_equal(signature, given, SIGNATURE_BYTES);
 }
 
@@ -197,21 +225,32 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
 {
     const struct users *users = kv_users(authenticator->api->kv);
     struct reader reader = reader_of(token);
-    uint64_t number, made_s, cache_key;
+    uint64_t number, made_s, nonce;
     out->problem = ERR_BAD_AUTH_TOKEN;
     if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
         return true;
+    if (reader_left(&reader) > 2 * SIGNATURE_BYTES && !parse_token_number(&reader, &nonce)) return true;
+    uint8_t signature[SIGNATURE_BYTES];
+    if (!hex_decode(bytes_of(reader.at, reader_left(&reader)), signature, sizeof signature)) return true;
+
+    struct bytes text = bytes_of(token.data, token.size - reader_left(&reader) - 1);
+    uint64_t cache_key = token_cache_key(token, signature);
+    const struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
+    bool is_in_use = seen != NULL && seen->user == number;
+    bool was_issued_here = is_in_use && seen->revision != 0;
+    bool is_genuine = (was_issued_here && seen->revision == users->revision) ||
+                      verify_token_signature(authenticator, text, signature);
+
     /* The token might refer to a user, password or secret that the issuing member has applied, but this member hasn't
-       yet. In that case, wait for a read barrier before verifying the token. */
-    if ((number > users->revision || users->secret.size == 0) && result == NULL) {
+       yet. In that case, wait for a read barrier, and verify the token again. */
+    if ((!is_genuine || number > users->revision) && result == NULL) {
         awaited_request->wait = API_READ;
         return false;
     }
-    bool is_good = users->secret.size > 0 && verify_token_signature(authenticator, token, &reader, &cache_key);
-    if (!is_good || users_find_id(users, number) == NULL) return true;
     bool is_new = wall_clock_s(authenticator) <= (time_ns)made_s + authenticator->token_ttl / TIME_NS_PER_S;
-    if (!is_new && auth_cache_find_user(authenticator, cache_key) != number) return true;
-    auth_cache_insert_user(authenticator, cache_key, number);
+    if (!is_genuine || !(is_new || is_in_use) || users_find_id(users, number) == NULL) return true;
+
+    cache_token(authenticator, cache_key, number, was_issued_here);
     *out = (struct caller){.user = number};
     return true;
 }

@@ -401,7 +401,7 @@ class SecretTest(e2e.TestCase):
         for node in cluster.nodes:
             self.assertTrue(self.may_read(node, token))
 
-        # Members must have the secret in their own snapshots, and in those that they got from others.
+        # Members must have the secret in their snapshots. A renewed one also has its generation, in four more bytes.
         for _ in range(8):
             self.assertEqual(first.request("POST", "/v1/data", {"k": "large", "v": e2e.incompressible(1_000_000)}).status, 200)
         own = self.newest_snapshot(first)
@@ -412,11 +412,17 @@ class SecretTest(e2e.TestCase):
         third.kill()
         third.wipe()
         third.start()
-        for node in first, second:
+        cluster.wait_until_writable()
+        e2e.wait_until(lambda: not self.may_read(first, token), "the wiped member's new key has revoked the secret")
+        token = self.log_in(second)
+        for node in cluster.nodes:
+            self.assertTrue(self.may_read(node, token), node.name)
+            self.newest_snapshot(node)
+        self.assertGreaterEqual(third.metrics()["coracle_snapshots_installed_total"], 1)
+        for node in cluster.nodes:
             node.kill()
             node.start()
         cluster.wait_until_writable()
-        self.assertGreaterEqual(third.metrics()["coracle_snapshots_installed_total"], 1)
         for node in cluster.nodes:
             self.assertTrue(self.may_read(node, token), node.name)
 
@@ -425,7 +431,7 @@ class SecretTest(e2e.TestCase):
         for source in (flags, [f"--data-dir={first.data_dir}"]):
             done = e2e.coracle("backup", saved, *source)
             self.assertEqual(done.returncode, 0, done.stderr)
-            self.assertEqual(self.secrets_in(saved), [bytes(32)])
+            self.assertEqual(self.secrets_in(saved), [bytes(36)])
 
         # A new cluster must have another secret, even if it is created from a member's own file.
         own = self.newest_snapshot(first)
@@ -438,7 +444,7 @@ class SecretTest(e2e.TestCase):
                 node.wipe()
                 done = e2e.coracle("restore", backup, f"--id={node.name}", f"--data-dir={node.data_dir}", f"--cluster-config-path={cluster.config_file}")
                 self.assertEqual(done.returncode, 0, done.stderr)
-                self.assertIn(self.secrets_in(next((node.data / "snapshot").glob("*.snap"))), ([], [bytes(32)]))
+                self.assertIn(self.secrets_in(next((node.data / "snapshot").glob("*.snap"))), ([], [bytes(36)]))
                 node.start()
             cluster.wait_until_writable()
             old, token = token, self.log_in(third)

@@ -162,6 +162,19 @@ class Upgrades(Fixture):
         for node in members.start().nodes:
             self.assertEqual(self.keys(node), expected)
 
+    def test_finishing_the_upgrade_to_0_6_revokes_auth_tokens(self):
+        """A member that was removed under an earlier release still has the secret that signed them."""
+        if not self.user:
+            return
+        issuer, other, _ = nodes = self.with_data_directories().start().nodes
+        for node in nodes:
+            e2e.wait_until_writable(node)
+        token = self.response(issuer, None, "POST", "/v3/auth/authenticate", {"name": "root", "password": "root-password"}).json()["token"]
+        request = "POST", "/v3/auth/user/list", {}, {"Authorization": token}
+        self.assertEqual(self.response(other, None, *request).status, 200)
+        e2e.wait_until(lambda: self.response(other, self.user, "POST", "/v1/cluster/upgrade").status == 200, "the upgrade is finished")
+        self.assertEqual(self.response(other, None, *request).status, 401 if self.RELEASE == "0.5" else 200)
+
 
 class SkippedRelease(Fixture):
     """For the releases before this one."""

@@ -184,10 +184,10 @@ static void check_password(struct etcd_call *call)
 
 static enum api_wait propose_secret(struct etcd_call *call)
 {
-    uint8_t secret[USERS_SECRET_BYTES];
-    call->api->entropy(call->api->user, secret, sizeof secret);
-    return propose_users_change(
-        call, &(struct users_change){.kind = USERS_SECRET, .secret = bytes_of(secret, sizeof secret)});
+    uint8_t bytes[USERS_SECRET_BYTES_MAX];
+    call->api->entropy(call->api->user, bytes, USERS_SECRET_BYTES);
+    struct bytes secret = users_secret_of(bytes, replog_revocation_count(call->api->replog));
+    return propose_users_change(call, &(struct users_change){.kind = USERS_SECRET, .secret = secret});
 }
 
 static void authenticate_finish(struct etcd_call *call, const struct kv_result *result)
@@ -203,7 +203,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         call->next = API_READ;
         return;
     }
-    if (kv_users(api->kv)->secret.size == 0) {
+    if (!users_has_secret(kv_users(api->kv), replog_revocation_count(api->replog))) {
         call->next = propose_secret(call);
         return;
     }

@@ -268,6 +268,20 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
 /* A flag bit in a member's encoded role. */
 #define IS_WITNESS 128u
 
+/* A request to raise the release has no members, and must stay readable for the old release. */
+static bool has_revocation_count(const struct configuration *members)
+{
+    return members->release >= REVOCATIONS_RELEASE && members->count > 0;
+}
+
+static void encode_admission_policy(const struct configuration *members, struct buffer *out)
+{
+    buffer_append_byte(out, (uint8_t)members->policy);
+    buffer_append(out, members->secret_key.bytes, KEY_BYTES);
+    for (uint32_t i = 0; i < members->removed_count; i++)
+        buffer_append(out, members->removed_keys[i].bytes, KEY_ID_BYTES);
+}
+
 void configuration_append(const struct configuration *members, struct buffer *out)
 {
     bool any_key = false;
@@ -293,11 +307,8 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         buffer_append(out, members->items[i].key.bytes, KEY_BYTES);
         buffer_append_u64(out, members->items[i].join_token_expiry_s);
     }
-    if (!has_policy) return;
-    buffer_append_byte(out, (uint8_t)members->policy);
-    buffer_append(out, members->secret_key.bytes, KEY_BYTES);
-    for (uint32_t i = 0; i < members->removed_count; i++)
-        buffer_append(out, members->removed_keys[i].bytes, KEY_ID_BYTES);
+    if (has_policy) encode_admission_policy(members, out);
+    if (has_revocation_count(members)) buffer_append_u32(out, members->revocation_count);
 }
 
 /* `out` must have space for bytes_max + 1 bytes. */
@@ -373,7 +384,14 @@ bool configuration_read(struct reader *reader, struct configuration *out)
         any_key |= !public_key_is_none(&out->items[i].key);
     }
     if (any_key != ((removed & KEYS_FOLLOW) != 0)) return false;
-    return (removed & POLICY_FOLLOWS) != 0 ? decode_admission_policy(reader, out) : !reader->failed;
+    if ((removed & POLICY_FOLLOWS) != 0 && !decode_admission_policy(reader, out)) return false;
+    if (has_revocation_count(out)) out->revocation_count = reader_u32(reader);
+    return !reader->failed;
+}
+
+void configuration_count_revocation(struct configuration *members)
+{
+    if (members->release >= REVOCATIONS_RELEASE) members->revocation_count++;
 }
 
 void configuration_remove(struct configuration *members, member_id id)
@@ -391,6 +409,7 @@ void configuration_remove(struct configuration *members, member_id id)
             (members->removed_count - 1) * sizeof members->removed_keys[0]);
     members->removed[0] = id;
     members->removed_keys[0] = key;
+    configuration_count_revocation(members);
 }
 
 bool configuration_has_removed(const struct configuration *members, member_id id)

@@ -110,6 +110,9 @@ enum admission_policy {
     ADMISSION_CREDENTIALS,
 };
 
+/* The first release whose configurations count revocations. */
+#define REVOCATIONS_RELEASE 6u
+
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
@@ -118,6 +121,10 @@ struct configuration {
        might be all zero. */
     struct key_id removed_keys[MEMBERS_REMOVED_MAX];
     uint32_t removed_count;
+    /* How often a machine has lost its membership while keeping its files: a member was removed, or its key was
+       replaced. Secrets in the replicated state are valid for one value of this count (kv/users.h). It is 0 before
+       REVOCATIONS_RELEASE. */
+    uint32_t revocation_count;
     enum admission_policy policy;
     /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if the cluster has no
        secret. */
@@ -145,13 +152,14 @@ struct configuration {
  *      u8 count | flags; for each removed member: u64 id
  *      with flag 128, for each member: its key (32 bytes), u64 expiry of the join token
  *      with flag 64: u8 policy (never UNDECIDED), the cluster secret's public key, each removed member's key id
+ *      from REVOCATIONS_RELEASE on, if there are members: u32 revocation count
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */
 void configuration_append(const struct configuration *members, struct buffer *out);
 /* The maximum size of an encoded configuration. */
 #define CONFIGURATION_BYTES_MAX                                                                                        \
-    (8u + 4u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_REMOVED_MAX +                                            \
+    (8u + 8u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_REMOVED_MAX +                                            \
      MEMBERS_MAX * (20u + NODE_ID_BYTES_MAX + 2 * MEMBER_URLS_MAX * (5u + ADDRESS_BYTES_MAX) + KEY_BYTES + 8u))
 /* Decodes the output of configuration_append. Returns false if it is invalid. */
 bool configuration_read(struct reader *reader, struct configuration *out);
@@ -188,6 +196,8 @@ uint32_t configuration_slot(const struct configuration *members, member_id id);
 
 /* Removes a member, which must be in the configuration. */
 void configuration_remove(struct configuration *members, member_id id);
+/* Counts a revocation, if the cluster's release can record it. configuration_remove does this itself. */
+void configuration_count_revocation(struct configuration *members);
 bool configuration_has_removed(const struct configuration *members, member_id id);
 
 /* A set of members: bit N represents items[N]. */

@@ -138,10 +138,12 @@ static enum error apply_member_update(const struct configured_member *from, stru
                                       uint32_t number)
 {
     struct configured_member member = members->items[number];
+    bool has_pinned_key = configured_member_has_started(&member) && !public_key_is_none(&member.key);
     if (from->node_id[0] != 0) memcpy(member.node_id, from->node_id, sizeof member.node_id);
     if (from->peer_urls.count > 0) member.peer_urls = from->peer_urls;
     if (from->client_urls.count > 0) member.client_urls = from->client_urls;
     if (!public_key_is_none(&from->key)) {
+        if (has_pinned_key && !public_key_equal(&member.key, &from->key)) configuration_count_revocation(members);
         member.key = from->key;
         member.join_token_expiry_s = from->join_token_expiry_s;
     }
@@ -179,14 +181,22 @@ static enum error apply_addresses(const struct member_change *change, struct con
     return ERR_OK;
 }
 
+static void apply_release_change(uint32_t release, struct configuration *members)
+{
+    if (release <= members->release) return; /* the release never decreases */
+
+    bool has_uncounted_revocations = members->release < REVOCATIONS_RELEASE;
+    members->release = release;
+    if (has_uncounted_revocations) configuration_count_revocation(members);
+}
+
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max, struct configuration *members)
 {
     if (change->kind == MEMBERS_SET_ADDRESSES) return apply_addresses(change, members);
     if (change->kind == MEMBERS_SET_POLICY) return apply_policy_change(change, members);
     if (change->kind == MEMBER_ADD) return apply_member_add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
-        /* The release never decreases. */
-        if (change->release > members->release) members->release = change->release;
+        apply_release_change(change->release, members);
         return ERR_OK;
     }
     uint32_t number = configuration_slot(members, change->member.id);

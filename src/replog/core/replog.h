@@ -515,6 +515,8 @@ struct replog_status replog_status(const struct replog *replog);
 /* Returns the latest configuration in the log, which may be uncommitted. The pointer is valid until the next
    replog_step. */
 const struct configuration *replog_members(const struct replog *replog);
+/* Returns configuration.revocation_count of the newest configuration that this member knows to be committed. */
+uint32_t replog_revocation_count(const struct replog *replog);
 /* Works like raft_peers. */
 uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out);
 

@@ -172,6 +172,11 @@ const struct configuration *replog_members(const struct replog *replog)
     return raft_members(replog->raft);
 }
 
+uint32_t replog_revocation_count(const struct replog *replog)
+{
+    return raft_committed_members(replog->raft)->revocation_count;
+}
+
 uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out)
 {
     return raft_peers(replog->raft, out);

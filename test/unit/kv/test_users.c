@@ -339,6 +339,26 @@ static void test_the_first_secret_stays(void **state)
     users_free(users);
 }
 
+static void test_only_a_later_generation_replaces_the_secret(void **state)
+{
+    (void)state;
+    struct users *users = with_ann();
+    const struct {
+        uint8_t proposed;
+        uint32_t generation;
+        uint8_t kept;
+    } logins[] = {{'a', 0, 'a'}, {'b', 2, 'b'}, {'c', 2, 'b'}, {'d', 1, 'b'}, {'e', 0, 'b'}, {'f', 3, 'f'}};
+    for (size_t i = 0; i < ARRAY_COUNT(logins); i++) {
+        uint8_t bytes[USERS_SECRET_BYTES_MAX] = {logins[i].proposed};
+        struct users_change proposal = {.kind = USERS_SECRET, .secret = users_secret_of(bytes, logins[i].generation)};
+        assert_int_equal(users_change(users, &proposal), ERR_OK);
+        assert_int_equal(users->secret.data[0], logins[i].kept);
+    }
+    assert_true(users_has_secret(users, 3));
+    assert_false(users_has_secret(users, 4));
+    users_free(users);
+}
+
 static void test_denials_are_noted_down(void **state)
 {
     (void)state;
@@ -371,6 +391,7 @@ int main(void)
         cmocka_unit_test(test_ranges_by_chance),
         cmocka_unit_test(test_encoding),
         cmocka_unit_test(test_the_first_secret_stays),
+        cmocka_unit_test(test_only_a_later_generation_replaces_the_secret),
         cmocka_unit_test(test_denials_are_noted_down),
         cmocka_unit_test(test_permissions_count_when_a_command_is_applied),
     };

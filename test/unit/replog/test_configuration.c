@@ -221,7 +221,8 @@ static void test_every_field_comes_back(void **state)
 static void test_the_bytes_are_as_documented(void **state)
 {
     (void)state;
-    struct configuration members = {.index = 9, .release = 7, .count = 1, .removed_count = 1, .removed = {6}};
+    struct configuration members = {
+        .index = 9, .release = 7, .count = 1, .removed_count = 1, .removed = {6}, .revocation_count = 3};
     members.items[0] = (struct configured_member){
         .id = 5, .node_id = "n1", .role = MEMBER_LEARNER, .replaces = 4, .peer_urls = member_urls_of("h", 0x1a0a)};
     static const uint8_t expected[] = {
@@ -229,6 +230,7 @@ static void test_the_bytes_are_as_documented(void **state)
         5, 0, 0, 0, 0,   0,    0,    0, 1, 4, 0, 0, 0, 0, 0, 0, 0, 2, 'n', '1', /* the member */
         1, 0, 1, 0, 'h', 0x0a, 0x1a, 0,    /* its URLs: one for peers, none for clients */
         1, 6, 0, 0, 0,   0,    0,    0, 0, /* the removed member */
+        3, 0, 0, 0,                        /* the revocation count */
     };
     struct buffer bytes = {0};
     configuration_append(&members, &bytes);

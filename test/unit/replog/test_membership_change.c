@@ -385,6 +385,37 @@ static void test_the_release_only_rises(void **state)
     assert_int_equal(members.release, 3);
 }
 
+static void apply_ok(struct member_change change)
+{
+    assert_int_equal(member_change_apply(&change, 1, &members), ERR_OK);
+}
+
+static void test_revocations_are_counted(void **state)
+{
+    (void)state;
+    begin(4);
+    members.release = REVOCATIONS_RELEASE - 1;
+    apply_ok((struct member_change){MEMBER_REMOVE, .member.id = members.items[3].id});
+    assert_int_equal(members.revocation_count, 0); /* the old release couldn't read it */
+    apply_ok((struct member_change){MEMBERS_RAISE_RELEASE, .release = REVOCATIONS_RELEASE});
+    assert_int_equal(members.revocation_count, 1);
+    apply_ok((struct member_change){MEMBERS_RAISE_RELEASE, .release = REVOCATIONS_RELEASE + 1});
+    assert_int_equal(members.revocation_count, 1);
+
+    /* Pinning the first key revokes nothing, and neither does repeating it. */
+    struct member_change pin = {MEMBER_UPDATE, .member = {.id = members.items[0].id, .key = {{1}}}};
+    members.items[0].key = (struct public_key){{0}};
+    apply_ok(pin);
+    apply_ok(pin);
+    assert_int_equal(members.revocation_count, 1);
+    pin.member.key = (struct public_key){{2}};
+    apply_ok(pin);
+    assert_int_equal(members.revocation_count, 2);
+
+    apply_ok((struct member_change){MEMBER_REMOVE, .member.id = members.items[2].id});
+    assert_int_equal(members.revocation_count, 3);
+}
+
 static void test_a_configuration_has_its_entrys_index(void **state)
 {
     (void)state;
@@ -465,6 +496,7 @@ int main(void)
         cmocka_unit_test(test_no_change_moves_more_than_one_vote),
         cmocka_unit_test(test_a_request_travels),
         cmocka_unit_test(test_the_release_only_rises),
+        cmocka_unit_test(test_revocations_are_counted),
         cmocka_unit_test(test_a_configuration_has_its_entrys_index),
         cmocka_unit_test(test_other_entries_are_rejected),
     };

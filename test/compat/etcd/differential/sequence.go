@@ -72,7 +72,11 @@ func (s *sequence) run(count int) {
 		if !c.method.writes {
 			continue
 		}
+		revokesTokens := c.method == memberRemove && s.generator.users != nil && s.generator.users.enabled
 		switch {
+		case revokesTokens:
+			s.syncWatches()
+			s.endWatches()
 		case c.method.changesAuth:
 			s.syncWatches()
 			if s.generator.users.endsStreams(c) {
@@ -95,6 +99,10 @@ func (s *sequence) run(count int) {
 		s.one(c)
 		if c.method.changesAuth {
 			s.authChanged(c)
+		}
+		if revokesTokens { // only in Coracle (row 'tokens')
+			s.generator.users.tokens = nil
+			s.logIn()
 		}
 	}
 	s.all(together)

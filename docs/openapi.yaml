@@ -1106,6 +1106,10 @@ components:
             properties:
               cluster_release: {$ref: '#/components/schemas/Release'}
               member_id: {$ref: '#/components/schemas/Id', description: The member that was changed}
+              survives_removal:
+                description: What the machine of a removed member can still use. `coracle member remove` says what to do about each
+                type: array
+                items: {enum: [address, cluster_secret, certificate, token_secret, jwt_key, password_hashes]}
               admission: {$ref: '#/components/schemas/Admission'}
               members: {$ref: '#/components/schemas/Members'}
     MemberConflict:

@@ -86,6 +86,7 @@ if unit_tests
             'readme',
             'recover',
             'reference',
+            'removal',
             'resource_limits',
             'rest',
             'retention',

@@ -85,6 +85,8 @@ struct api_host {
     bool has_console;                      /* serves the pages in src/console */
     bool serves_as_learner;                /* a learner accepts all requests, like a follower */
     bool requires_auth;                    /* the node has a root password; see api_awaits_auth */
+    bool has_peer_ca;                      /* peers are verified against a CA */
+    bool uses_jwt;                         /* auth tokens are JSON Web Tokens, signed with a key from a file */
     bool encrypts_members;                 /* peer URLs may use https:// */
     const struct member_urls *client_urls; /* advertised URLs from this node's settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];

@@ -93,6 +93,7 @@ void context_server_config(const struct config *config, const struct configurati
     /* The cast is valid because enum proxy_header has the same order as the setting's choices. */
     out->trusted_proxies.header = (enum proxy_header)config_number(config, SETTING_TRUSTED_PROXY_HEADER);
     out->encrypts_members = tls_config_is_enabled(config, TLS_PEER_PORT);
+    out->has_peer_ca = tls_config_requires_certificates(config, TLS_PEER_PORT);
     out->certificates_name_users = config_number(config, SETTING_CLIENT_CERT_AUTH) != 0;
     out->member.only_nodes_connect = tls_config_identifies_nodes(config);
     out->member.listen = listen->peers;

@@ -652,6 +652,8 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .has_console = config->has_console,
                                      .serves_as_learner = config->serves_as_learner,
                                      .is_witness = member_config_self(&server->config.member)->witness,
+                                     .has_peer_ca = config->has_peer_ca,
+                                     .uses_jwt = ports->signer != NULL,
                                      .encrypts_members = config->encrypts_members,
                                      .client_urls = &member_config_self(&server->config.member)->client_urls,
                                      .quota_bytes = config->quota_bytes,

@@ -20,6 +20,7 @@ struct server_config {
     struct member_urls listen;        /* where clients connect */
     struct member_urls listen_checks; /* addresses that serve only /metrics and the health checks */
     const char *host_whitelist;       /* allowed Host headers, separated by commas; borrowed; may be NULL */
+    bool has_peer_ca;                 /* peers are verified against a CA */
     bool encrypts_members;            /* peer URLs may use https:// */
     bool certificates_name_users;     /* a certificate's common name is the name of its user */
     time_ns api_timeout;              /* the timeout of requests without a deadline */

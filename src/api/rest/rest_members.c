@@ -127,6 +127,33 @@ static enum error members_read_change(const struct api *api, struct bytes text, 
 
 /* ---- requests ---- */
 
+/* Appends the field that lists what a removed member's machine can still use against this cluster. */
+static void append_survives_removal(const struct api *api, struct buffer *out)
+{
+    const struct configuration *members = api_log(api)->members;
+    bool has_users = kv_users(api->kv)->enabled, uses_jwt = api->host->uses_jwt;
+    const struct {
+        const char *name;
+        bool survives;
+    } credentials[] = {
+        {"address", members->policy == ADMISSION_ADDRESSES},
+        {"cluster_secret", !public_key_is_none(&members->secret_key)},
+        {"certificate", api->host->has_peer_ca},
+        {"token_secret", has_users && !uses_jwt && members->release < REVOCATIONS_RELEASE},
+        {"jwt_key", has_users && uses_jwt},
+        {"password_hashes", has_users},
+    };
+
+    const char *separator = "";
+    buffer_append_string(out, ",\"survives_removal\":[");
+    for (size_t i = 0; i < ARRAY_COUNT(credentials); i++) {
+        if (!credentials[i].survives) continue;
+        buffer_append_format(out, "%s\"%s\"", separator, credentials[i].name);
+        separator = ",";
+    }
+    buffer_append_byte(out, ']');
+}
+
 static enum api_wait reply_members(const struct api_call *call)
 {
     const struct api *api = call->api;
@@ -138,6 +165,7 @@ static enum api_wait reply_members(const struct api_call *call)
     char release[RELEASE_TEXT_BYTES];
     release_format(api_log(api)->members->release, release);
     buffer_append_format(&body, "\"cluster_release\":\"%s\"", release);
+    append_survives_removal(api, &body);
     api_write_members(api, &body);
     buffer_append_byte(&body, '}');
     return api_reply_json(call, &body);

@@ -125,6 +125,34 @@ static void print_members_json(const json_t *root, const char *token)
     cli_print_and_free(&out);
 }
 
+/* Prints what a removed member's machine can still use, according to the response `root`, and how to revoke it. */
+static void warn_of_remaining_access(const json_t *root)
+{
+    static const struct {
+        const char *name, *text;
+    } credentials[] = {
+        {"address", "its address, which can admit it again: give all nodes a --cluster-secret-file"},
+        {"cluster_secret", "the cluster secret, which admits it again: rotate it (docs/guides/certificates.md)"},
+        {"certificate", "its certificate, which can admit it again: list it in the nodes' --peer-crl-file, or replace "
+                        "the CA (docs/guides/certificates.md)"},
+        {"token_secret", "the secret that signs auth tokens, also root's: run `coracle upgrade finish`"},
+        {"jwt_key", "the key of --auth-token, which signs auth tokens, also root's: give all nodes a new one"},
+        {"password_hashes", "the password hashes, and any --root-password-file: change root's password and all weak "
+                            "ones with `coracle user passwd`"},
+    };
+    const json_t *names = json_object_get(root, "survives_removal");
+    if (json_array_size(names) == 0) return;
+
+    fflush(stdout);
+    fputs("erase the removed member's machine; if you can't, it keeps a copy of the data, and\n", stderr);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(credentials); j++) {
+            if (bytes_equal(json_bytes(json_array_get(names, i)), bytes_of_string(credentials[j].name)))
+                fprintf(stderr, "  - %s\n", credentials[j].text);
+        }
+    }
+}
+
 /* ---- list, remove, update, promote ---- */
 
 static int run_member_list(struct call_run *run)
@@ -148,8 +176,17 @@ static int send_member_change(struct call_run *run, const char *method, const ch
 
 static int run_member_remove(struct call_run *run)
 {
-    return send_member_change(run, "DELETE", path_of_member(run, force ? "?force=true" : ""), NULL, "removed",
-                              "member_id");
+    const char *path = path_of_member(run, force ? "?force=true" : "");
+    const json_t *root = send_members_request(run, &run->arena, "DELETE", path, NULL);
+    if (root == NULL) return run->exit_code;
+
+    if (run->remote.json) {
+        print_members_json(root, "");
+    } else {
+        printf("removed %s\n", json_get_text(root, "member_id"));
+        warn_of_remaining_access(root);
+    }
+    return run->exit_code;
 }
 
 static int run_member_update(struct call_run *run)
@@ -328,6 +365,7 @@ static int wait_for_replacement(struct call_run *run, const char *old_id)
         const json_t *root = send_members_request(run, &arena, "GET", MEMBERS_PATH, NULL);
         enum replacement_phase previous = phase;
         if (root != NULL) phase = replacement_phase_of(root, old_id);
+        if (phase == REPLACEMENT_DONE && !run->remote.json) warn_of_remaining_access(root);
         if (phase != previous) fprintf(stderr, "%s\n", messages[phase]);
         if (phase == REPLACEMENT_DONE && run->remote.json) print_members_json(root, "");
         if (phase != REPLACEMENT_DONE) usleep(500 * 1000);
@@ -419,7 +457,8 @@ const struct call member_calls[] = {
      .description =
          "Permanently removes a member, given by name or ID. If its node is running, it gives up leadership\n"
          "and exits. It can rejoin as a new member, with an empty directory and a join token or the cluster\n"
-         "secret.\n",
+         "secret. Auth tokens are revoked, so clients may have to log in again. The command lists what\n"
+         "else the member's machine still has, and how to revoke it.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,

@@ -619,6 +619,7 @@ void member_free(struct member *member)
 {
     if (member == NULL) return;
     peers_free(member->peers);
+    startup_verification_free(&member->verification);
     buffer_free(&member->report);
     scrub_free(member->scrub);
     snapshot_store_free(member->snapshots);

@@ -224,15 +224,21 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     member_propose_change(member, &change, requester);
 }
 
-/* Adopts the peer's configuration if it is newer than this node's. Returns true if it was adopted. */
-static bool member_learn_members(struct member *member, const struct peer_identity *peer)
+/* Adopts a peer's configuration if it is newer than this node's. Returns true if it was adopted. */
+static bool member_adopt_members(struct member *member, const struct configuration *members)
 {
-    if (peer->members == NULL || !membership_receive_configuration(&member->membership, peer->members, member->replog))
-        return false;
+    if (!membership_receive_configuration(&member->membership, members, member->replog)) return false;
     if (member->replog == NULL) return true;
     PROBE(MEMBERS_LEARNED);
-    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = peer->members}});
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = members}});
     return true;
+}
+
+static bool member_learn_members(struct member *member, const struct peer_identity *peer)
+{
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
+    bool is_believed = !rules.has_log || admission_is_voter(&rules, &peer->admitted);
+    return peer->members != NULL && is_believed && member_adopt_members(member, peer->members);
 }
 
 static void member_mark_removed(struct member *member)
@@ -253,7 +259,9 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 {
     struct member *member = user;
     if (member->failed) return;
-    if (membership_receive_rejection(&member->membership, peer, rejection, member->replog)) {
+    /* A node that has moved may be a clone, and the notice may be meant for its original. */
+    bool is_removed = membership_receive_rejection(&member->membership, peer, rejection, member->replog);
+    if (is_removed && (peer->is_located || peers_own_location(member->peers).state == LOCATION_LISTED)) {
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
@@ -273,6 +281,7 @@ static bool member_peer_is_unverified(struct member *member, const struct peer_i
     struct peer_survey survey;
     peers_survey(member->peers, &survey);
     startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
+    startup_verification_record(&member->verification, peer, &rules);
     if (!startup_verification_blocks(&member->verification, &survey, peer, &rules)) return false;
 
     bool is_lasting =
@@ -296,7 +305,12 @@ static void member_advance_verification(struct member *member)
         for (;;) {
             struct admission_rules rules = membership_rules(membership, member->replog);
             peers_survey(member->peers, &survey);
-            if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) break;
+            struct configuration news;
+            if (startup_verification_take_news(verification, &rules, &news)) {
+                member_adopt_members(member, &news);
+            } else if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) {
+                break;
+            }
             peers_refresh(member->peers);
         }
         if (membership->stale && member->replog != NULL) {
@@ -309,7 +323,8 @@ static void member_advance_verification(struct member *member)
     if (!member->removal_notice.is_pending || verification->phase != VERIFICATION_DONE) return;
     member->removal_notice.is_pending = false;
     struct admission_decision sender = member_admit_peer(member, &member->removal_notice.sender, NULL);
-    if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) member_mark_removed(member);
+    struct admission_rules rules = membership_rules(membership, member->replog);
+    if (admission_is_voter(&rules, &sender)) member_mark_removed(member);
 }
 
 /*

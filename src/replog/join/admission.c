@@ -176,6 +176,12 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     return (struct admission_decision){.error = token.has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_PEER_UNAUTHENTICATED};
 }
 
+bool admission_is_voter(const struct admission_rules *rules, const struct admission_decision *decision)
+{
+    return decision->credential == ADMITTED_BY_KEY && (configuration_is_voter(rules->latest, decision->member) ||
+                                                       configuration_is_voter(rules->committed, decision->member));
+}
+
 bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
                            member_set connected, struct member_change *out)
 {

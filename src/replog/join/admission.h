@@ -96,6 +96,9 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
                                            const struct admission_evidence *evidence,
                                            const struct admission_claim *claim);
 
+/* Returns true if the peer was admitted as a voter. Only such a peer's word on the membership counts. */
+bool admission_is_voter(const struct admission_rules *rules, const struct admission_decision *decision);
+
 /*
  * Returns true, and the change in `out`, if the configuration's admission policy or cluster secret is out of date. Call
  * it on a leader that has applied all entries from earlier terms. secret_keys[N] is the public key of the cluster

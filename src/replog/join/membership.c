@@ -2,6 +2,7 @@
 
 #include "base/probe.h"
 #include "base/random.h"
+#include "replog/join/address_rule.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -415,9 +416,15 @@ static bool is_rejected_for(const struct membership *membership, time_ns duratio
            membership->rejected.last_at >= membership->rejected.since + duration;
 }
 
-bool membership_may_announce_removal(enum admission_credential credential)
+/* Returns true if the peer is a voter, and no clone of one. A notice may precede the Hello. It then counts only if this
+   node has dialed a member's address. */
+static bool may_announce_removal(const struct membership *membership, const struct peer_identity *peer,
+                                 const struct replog *replog)
 {
-    return credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_SECRET || credential == ADMITTED_BY_CERTIFICATE;
+    struct admission_rules rules = membership_rules(membership, replog);
+    bool is_located = peer->is_located || configuration_find_address(rules.latest, &peer->found_at) != NULL ||
+                      rules.committed->release < ADDRESS_RULE_RELEASE;
+    return is_located && admission_is_voter(&rules, &peer->admitted);
 }
 
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
@@ -426,7 +433,7 @@ bool membership_receive_rejection(struct membership *membership, const struct pe
     /* A peer reports that this member was removed. Ignore that if the peer's configuration is older than this member's.
        Such a peer is on a fork of the log, for example a copy started with --force-new-cluster. */
     if (replog != NULL && rejection->reason == ERR_REMOVED) {
-        return membership_may_announce_removal(peer->admitted.credential) &&
+        return may_announce_removal(membership, peer, replog) &&
                rejection->removed_member == membership->state->member &&
                rejection->members_index >= membership->state->members.index;
     }

@@ -102,14 +102,11 @@ struct peer_history membership_history(struct membership *membership, member_id 
 enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
                                               const struct replog *replog, struct peer_reject *rejection);
 
-/* Processes the committed configuration that a peer has sent. Returns true if it is newer than this node's. In that
-   case, unless `replog` is NULL, the caller must pass the configuration to the replicated log. */
+/* Processes the committed configuration that a peer has sent; if this node has a log, only a voter's. Returns true if it
+   is newer than this node's. In that case, unless `replog` is NULL, the caller must pass it to the replicated log. */
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members,
                                       const struct replog *replog);
 
-/* Returns true if a peer that was admitted with this credential is trusted when it reports that this member was
-   removed. A removal is final, so a peer admitted only by its address or by a join token isn't trusted. */
-bool membership_may_announce_removal(enum admission_credential credential);
 /* Records that a peer rejected this node. Returns true if the rejection proves that this member was removed. */
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection, const struct replog *replog);

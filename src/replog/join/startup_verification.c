@@ -1,9 +1,26 @@
 #include "replog/join/startup_verification.h"
 
+#include "base/mem.h"
+
+struct voter_report {
+    struct peer_hello hello;
+    struct admission_evidence evidence;
+    struct configuration members;
+};
+
 void startup_verification_begin(struct startup_verification *verification, time_ns deadline)
 {
-    if (verification->phase == VERIFICATION_IDLE)
-        *verification = (struct startup_verification){.phase = VERIFICATION_COLLECTING, .deadline = deadline};
+    if (verification->phase != VERIFICATION_IDLE) return;
+    verification->phase = VERIFICATION_COLLECTING;
+    verification->deadline = deadline;
+}
+
+void startup_verification_free(struct startup_verification *verification)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        mem_free(verification->reports[i]);
+        verification->reports[i] = NULL;
+    }
 }
 
 bool startup_verification_applies(const struct startup_verification *verification, const struct peer_identity *peer,
@@ -13,28 +30,101 @@ bool startup_verification_applies(const struct startup_verification *verificatio
     return has_log || (peer->hello.cluster_state == PEER_IN_CLUSTER && peer->admitted.credential != ADMITTED_BY_SECRET);
 }
 
-/* Returns true if a member with the configuration `reported` would reject the peer. */
-static bool would_reject_peer(const struct configuration *reported, const struct peer_identity *peer,
-                              const struct admission_rules *own)
+/* Returns true if a member with the configuration `reported` would reject the peer that has sent this. */
+static bool would_reject_peer(const struct configuration *reported, const struct peer_hello *hello,
+                              const struct admission_evidence *evidence, const struct admission_rules *own)
 {
-    if (own->has_log && reported->index <= own->committed->index) return false;
     struct admission_rules rules = *own;
     rules.latest = rules.committed = reported;
     rules.has_log = true;
     rules.stale = rules.only_pinned_keys = false;
-    struct admission_claim claim = peer_claim_of(&peer->hello);
+    struct admission_claim claim = peer_claim_of(hello);
     return configuration_has_removed(reported, claim.member) ||
-           admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
+           admission_decide(&rules, evidence, &claim).error != ERR_OK;
 }
 
-/* Returns true if `peer` would be rejected under a configuration that some other peer has reported. A single such
-   report is enough. If a majority were required, two peers with revoked keys could outvote an up-to-date member. */
-static bool is_disputed(const struct peer_survey *survey, const struct peer_identity *peer,
-                        const struct admission_rules *rules)
+/* ---- a node with a log ---- */
+
+/* Returns true if the report is newer than this node's configuration, in which its sender's key is still a voter's. */
+static bool is_news(const struct voter_report *report, const struct admission_rules *rules)
+{
+    if (report == NULL || report->members.index <= rules->committed->index) return false;
+    struct admission_decision sender = admission_decide(rules, &report->evidence, NULL);
+    return admission_is_voter(rules, &sender);
+}
+
+void startup_verification_record(struct startup_verification *verification, const struct peer_identity *peer,
+                                 const struct admission_rules *rules)
+{
+    if (!rules->has_log || peer->members == NULL || !admission_is_voter(rules, &peer->admitted)) return;
+    struct voter_report **slot = NULL;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        struct voter_report **other = &verification->reports[i];
+        bool is_same_voter = *other != NULL && (*other)->hello.member == peer->hello.member;
+        if (is_same_voter || (slot == NULL && !is_news(*other, rules))) slot = other;
+    }
+    if (slot == NULL) return;
+    if (*slot == NULL) *slot = mem_alloc(sizeof **slot);
+    **slot = (struct voter_report){peer->hello, *peer->evidence, *peer->members};
+}
+
+/* Returns true if the report has some weight: it is news, and no majority of the voters disputes its sender. Without the
+   second condition, a revoked key could keep this node out until its restart. */
+static bool report_counts(const struct startup_verification *verification, const struct voter_report *report,
+                          const struct admission_rules *rules)
+{
+    if (!is_news(report, rules)) return false;
+    member_set against = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        const struct voter_report *other = verification->reports[i];
+        if (other != report && is_news(other, rules) &&
+            would_reject_peer(&other->members, &report->hello, &report->evidence, rules))
+            against |= configuration_set_of(rules->committed, other->hello.member);
+    }
+    return !configuration_is_quorum(rules->committed, against);
+}
+
+/* Returns true if another voter's report rejects the peer. A single one is enough. If a majority were required, two
+   peers with revoked keys could outvote an up-to-date member. */
+static bool is_disputed_by_voter(const struct startup_verification *verification, const struct peer_hello *hello,
+                                 const struct admission_evidence *evidence, const struct admission_rules *rules)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        const struct voter_report *report = verification->reports[i];
+        if (report_counts(verification, report, rules) && report->hello.member != hello->member &&
+            would_reject_peer(&report->members, hello, evidence, rules))
+            return true;
+    }
+    return false;
+}
+
+bool startup_verification_take_news(struct startup_verification *verification, const struct admission_rules *rules,
+                                    struct configuration *out)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX && verification->phase == VERIFICATION_CHECKING; i++) {
+        struct voter_report *report = verification->reports[i];
+        if (!report_counts(verification, report, rules) ||
+            is_disputed_by_voter(verification, &report->hello, &report->evidence, rules))
+            continue;
+        *out = report->members;
+        mem_free(report);
+        verification->reports[i] = NULL;
+        return true;
+    }
+    return false;
+}
+
+/* ---- a node without a log ---- */
+
+/* Returns true if `peer` would be rejected under a configuration that some other connected peer has reported. Such a
+   node can't tell which configuration is newer, so it must not keep the report of an outdated member. */
+static bool is_disputed_by_peer(const struct peer_survey *survey, const struct peer_identity *peer,
+                                const struct admission_rules *rules)
 {
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct peer_identity *other = survey->items[i].identity;
-        if (other != NULL && other != peer && other->members != NULL && would_reject_peer(other->members, peer, rules))
+        if (other != NULL && other != peer && other->members != NULL &&
+            would_reject_peer(other->members, &peer->hello, peer->evidence, rules))
             return true;
     }
     return false;
@@ -66,11 +156,14 @@ static bool is_mostly_rejected(const struct peer_survey *survey)
     return rejecting > 0 && rejecting >= accepting;
 }
 
+/* ---- the phases ---- */
+
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
                                  const struct peer_identity *peer, const struct admission_rules *rules)
 {
-    return verification->phase != VERIFICATION_CHECKING || is_disputed(survey, peer, rules) ||
-           (!rules->has_log && is_mostly_rejected(survey));
+    if (verification->phase != VERIFICATION_CHECKING) return true;
+    if (rules->has_log) return is_disputed_by_voter(verification, &peer->hello, peer->evidence, rules);
+    return is_disputed_by_peer(survey, peer, rules) || is_mostly_rejected(survey);
 }
 
 /* Returns true if the peer is connected, and has either sent its configuration or isn't in a cluster yet. */
@@ -89,16 +182,16 @@ static bool is_report_pending(const struct surveyed_peer *peer)
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now)
 {
-    bool awaits_any = false, has_dispute = false;
-    for (uint32_t i = 0; i < survey->count; i++) {
-        const struct surveyed_peer *peer = &survey->items[i];
-        awaits_any |= is_report_pending(peer);
-        has_dispute |= peer->identity != NULL && is_disputed(survey, peer->identity, rules);
-    }
+    bool awaits_any = false, has_news = false;
+    for (uint32_t i = 0; i < survey->count; i++) awaits_any |= is_report_pending(&survey->items[i]);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) has_news |= report_counts(verification, verification->reports[i], rules);
+    verification->disputed = verification->phase == VERIFICATION_CHECKING && has_news;
+
     if (verification->phase == VERIFICATION_COLLECTING && (!awaits_any || now >= verification->deadline)) {
         verification->phase = VERIFICATION_CHECKING;
-    } else if (verification->phase == VERIFICATION_CHECKING && rules->has_log && !has_dispute) {
+    } else if (verification->phase == VERIFICATION_CHECKING && rules->has_log && !has_news) {
         verification->phase = VERIFICATION_DONE;
+        startup_verification_free(verification);
     } else {
         return false;
     }

@@ -12,8 +12,10 @@
  *   configuration of each reachable member. That takes a few round trips, and at most the timeout.
  * - CHECKING: a peer is trusted only if admission_decide would also admit it under every newer configuration that
  *   another peer has reported. This catches any key, cluster secret, join token or address that was revoked in the
- *   meantime. If peers dispute each other, the node can't know which one is lying, and trusts none of them while they
- *   are connected.
+ *   meantime. If peers dispute each other, the node can't know which one is lying, and trusts none of them.
+ *
+ * A node with a log keeps each voter's last report, so a dispute doesn't end because one side has fallen silent. It ends
+ * if a majority of the voters, without this node, disputes one side; or with a restart. Only voters' reports count.
  *
  * An impostor must not be able to impersonate the members that would contradict it. So until DONE, a node with a log
  * admits only pinned keys, each of which maps to one identity. Other peers are rejected, and reconnect later. A node
@@ -31,8 +33,10 @@
 
 enum verification_phase { VERIFICATION_IDLE, VERIFICATION_COLLECTING, VERIFICATION_CHECKING, VERIFICATION_DONE };
 
-/* Zero-initialize at startup. */
+/* Zero-initialize at startup, and release with startup_verification_free. */
 struct startup_verification {
+    struct voter_report *reports[MEMBERS_MAX]; /* those that are newer than this node's configuration; others NULL */
+    bool disputed;                             /* voters contradict each other, so that CHECKING can't end */
     enum verification_phase phase;
     time_ns deadline;        /* when the COLLECTING phase times out */
     bool has_logged_dispute; /* not used by this module; lets the caller log a dispute only once */
@@ -45,11 +49,19 @@ bool startup_verification_applies(const struct startup_verification *verificatio
                                   bool has_log);
 /* Enters COLLECTING if the phase is IDLE. */
 void startup_verification_begin(struct startup_verification *verification, time_ns deadline);
+void startup_verification_free(struct startup_verification *verification);
+/* Keeps a copy of the peer's configuration, if it is a voter's and is news to this node. */
+void startup_verification_record(struct startup_verification *verification, const struct peer_identity *peer,
+                                 const struct admission_rules *rules);
+/* While CHECKING, removes a report whose sender nobody disputes, and copies it to `out`. The caller must adopt it.
+   Returns false if there is none. */
+bool startup_verification_take_news(struct startup_verification *verification, const struct admission_rules *rules,
+                                    struct configuration *out);
 /* Returns true if this node must still ignore the peer's messages. Call it only if startup_verification_applies returns
    true for the peer. `rules` are this node's own admission rules. */
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
                                  const struct peer_identity *peer, const struct admission_rules *rules);
-/* Advances to the next phase if possible. Returns true if the phase changed, in which case the caller must reevaluate
+/* Advances to the next phase if possible. Call it once startup_verification_take_news has nothing left. Returns true if the phase changed, in which case the caller must reevaluate
    all peers. A node without a log never gets past CHECKING. */
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now);

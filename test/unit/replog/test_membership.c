@@ -507,6 +507,7 @@ static void test_who_may_announce_a_removal(void **unused)
     const struct replog *log = begin_with_log();
     state.members.index = 9;
     struct peer_identity peer = peer_of(2, CLUSTER);
+    peer.admitted = (struct admission_decision){.credential = ADMITTED_BY_KEY, .member = 2};
     struct peer_reject removal = {.reason = ERR_REMOVED, .removed_member = 1, .members_index = 10};
     struct peer_reject of_another = removal, outdated = removal;
     of_another.removed_member = 3;
@@ -514,9 +515,11 @@ static void test_who_may_announce_a_removal(void **unused)
     assert_true(membership_receive_rejection(&membership, &peer, &removal, log));
     assert_false(membership_receive_rejection(&membership, &peer, &of_another, log));
     assert_false(membership_receive_rejection(&membership, &peer, &outdated, log));
-    peer.admitted.credential = ADMITTED_BY_JOIN_TOKEN;
-    assert_false(membership_receive_rejection(&membership, &peer, &removal, log));
-    peer.admitted.credential = ADMITTED_BY_ADDRESS;
+    for (enum admission_credential other = ADMITTED_BY_JOIN_TOKEN; other <= ADMITTED_BY_ADDRESS; other++) {
+        peer.admitted.credential = other;
+        assert_false(membership_receive_rejection(&membership, &peer, &removal, log));
+    }
+    peer.admitted = (struct admission_decision){.credential = ADMITTED_BY_KEY, .member = 4}; /* no voter */
     assert_false(membership_receive_rejection(&membership, &peer, &removal, log));
     end_with_log();
 }

@@ -38,6 +38,7 @@ static struct surveyed_peer *surveyed(struct scene *scene, member_id id)
 static struct scene *scene_begin(void)
 {
     static struct scene scene;
+    startup_verification_free(&scene.verification);
     scene = (struct scene){.survey.count = 3, .own = all_four()};
     for (member_id id = HONEST; id <= THIRD; id++) surveyed(&scene, id)->id = id;
     surveyed(&scene, THIRD)->last_dial = DIAL_FOUND_NOTHING;
@@ -50,7 +51,7 @@ static struct configuration *report(struct scene *scene, uint8_t id, enum admiss
     scene->reports[id] = all_four();
     scene->reports[id].index = 9;
     scene->evidence[id] = (struct admission_evidence){.key = {{id}}, .found_at = member_urls_of("host", id)};
-    scene->peers[id] = (struct peer_identity){.admitted.credential = credential,
+    scene->peers[id] = (struct peer_identity){.admitted = {.credential = credential, .member = id},
                                               .key = {{id}},
                                               .hello = {.member = id, .cluster_state = PEER_IN_CLUSTER},
                                               .members = &scene->reports[id],
@@ -66,16 +67,30 @@ static struct admission_rules rules_of(const struct scene *scene, bool has_log)
         .latest = &scene->own, .committed = &scene->own, .settings = &scene->settings, .has_log = has_log};
 }
 
+/* Records the reports of all connected peers, as each message from them does. */
+static void receive_reports(struct scene *scene, const struct admission_rules *rules)
+{
+    for (member_id id = HONEST; id <= THIRD && scene->verification.phase != VERIFICATION_DONE; id++) {
+        if (surveyed(scene, id)->identity != NULL)
+            startup_verification_record(&scene->verification, &scene->peers[id], rules);
+    }
+}
+
+/* Adopts what it is told to, as the host does. */
 static enum verification_phase advance(struct scene *scene, bool has_log, time_ns now)
 {
     struct admission_rules rules = rules_of(scene, has_log);
-    while (startup_verification_advance(&scene->verification, &scene->survey, &rules, now)) continue;
+    receive_reports(scene, &rules);
+    while (startup_verification_take_news(&scene->verification, &rules, &scene->own) ||
+           startup_verification_advance(&scene->verification, &scene->survey, &rules, now))
+        continue;
     return scene->verification.phase;
 }
 
-static bool holds(const struct scene *scene, member_id id, bool has_log)
+static bool holds(struct scene *scene, member_id id, bool has_log)
 {
     struct admission_rules rules = rules_of(scene, has_log);
+    receive_reports(scene, &rules);
     return startup_verification_applies(&scene->verification, &scene->peers[id], has_log) &&
            startup_verification_blocks(&scene->verification, &scene->survey, &scene->peers[id], &rules);
 }
@@ -101,27 +116,66 @@ static void a_silent_member_is_awaited_until_the_deadline(void **state)
     assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
 }
 
-static void a_peer_that_another_reports_as_removed_is_held(void **state)
+/* The informed member is gone again before the node could act on its report. */
+static void a_report_outlasts_its_connection(void **state)
 {
     (void)state;
     struct scene *scene = scene_begin();
-    report(scene, LIAR, ADMITTED_BY_KEY);
+    configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
+    assert_int_equal(advance(scene, true, 0), VERIFICATION_COLLECTING);
+    surveyed(scene, HONEST)->identity = NULL;
+    report(scene, LIAR, ADMITTED_BY_KEY)->index = 99;
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
+    assert_true(configuration_has_removed(&scene->own, LIAR));
+}
+
+static void a_dispute_outlasts_the_silence_of_either_side(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    configuration_remove(report(scene, LIAR, ADMITTED_BY_KEY), HONEST);
     configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
     assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_CHECKING);
-    assert_true(holds(scene, LIAR, true));
-    assert_false(holds(scene, HONEST, true));
-
-    /* If two peers report each other as removed, neither is trusted until one of them disconnects. */
-    configuration_remove(&scene->reports[LIAR], HONEST);
-    assert_true(holds(scene, LIAR, true) && holds(scene, HONEST, true));
+    assert_true(holds(scene, LIAR, true) && holds(scene, HONEST, true) && scene->verification.disputed);
 
     /* A second dishonest peer doesn't change that. */
     configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), HONEST);
     configuration_remove(&scene->reports[HONEST], THIRD);
     assert_true(holds(scene, LIAR, true) && holds(scene, THIRD, true));
-    surveyed(scene, THIRD)->identity = NULL;
-    surveyed(scene, LIAR)->identity = NULL;
+
+    surveyed(scene, HONEST)->identity = NULL;
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_CHECKING);
+    assert_true(holds(scene, LIAR, true));
+    assert_int_equal(scene->own.index, 0);
+}
+
+/* Here this node is a learner, so the two others are a majority. */
+static void a_majority_ends_a_dispute(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    scene->own.items[SELF - 1].role = MEMBER_LEARNER;
+    struct configuration *forged = report(scene, LIAR, ADMITTED_BY_KEY);
+    configuration_remove(forged, HONEST);
+    configuration_remove(forged, THIRD);
+    forged->index = 99;
+    configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_CHECKING);
+
+    configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), LIAR);
     assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
+    assert_true(configuration_has_removed(&scene->own, LIAR));
+}
+
+static void a_learner_disputes_nobody(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    scene->own.items[LIAR - 1].role = MEMBER_LEARNER;
+    configuration_remove(report(scene, LIAR, ADMITTED_BY_KEY), HONEST);
+    report(scene, HONEST, ADMITTED_BY_KEY)->index = 0;
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
+    assert_int_equal(scene->own.count, 4);
 }
 
 static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **state)
@@ -155,7 +209,8 @@ static void whatever_was_revoked_is_held_in_any_standing(void **state)
         scene->peers[LIAR].hello.cluster_state = cluster_state;
         struct configuration *honest = report(scene, HONEST, ADMITTED_BY_KEY);
         honest->items[LIAR - 1].key.bytes[1] = 7; /* another key was pinned */
-        assert_int_equal(advance(scene, true, 0), VERIFICATION_CHECKING);
+        struct admission_rules rules = rules_of(scene, true);
+        assert_true(startup_verification_advance(&scene->verification, &scene->survey, &rules, 0));
         assert_true(holds(scene, LIAR, true));
 
         scene->own.secret_key = honest->secret_key = scene->evidence[LIAR].secret_key = (struct public_key){{50}};
@@ -215,7 +270,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_first_peer_waits_for_all_that_can_be_reached),
         cmocka_unit_test(a_silent_member_is_awaited_until_the_deadline),
-        cmocka_unit_test(a_peer_that_another_reports_as_removed_is_held),
+        cmocka_unit_test(a_report_outlasts_its_connection),
+        cmocka_unit_test(a_dispute_outlasts_the_silence_of_either_side),
+        cmocka_unit_test(a_majority_ends_a_dispute),
+        cmocka_unit_test(a_learner_disputes_nobody),
         cmocka_unit_test(an_empty_node_holds_a_key_that_another_member_has_not_pinned),
         cmocka_unit_test(whatever_was_revoked_is_held_in_any_standing),
         cmocka_unit_test(an_empty_node_does_not_follow_one_address_while_another_rejects_it),

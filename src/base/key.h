@@ -36,6 +36,26 @@ static inline bool public_key_is_none(const struct public_key *key)
     return public_key_equal(key, &none);
 }
 
+/* What a voucher states: since the log entry `index`, `key` is the key of the voter `member`. */
+struct voucher_claim {
+    uint64_t member, index;
+    struct public_key key;
+    struct public_key issuer; /* of the leader that appended that entry, and signed the voucher */
+};
+
+/* A signed voucher_claim: an X.509 certificate in DER. */
+#define VOUCHER_BYTES_MAX 320u
+struct voucher {
+    uint16_t size;
+    uint8_t der[VOUCHER_BYTES_MAX];
+};
+
+#define VOUCHERS_MAX 8u
+struct vouchers {
+    uint32_t count;
+    struct voucher items[VOUCHERS_MAX];
+};
+
 /* A short identifier of a key pair: the first half of its public key. Finding another key pair with the same id is as
    hard as breaking Ed25519 (128 bits). An id whose bytes are all 0 means "no key". */
 #define KEY_ID_BYTES 16u

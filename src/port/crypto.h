@@ -17,6 +17,10 @@ struct keys {
     void (*sign)(const struct key_pair *keys, struct bytes text, uint8_t signature[static KEY_SIGNATURE_BYTES]);
     bool (*verify)(const struct public_key *key, struct bytes text,
                    const uint8_t signature[static KEY_SIGNATURE_BYTES]);
+    /* Signs the claim; claim->issuer is ignored. The same arguments give the same bytes. */
+    struct voucher (*vouch)(const struct key_pair *issuer, const struct voucher_claim *claim);
+    /* Accepts any bytes. Returns false unless they are a voucher that out->issuer has signed. */
+    bool (*verify_voucher)(const struct voucher *voucher, struct voucher_claim *out);
 };
 
 /* ---- JWT signatures ---- */

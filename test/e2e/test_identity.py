@@ -162,5 +162,43 @@ class MoveTest(IdentityCase):
         self.assert_owner([away, moved], "moved")
 
 
+class MissedChangeTest(IdentityCase):
+    """No node has the cluster secret, so only a voucher can admit the new member."""
+
+    def add(self, node, name, running):
+        token = self.command(running[0], "member", "add", peer_address(node), "--force").split()[-1]
+        self.machines.join(node, name, running, token)
+        e2e.wait_until(lambda: any(row["node_id"] == name and not row.get("joining") for row in members(running[0])), f"{name} votes")
+        self.put(node, "owner", name)
+
+    def test_a_member_that_missed_a_replacement_serves_with_the_new_member(self):
+        one, two, away = self.begin()
+        new = self.spares[0]
+        away.stop()
+        self.add(new, "new", [one, two])
+        self.command(one, "member", "remove", two.name, "--force")
+        self.put(new, "owner", "without two")
+        one.kill()
+        two.end()
+        away.start()
+        self.assert_owner([away, new], "without two")
+
+    def test_a_member_that_missed_two_replacements_follows_the_chain(self):
+        """The second new member was promoted under the first one, which is gone again."""
+        one, two, away = self.begin()
+        first, second, _ = self.spares
+        away.stop()
+        self.add(first, "first", [one, two])
+        self.command(one, "member", "remove", two.name, "--force")
+        self.command(one, "move-leader", "first")
+        self.add(second, "second", [first, one])
+        self.command(one, "member", "remove", "first", "--force")
+        self.put(second, "owner", "without first")
+        for node in (one, two, first):
+            node.end()
+        away.start()
+        self.assert_owner([away, second], "without first")
+
+
 if __name__ == "__main__":
     e2e.main()

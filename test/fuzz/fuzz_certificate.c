@@ -1,5 +1,5 @@
 /*
- * fuzz_certificate.c - reads any bytes as a file of certificates and keys, and as a peer's certificate.
+ * fuzz_certificate.c - reads any bytes as a file of certificates and keys, as a peer's certificate, and as a voucher.
  *
  * Accepted certificates must be printable, and must match the host names that they contain.
  */
@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "codec/utf8.h"
 #include "os/crypto/certificate.h"
+#include "os/crypto/crypto.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -46,6 +47,15 @@ static void read_peer(struct bytes der)
     ERR_clear_error();
 }
 
+static void read_voucher(struct bytes der)
+{
+    if (der.size == 0 || der.size > VOUCHER_BYTES_MAX) return;
+    struct voucher voucher = {.size = (uint16_t)der.size};
+    memcpy(voucher.der, der.data, der.size);
+    os_keys.verify_voucher(&voucher, &(struct voucher_claim){0});
+    CHECK(ERR_peek_error() == 0);
+}
+
 static void read_file(struct bytes pem)
 {
     struct certificate_file file;
@@ -68,5 +78,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     read_file(bytes_of(data, size));
     read_peer(bytes_of(data, size));
+    read_voucher(bytes_of(data, size));
     return 0;
 }

@@ -1,11 +1,14 @@
 #include "os/crypto/crypto.h"
 
+#include <inttypes.h>
 #include <limits.h>
 #include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/kdf.h>
+#include <openssl/x509.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <uv.h>
 
 #include "base/check.h"
@@ -40,6 +43,12 @@ static EVP_PKEY *load_private(const struct private_key *key)
         EVP_PKEY_new_raw_private_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
     CHECK(loaded != NULL);
     return loaded;
+}
+
+/* The caller frees the result. It is NULL if memory is short. */
+static EVP_PKEY *load_public(const struct public_key *key)
+{
+    return EVP_PKEY_new_raw_public_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
 }
 
 static struct public_key ed25519_public_key(const struct private_key *key)
@@ -91,8 +100,7 @@ static bool ed25519_verify(const struct public_key *key, struct bytes text,
 {
     if (has_small_order(key)) return false;
 
-    EVP_PKEY *loaded =
-        EVP_PKEY_new_raw_public_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
+    EVP_PKEY *loaded = load_public(key);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     bool is_valid = loaded != NULL && context != NULL &&
                     EVP_DigestVerifyInit_ex(context, NULL, NULL, builtin_library_context(), NULL, loaded, NULL) == 1 &&
@@ -103,7 +111,94 @@ static bool ed25519_verify(const struct public_key *key, struct bytes text,
     return is_valid;
 }
 
-const struct keys os_keys = {.public_of = ed25519_public_key, .sign = ed25519_sign, .verify = ed25519_verify};
+/* ---- vouchers ---- */
+
+/*
+ * A voucher (base/key.h) is an X.509 certificate (RFC 5280) with Ed25519 keys (RFC 8410):
+ *
+ *      serial number   the log index
+ *      issuer          CN = the issuer's public key, in hex
+ *      subject         CN = the member ID, in hex
+ *      validity        without an end (RFC 5280 §4.1.2.5). The log index revokes a voucher, and no clock does.
+ *
+ * It has only these basic fields, and so is of version 1 (RFC 5280 §4.1.2.1).
+ */
+
+static void set_common_name(X509_NAME *name, const char *text)
+{
+    CHECK(X509_NAME_add_entry_by_NID(name, NID_commonName, MBSTRING_ASC, (const unsigned char *)text, -1, -1, 0) == 1);
+}
+
+static struct voucher voucher_sign(const struct key_pair *issuer, const struct voucher_claim *claim)
+{
+    X509 *certificate = X509_new_ex(builtin_library_context(), NULL);
+    EVP_PKEY *key = load_public(&claim->key), *signer = load_private(&issuer->private);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    CHECK(certificate != NULL && key != NULL && context != NULL);
+
+    char name[HEX_TEXT_BYTES(KEY_BYTES)];
+    hex_encode(bytes_of(issuer->public.bytes, KEY_BYTES), name);
+    set_common_name(X509_get_issuer_name(certificate), name);
+    snprintf(name, sizeof name, "%016" PRIx64, claim->member);
+    set_common_name(X509_get_subject_name(certificate), name);
+    CHECK(ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), claim->index) == 1);
+    CHECK(ASN1_TIME_set(X509_getm_notBefore(certificate), 0) != NULL);
+    CHECK(ASN1_TIME_set_string_X509(X509_getm_notAfter(certificate), "99991231235959Z") == 1);
+    CHECK(X509_set_pubkey(certificate, key) == 1);
+    CHECK(EVP_DigestSignInit_ex(context, NULL, NULL, builtin_library_context(), NULL, signer, NULL) == 1);
+    CHECK(X509_sign_ctx(certificate, context) > 0);
+
+    struct voucher voucher = {0};
+    int size = i2d_X509(certificate, NULL);
+    CHECK(size > 0 && (size_t)size <= sizeof voucher.der);
+    voucher.size = (uint16_t)i2d_X509(certificate, &(unsigned char *){voucher.der});
+
+    EVP_MD_CTX_free(context);
+    EVP_PKEY_free(signer);
+    EVP_PKEY_free(key);
+    X509_free(certificate);
+    return voucher;
+}
+
+/* The result is borrowed from `name`, and is empty unless it consists of a common name alone. */
+static struct bytes common_name_of(const X509_NAME *name)
+{
+    if (X509_NAME_entry_count(name) != 1 || X509_NAME_get_index_by_NID(name, NID_commonName, -1) != 0)
+        return bytes_of_string("");
+    const ASN1_STRING *text = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, 0));
+    return bytes_of(ASN1_STRING_get0_data(text), (size_t)ASN1_STRING_length(text));
+}
+
+static bool read_voucher_claim(const X509 *certificate, struct voucher_claim *out)
+{
+    const EVP_PKEY *key = X509_get0_pubkey(certificate);
+    return key != NULL && EVP_PKEY_is_a(key, "ED25519") &&
+           EVP_PKEY_get_raw_public_key(key, out->key.bytes, &(size_t){KEY_BYTES}) == 1 &&
+           ASN1_INTEGER_get_uint64(&out->index, X509_get0_serialNumber(certificate)) == 1 &&
+           hex_decode_number(common_name_of(X509_get_subject_name(certificate)), &out->member) &&
+           hex_decode(common_name_of(X509_get_issuer_name(certificate)), out->issuer.bytes, KEY_BYTES);
+}
+
+static bool voucher_verify(const struct voucher *voucher, struct voucher_claim *out)
+{
+    const unsigned char *at = voucher->der;
+    X509 *certificate = X509_new_ex(builtin_library_context(), NULL);
+    bool is_read = certificate != NULL && d2i_X509(&certificate, &at, voucher->size) != NULL &&
+                   at == voucher->der + voucher->size && read_voucher_claim(certificate, out);
+    EVP_PKEY *issuer = is_read && !has_small_order(&out->issuer) ? load_public(&out->issuer) : NULL;
+    bool is_valid = issuer != NULL && X509_verify(certificate, issuer) == 1;
+
+    EVP_PKEY_free(issuer);
+    X509_free(certificate);
+    ERR_clear_error(); /* TLS on this thread would mistake leftover errors for its own */
+    return is_valid;
+}
+
+const struct keys os_keys = {.public_of = ed25519_public_key,
+                             .sign = ed25519_sign,
+                             .verify = ed25519_verify,
+                             .vouch = voucher_sign,
+                             .verify_voucher = voucher_verify};
 
 struct private_key os_key_derive(struct bytes text)
 {

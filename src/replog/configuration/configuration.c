@@ -265,6 +265,8 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
 /* A flag that is stored in the same byte as the number of removed members. If it is set, the encoded configuration
    includes the admission policy. */
 #define POLICY_FOLLOWS 64u
+/* Likewise, for the vouchers. */
+#define VOUCHERS_FOLLOW 32u
 /* A flag bit in a member's encoded role. */
 #define IS_WITNESS 128u
 
@@ -280,6 +282,15 @@ static void encode_admission_policy(const struct configuration *members, struct 
     buffer_append(out, members->secret_key.bytes, KEY_BYTES);
     for (uint32_t i = 0; i < members->removed_count; i++)
         buffer_append(out, members->removed_keys[i].bytes, KEY_ID_BYTES);
+}
+
+static void encode_vouchers(const struct vouchers *vouchers, struct buffer *out)
+{
+    buffer_append_byte(out, (uint8_t)vouchers->count);
+    for (uint32_t i = 0; i < vouchers->count; i++) {
+        buffer_append_u16(out, vouchers->items[i].size);
+        buffer_append(out, vouchers->items[i].der, vouchers->items[i].size);
+    }
 }
 
 void configuration_append(const struct configuration *members, struct buffer *out)
@@ -300,7 +311,8 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         any_key |= !public_key_is_none(&member->key);
     }
     bool has_policy = members->policy != ADMISSION_UNDECIDED;
-    uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0);
+    uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0) |
+                     (members->vouchers.count > 0 ? VOUCHERS_FOLLOW : 0);
     buffer_append_byte(out, (uint8_t)(members->removed_count | flags));
     for (uint32_t i = 0; i < members->removed_count; i++) buffer_append_u64(out, members->removed[i]);
     for (uint32_t i = 0; i < members->count && any_key; i++) {
@@ -309,6 +321,7 @@ void configuration_append(const struct configuration *members, struct buffer *ou
     }
     if (has_policy) encode_admission_policy(members, out);
     if (has_revocation_count(members)) buffer_append_u32(out, members->revocation_count);
+    if (members->vouchers.count > 0) encode_vouchers(&members->vouchers, out);
 }
 
 /* `out` must have space for bytes_max + 1 bytes. */
@@ -351,6 +364,20 @@ static bool decode_admission_policy(struct reader *reader, struct configuration 
     return true;
 }
 
+static bool decode_vouchers(struct reader *reader, struct vouchers *out)
+{
+    uint32_t count = reader_u8(reader);
+    if (count == 0 || count > VOUCHERS_MAX) return false;
+    for (; out->count < count; out->count++) {
+        struct voucher *voucher = &out->items[out->count];
+        struct bytes der = reader_bytes(reader, reader_u16(reader));
+        if (reader->failed || der.size == 0 || der.size > sizeof voucher->der) return false;
+        voucher->size = (uint16_t)der.size;
+        memcpy(voucher->der, der.data, der.size);
+    }
+    return true;
+}
+
 bool configuration_read(struct reader *reader, struct configuration *out)
 {
     *out = (struct configuration){.index = reader_u64(reader)};
@@ -373,7 +400,7 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     }
     uint32_t removed = reader_u8(reader);
     bool any_key = false;
-    out->removed_count = removed & ~(KEYS_FOLLOW | POLICY_FOLLOWS);
+    out->removed_count = removed & ~(KEYS_FOLLOW | POLICY_FOLLOWS | VOUCHERS_FOLLOW);
     if (out->removed_count > MEMBERS_REMOVED_MAX) return false;
     for (uint32_t i = 0; i < out->removed_count; i++) out->removed[i] = reader_u64(reader);
     for (uint32_t i = 0; i < count && (removed & KEYS_FOLLOW) != 0; i++) {
@@ -386,7 +413,7 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     if (any_key != ((removed & KEYS_FOLLOW) != 0)) return false;
     if ((removed & POLICY_FOLLOWS) != 0 && !decode_admission_policy(reader, out)) return false;
     if (has_revocation_count(out)) out->revocation_count = reader_u32(reader);
-    return !reader->failed;
+    return (removed & VOUCHERS_FOLLOW) != 0 ? decode_vouchers(reader, &out->vouchers) : !reader->failed;
 }
 
 void configuration_count_revocation(struct configuration *members)

@@ -112,6 +112,8 @@ enum admission_policy {
 
 /* The first release whose configurations count revocations. */
 #define REVOCATIONS_RELEASE 6u
+/* The first release whose configurations have vouchers. */
+#define VOUCHERS_RELEASE 6u
 
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
@@ -129,6 +131,9 @@ struct configuration {
     /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if the cluster has no
        secret. */
     struct public_key secret_key;
+    /* For the keys that most recently became a voter's, oldest first. They admit those voters to a member that has
+       missed the change (join/admission.h). There are none before VOUCHERS_RELEASE. */
+    struct vouchers vouchers;
     raft_index index; /* the index of the log entry that holds this configuration; 0 for the initial configuration */
     /* The cluster's format version: members write, to disk and to each other, only what this release (base/release.h)
        can read. A new cluster starts at the oldest release that any initial member runs. After an upgrade, this field
@@ -153,13 +158,14 @@ struct configuration {
  *      with flag 128, for each member: its key (32 bytes), u64 expiry of the join token
  *      with flag 64: u8 policy (never UNDECIDED), the cluster secret's public key, each removed member's key id
  *      from REVOCATIONS_RELEASE on, if there are members: u32 revocation count
+ *      with flag 32: u8 count; for each voucher: u16 length + DER
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */
 void configuration_append(const struct configuration *members, struct buffer *out);
 /* The maximum size of an encoded configuration. */
 #define CONFIGURATION_BYTES_MAX                                                                                        \
-    (8u + 8u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_REMOVED_MAX +                                            \
+    (8u + 8u + 4u + VOUCHERS_MAX * (2u + VOUCHER_BYTES_MAX) + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_REMOVED_MAX +  \
      MEMBERS_MAX * (20u + NODE_ID_BYTES_MAX + 2 * MEMBER_URLS_MAX * (5u + ADDRESS_BYTES_MAX) + KEY_BYTES + 8u))
 /* Decodes the output of configuration_append. Returns false if it is invalid. */
 bool configuration_read(struct reader *reader, struct configuration *out);

@@ -392,6 +392,24 @@ static enum error reject_member_change(const struct replog *log, const struct me
     return error;
 }
 
+/* Adds a voucher to `next` for each key that it makes a voter's. */
+static void vouch_for_new_voters(const struct replog *log, struct configuration *next)
+{
+    const struct configuration *now = raft_members(log->raft);
+    struct vouchers *vouchers = &next->vouchers;
+    for (uint32_t i = 0; i < next->count && next->release >= VOUCHERS_RELEASE && log->config.vouch != NULL; i++) {
+        const struct configured_member *member = &next->items[i], *before = configuration_find(now, member->id);
+        bool was_voter = before != NULL && before->role == MEMBER_VOTER && public_key_equal(&before->key, &member->key);
+        if (member->role != MEMBER_VOTER || was_voter || public_key_is_none(&member->key)) continue;
+
+        if (vouchers->count == VOUCHERS_MAX)
+            memmove(vouchers->items, vouchers->items + 1, --vouchers->count * sizeof vouchers->items[0]);
+        struct voucher_claim claim = {
+            .member = member->id, .index = raft_status(log->raft).last_index + 1, .key = member->key};
+        vouchers->items[vouchers->count++] = log->config.vouch(&log->config.key, &claim);
+    }
+}
+
 enum error member_change_prepare(struct replog *log, const struct entry *request, uint64_t requester,
                                  struct entry **out)
 {
@@ -415,6 +433,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     }
     if (error != ERR_OK) return reject_member_change(log, &change, error);
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
+    vouch_for_new_voters(log, &next);
     struct entry_identity identity = entry_identity(request);
     *out = configuration_entry(&next);
     entry_set_identity(*out, &identity);

@@ -282,6 +282,9 @@ struct replog_config {
     /* A membership change is accepted only if the members that have been connected for at least this long form a quorum
        of the new configuration. */
     time_ns steady_time;
+    /* This member's key, and the function with which it vouches for new voters (port/crypto.h); NULL if it doesn't. */
+    struct key_pair key;
+    struct voucher (*vouch)(const struct key_pair *issuer, const struct voucher_claim *claim);
 };
 
 /* An event's payload, if it has one, is a field of the union in struct replog_event. */

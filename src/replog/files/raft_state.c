@@ -36,6 +36,7 @@ static void append_state_members(const struct configuration *members, struct buf
 {
     struct configuration *kept = mem_alloc(sizeof *kept);
     *kept = *members;
+    kept->vouchers.count = 0;
     for (uint32_t i = 0; i < kept->count; i++) {
         if (kept->items[i].peer_urls.count > 1) kept->items[i].peer_urls.count = 1;
         kept->items[i].client_urls.count = 0;

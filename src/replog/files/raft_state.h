@@ -24,7 +24,7 @@
  * These variable-length parts follow:
  *
  * - The latest configuration known to be committed (replog/configuration/configuration.h). Each member has one peer URL,
- *   where it was last reached, and no client URLs. It is empty before bootstrap.
+ *   and no client URLs, and there are no vouchers. It is empty before bootstrap.
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
  * - u8 count of peer records (replog/recovery/stale_disk.h), each with u64 member ID, incarnation, term, last term and

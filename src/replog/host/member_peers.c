@@ -153,6 +153,7 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         member->membership.distrusted_at = member_now(member);
+    decision.wants_vouchers = rules.has_log && replog_current(member->replog)->leader == 0;
     if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
         return decision;
 

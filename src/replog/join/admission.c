@@ -77,6 +77,27 @@ static bool is_listed_in_token(const struct admission_rules *rules, const struct
     return false;
 }
 
+/* ---- vouchers ---- */
+
+/* Returns the voucher that makes `key` a voter's, if one counts and is from before the log index `before`. */
+static const struct voucher_claim *find_voucher(const struct admission_rules *rules,
+                                                const struct admission_evidence *evidence, const struct public_key *key,
+                                                raft_index before)
+{
+    for (uint32_t i = 0; i < evidence->voucher_count && rules->has_log; i++) {
+        const struct voucher_claim *voucher = &evidence->vouchers[i];
+        if (!public_key_equal(&voucher->key, key) || voucher->index <= rules->committed->index ||
+            voucher->index >= before || configuration_has_removed(rules->committed, voucher->member))
+            continue;
+        const struct configured_member *entry = find_member_by_key(rules, &voucher->issuer, NULL);
+        struct admission_decision issuer = admitted(entry != NULL ? ADMITTED_BY_KEY : NOT_ADMITTED, entry);
+        if (admission_is_voter(rules, &issuer) ||
+            find_voucher(rules, evidence, &voucher->issuer, voucher->index) != NULL)
+            return voucher;
+    }
+    return NULL;
+}
+
 /* ---- addresses ---- */
 
 static bool is_found_at(const struct admission_rules *rules, const struct admission_evidence *evidence,
@@ -154,6 +175,10 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
     if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_PEER_UNAUTHENTICATED};
 
+    const struct voucher_claim *voucher = find_voucher(rules, evidence, &evidence->key, UINT64_MAX);
+    if (voucher != NULL && (claim == NULL || (claim->is_in_cluster && claim->member == voucher->member)))
+        return (struct admission_decision){.credential = ADMITTED_BY_VOUCHER, .member = voucher->member};
+
     struct join_token_check token =
         join_token_verify(&evidence->join_token_key, rules->latest, rules->committed, rules->now_s);
     if (token.member != NULL && !token.has_expired && !rules->stale && claim_fits(rules, token.member, claim))
@@ -178,6 +203,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
 
 bool admission_is_voter(const struct admission_rules *rules, const struct admission_decision *decision)
 {
+    if (decision->credential == ADMITTED_BY_VOUCHER) return true;
     return decision->credential == ADMITTED_BY_KEY && (configuration_is_voter(rules->latest, decision->member) ||
                                                        configuration_is_voter(rules->committed, decision->member));
 }

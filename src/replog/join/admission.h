@@ -7,6 +7,7 @@
  * because it is new or has lost its disk, needs one of these credentials instead:
  *
  *      credential       admits                                                     under the policy
+ *      voucher          a voter whose promotion this node has missed               any
  *      join token       the member it was issued for, until it expires             any
  *      cluster secret   any node                                                   CREDENTIALS
  *      certificate      the member named by its common name; or any node, if       any
@@ -16,6 +17,12 @@
  *
  * "Address" means that this node dialed the listed address itself, and found the peer's key there. Join tokens are
  * verified in join_token.c.
+ *
+ * Whenever a key becomes a voter's, the leader signs a *voucher* for it, and stores that in the configuration. Nodes
+ * send all their vouchers in the handshake. A voucher counts if it is newer than this node's configuration, and if its
+ * issuer is a voter there, or has an earlier voucher that counts. So there is a chain for each voter that this node has
+ * missed, and a majority can elect a leader without the members that this node knows. A key that this node knows to be
+ * revoked gains nothing: its voucher is older than the configuration that revokes it.
  *
  * No decision needs a leader, so admission can't deadlock: an admitted node's key is pinned as soon as there is a
  * leader. The policy and the cluster secret's public key are part of the configuration. Until the leader has replicated
@@ -42,6 +49,8 @@ struct admission_evidence {
     bool has_node_certificate;               /* the peer's certificate is of a kind that is issued only to nodes */
     /* Addresses that this node dialed recently, and at which the holder of `key` responded. */
     struct member_urls found_at;
+    struct voucher_claim vouchers[VOUCHERS_MAX]; /* each has the signature of its issuer, whoever that is */
+    uint32_t voucher_count;
 };
 
 /* The identity that the peer claims in the Hello message of the handshake. */
@@ -79,6 +88,7 @@ enum admission_credential {
     ADMITTED_BY_SECRET,
     ADMITTED_BY_CERTIFICATE,
     ADMITTED_BY_ADDRESS,
+    ADMITTED_BY_VOUCHER,
 };
 
 struct admission_decision {
@@ -88,6 +98,9 @@ struct admission_decision {
     member_id member;
     /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_PEER_UNAUTHENTICATED. */
     enum error error;
+    /* Set by the host if vouchers could help, because this node has no leader. Verifying them for every
+       unauthenticated peer would be a costly favor to a flood. */
+    bool wants_vouchers;
 };
 
 /* Decides whether the evidence proves that the peer is who it claims to be. If `claim` is NULL, decides whether the

@@ -154,6 +154,7 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
         if (public_key_is_none(&pair->public) || (purpose != PROOF_OF_MEMBER_KEY && !with_credentials)) continue;
         message.authenticate.proofs[purpose] = proof_sign(peers->ports->keys, pair, purpose, &binding);
     }
+    if (with_credentials) message.authenticate.vouchers = peers->vouchers;
     handshake_encode(&message, &connection->out);
 }
 
@@ -194,6 +195,15 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
 
     if (connection->outgoing) location_record_found(connection);
     evidence->found_at = location_addresses_of_key(peers, &evidence->key);
+}
+
+static void collect_vouchers(struct peer_connection *connection, const struct vouchers *vouchers)
+{
+    struct admission_evidence *evidence = &connection->evidence;
+    const struct keys *keys = connection->peers->ports->keys;
+    for (uint32_t i = 0; i < vouchers->count; i++)
+        evidence->voucher_count +=
+            keys->verify_voucher(&vouchers->items[i], &evidence->vouchers[evidence->voucher_count]);
 }
 
 /* Explains why the peer wasn't admitted. The text is only logged locally, and never sent to the peer. */
@@ -253,6 +263,10 @@ static void receive_authenticate(struct peer_connection *connection, const struc
 
     collect_evidence(connection, message);
     struct admission_decision decision = decide_admission(connection, NULL);
+    if (decision.wants_vouchers && decision.credential != ADMITTED_BY_KEY && message->vouchers.count > 0) {
+        collect_vouchers(connection, &message->vouchers);
+        decision = decide_admission(connection, NULL);
+    }
     if (!connection->outgoing) send_authenticate(connection, decision.error == ERR_OK);
     if (handshake_is_closed(connection) || !enforce_admission(connection, decision)) return;
 
@@ -324,7 +338,7 @@ static void reevaluate_peer(struct peer_connection *connection, bool has_update)
 /* Returns true if the peer's key identifies it, so that its name and address are only labels. */
 static bool is_known_member(const struct peer_identity *peer)
 {
-    return peer->admitted.credential == ADMITTED_BY_KEY;
+    return peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;
 }
 
 /*
@@ -542,6 +556,7 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     if (!enforce_admission(connection, decide_admission(connection, hello))) return;
     connection->identity.hello = *hello;
     if (connection->identity.admitted.credential == ADMITTED_BY_JOIN_TOKEN) PROBE(PEER_ADMITTED_BY_TOKEN);
+    if (connection->identity.admitted.credential == ADMITTED_BY_VOUCHER) PROBE(PEER_ADMITTED_BY_VOUCHER);
     if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) PROBE(PEER_ADMITTED_BY_SECRET);
     if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) PROBE(PEER_ADMITTED_BY_ADDRESS);
 

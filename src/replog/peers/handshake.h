@@ -55,10 +55,10 @@
  *
  * - A proof is bound to one TLS connection and one direction, so it can't be replayed, relayed or reflected
  *   (handshake_codec.h).
- * - The only message read from an unauthenticated peer is a single Authenticate, which holds nothing but proofs and
- *   protocol versions. Such a peer learns only this node's public key, as it would from a certificate, and that it was
- *   rejected. A peer at an address that this node dials also receives the credential proofs, which are useless on any
- *   other connection.
+ * - The only message read from an unauthenticated peer is a single Authenticate, which holds nothing but proofs,
+ *   vouchers and protocol versions. Such a peer learns only this node's public key, as it would from a certificate, and that it was
+ *   rejected. A peer at an address that this node dials also receives the vouchers, and the credential proofs,
+ *   which are useless on any other connection.
  * - A Hello is accepted only if the peer's credential supports the identity that it claims. Until then, no message but
  *   Reject is processed.
  * - Until both sides have found each other, neither records or reveals anything but its Hello.
@@ -85,7 +85,7 @@
 #include "replog/peers/peer_identity.h"
 
 /* The maximum frame size for an unauthenticated peer, with headroom for later releases. */
-#define HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX 1024u
+#define HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX 4096u
 
 struct peer_connection;
 

@@ -76,6 +76,11 @@ static void encode_authenticate(const struct peer_authenticate *from, struct buf
     to.member_key = pack_proof(&from->proofs[PROOF_OF_MEMBER_KEY], &member_key);
     to.cluster_secret = pack_proof(&from->proofs[PROOF_OF_CLUSTER_SECRET], &cluster_secret);
     to.join_token = pack_proof(&from->proofs[PROOF_OF_JOIN_TOKEN], &join_token);
+    ProtobufCBinaryData vouchers[VOUCHERS_MAX];
+    to.vouchers = vouchers;
+    to.n_vouchers = from->vouchers.count;
+    for (size_t i = 0; i < to.n_vouchers; i++)
+        vouchers[i] = handshake_binary(from->vouchers.items[i].der, from->vouchers.items[i].size);
     APPEND_HANDSHAKE(AUTHENTICATE, authenticate, &to, out);
 }
 
@@ -215,11 +220,25 @@ static bool decode_proof(const Coracle__Peer__Proof *from, struct proof *out)
     return !public_key_is_none(&out->key);
 }
 
+static bool decode_peer_vouchers(const Coracle__Peer__Authenticate *from, struct vouchers *out)
+{
+    if (from->n_vouchers > VOUCHERS_MAX) return false;
+    *out = (struct vouchers){.count = (uint32_t)from->n_vouchers};
+    for (size_t i = 0; i < from->n_vouchers; i++) {
+        ProtobufCBinaryData der = from->vouchers[i];
+        if (der.len == 0 || der.len > VOUCHER_BYTES_MAX) return false;
+        out->items[i].size = (uint16_t)der.len;
+        memcpy(out->items[i].der, der.data, der.len);
+    }
+    return true;
+}
+
 static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct peer_authenticate *out)
 {
     out->version_min = from->version_min;
     out->version_max = from->version_max;
-    return decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
+    return decode_peer_vouchers(from, &out->vouchers) &&
+           decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
            decode_proof(from->cluster_secret, &out->proofs[PROOF_OF_CLUSTER_SECRET]) &&
            decode_proof(from->join_token, &out->proofs[PROOF_OF_JOIN_TOKEN]);
 }

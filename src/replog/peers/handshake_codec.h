@@ -60,6 +60,7 @@ bool proof_verify(const struct keys *keys, const struct proof *proof, enum proof
 struct peer_authenticate {
     uint32_t version_min, version_max; /* the supported protocol versions */
     struct proof proofs[PROOF_PURPOSE_COUNT];
+    struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
 };
 
 enum peer_cluster_state {

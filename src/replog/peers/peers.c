@@ -242,6 +242,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
     peers->assumed = assumed;
     const struct configured_member *listed = configuration_find(members, self);
     peers->unnamed = listed != NULL && !configured_member_has_started(listed);
+    peers->vouchers = members->vouchers;
     location_set_listed(peers, members);
     for (uint32_t i = peers->count; i > 0; i--) {
         struct peer *peer = peers->peers[i - 1];

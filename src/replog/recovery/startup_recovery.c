@@ -373,6 +373,8 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     }
     settings->lenient = config->lenient;
     settings->steady_time = config->steady_time;
+    settings->key = (struct key_pair){.private = state->key, .public = startup->ports->keys->public_of(&state->key)};
+    settings->vouch = startup->ports->keys->vouch;
     settings->requests_max = REPLOG_REQUESTS_LIMIT;
     settings->request_timeout = config->request_timeout;
     settings->forward_timeout = config->forward_timeout;

@@ -29,4 +29,23 @@ static bool verify(const struct public_key *key, struct bytes text, const uint8_
     return memcmp(expected, signature, KEY_SIGNATURE_BYTES) == 0;
 }
 
-const struct keys sim_keys = {.public_of = public_of, .sign = sign, .verify = verify};
+/* A simulated voucher is the claim's struct, followed by a signature. */
+static struct voucher vouch(const struct key_pair *issuer, const struct voucher_claim *claim)
+{
+    struct voucher voucher = {.size = sizeof *claim + KEY_SIGNATURE_BYTES};
+    struct voucher_claim signed_claim = *claim;
+    signed_claim.issuer = issuer->public;
+    memcpy(voucher.der, &signed_claim, sizeof signed_claim);
+    sign(issuer, bytes_of(voucher.der, sizeof signed_claim), voucher.der + sizeof signed_claim);
+    return voucher;
+}
+
+static bool verify_voucher(const struct voucher *voucher, struct voucher_claim *out)
+{
+    memcpy(out, voucher->der, sizeof *out);
+    return voucher->size == sizeof *out + KEY_SIGNATURE_BYTES &&
+           verify(&out->issuer, bytes_of(voucher->der, sizeof *out), voucher->der + sizeof *out);
+}
+
+const struct keys sim_keys = {
+    .public_of = public_of, .sign = sign, .verify = verify, .vouch = vouch, .verify_voucher = verify_voucher};

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 #include <openssl/evp.h>
+#include <openssl/x509.h>
 
 #include "base/hex.h"
 
@@ -68,9 +69,36 @@ static void keys_work_whatever_openssl_is_configured_to_provide(void **state)
     assert_int_equal(EVP_set_default_properties(NULL, ""), 1);
 }
 
+static void a_voucher_is_a_certificate_that_no_changed_bit_survives(void **state)
+{
+    (void)state;
+    struct key_pair issuer = {.private = {"the leader"}};
+    issuer.public = os_keys.public_of(&issuer.private);
+    struct voucher_claim read, claim = {.member = UINT64_MAX - 1,
+                                        .index = UINT64_MAX,
+                                        .key = os_keys.public_of(&(struct private_key){"the new voter"}),
+                                        .issuer = issuer.public};
+    struct voucher voucher = os_keys.vouch(&issuer, &claim);
+    assert_true(os_keys.verify_voucher(&voucher, &read));
+    assert_memory_equal(&read, &claim, sizeof claim);
+
+    X509 *certificate = d2i_X509(NULL, &(const unsigned char *){voucher.der}, voucher.size);
+    assert_int_equal(X509_get_signature_nid(certificate), NID_ED25519);
+    X509_free(certificate);
+
+    for (size_t i = 0; i < voucher.size; i++) {
+        struct voucher changed = voucher;
+        changed.der[i] ^= (uint8_t)(1u << i % 8);
+        if (os_keys.verify_voucher(&changed, &read)) fail_msg("byte %zu", i);
+    }
+    voucher.size--;
+    assert_false(os_keys.verify_voucher(&voucher, &read));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_voucher_is_a_certificate_that_no_changed_bit_survives),
         cmocka_unit_test(signatures_match_rfc_8032),
         cmocka_unit_test(unreduced_encodings_of_small_order_points_are_rejected),
         cmocka_unit_test(the_key_of_a_text_never_changes),

@@ -100,6 +100,64 @@ static char outcome(struct proven proven, struct admission_claim claim)
     return "-KTSCA"[decision.credential];
 }
 
+static void vouch(struct admission_evidence *evidence, uint8_t issuer, uint8_t key, member_id member, raft_index index)
+{
+    evidence->vouchers[evidence->voucher_count++] =
+        (struct voucher_claim){.member = member, .index = index, .key = key_of(key), .issuer = key_of(issuer)};
+}
+
+static bool is_vouched(const struct admission_evidence *evidence, struct admission_claim claim)
+{
+    struct admission_decision decision = admission_decide(&rules, evidence, &claim);
+    assert_int_equal(admission_is_voter(&rules, &decision), decision.error == ERR_OK);
+    return decision.credential == ADMITTED_BY_VOUCHER;
+}
+
+static void a_voucher_counts_if_it_is_news_from_a_voter(void **unused)
+{
+    (void)unused;
+    begin(ADMISSION_CREDENTIALS, 0);
+    members.index = 10;
+    members.items[2].role = MEMBER_LEARNER;
+    rules.stale = true;
+    const struct {
+        uint8_t issuer, key;
+        member_id member;
+        raft_index index;
+        bool counts;
+    } cases[] = {
+        {KEY_B, KEY_NEW, UNKNOWN, 11, true},        {KEY_B, KEY_NEW, ADDED, 11, true},
+        {KEY_B, KEY_NEW, UNKNOWN, 10, false},       {KEY_C, KEY_NEW, UNKNOWN, 11, false},
+        {KEY_REMOVED, KEY_NEW, UNKNOWN, 11, false}, {KEY_NEW, KEY_NEW, UNKNOWN, 11, false},
+        {KEY_B, SECRET, UNKNOWN, 11, false},        {KEY_B, KEY_NEW, REMOVED, 11, false},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct admission_evidence evidence = {.key = key_of(KEY_NEW)};
+        vouch(&evidence, cases[i].issuer, cases[i].key, cases[i].member, cases[i].index);
+        if (is_vouched(&evidence, (struct admission_claim)MEMBER(cases[i].member, "new")) != cases[i].counts)
+            fail_msg("case %zu", i);
+        assert_false(is_vouched(&evidence, (struct admission_claim)MEMBER(B, "b")));
+    }
+}
+
+static void vouchers_form_a_chain_in_the_order_of_the_log(void **unused)
+{
+    (void)unused;
+    begin(ADMISSION_CREDENTIALS, 0);
+    const uint8_t between = 99;
+    struct admission_claim claim = MEMBER(UNKNOWN, "new");
+    struct admission_evidence evidence = {.key = key_of(KEY_NEW)};
+    vouch(&evidence, between, KEY_NEW, UNKNOWN, 20);
+    vouch(&evidence, KEY_NEW, between, 99, 15);
+    vouch(&evidence, KEY_B, between, 99, 25);
+    assert_false(is_vouched(&evidence, claim));
+    vouch(&evidence, KEY_B, between, 99, 15);
+    assert_true(is_vouched(&evidence, claim));
+
+    rules.only_pinned_keys = true;
+    assert_false(is_vouched(&evidence, claim));
+}
+
 struct row {
     const char *expected; /* an outcome for each situation */
     struct proven proven;
@@ -444,6 +502,8 @@ static void test_the_policy_never_gets_looser(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_voucher_counts_if_it_is_news_from_a_voter),
+        cmocka_unit_test(vouchers_form_a_chain_in_the_order_of_the_log),
         cmocka_unit_test(test_a_node_with_a_log),
         cmocka_unit_test(test_what_holds_for_all_combinations),
         cmocka_unit_test(test_a_token_is_used_up_once_a_key_is_committed),

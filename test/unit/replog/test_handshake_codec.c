@@ -125,6 +125,9 @@ static void test_the_largest_configuration(void **unused)
     struct configuration *members = &sent.members;
     members->policy = ADMISSION_CREDENTIALS;
     members->removed_count = MEMBERS_REMOVED_MAX;
+    members->release = VOUCHERS_RELEASE;
+    for (; members->vouchers.count < VOUCHERS_MAX; members->vouchers.count++)
+        members->vouchers.items[members->vouchers.count] = (struct voucher){VOUCHER_BYTES_MAX, {1}};
     for (; members->count < MEMBERS_MAX; members->count++) {
         struct configured_member *member = &members->items[members->count];
         member->id = member->key.bytes[0] = (uint8_t)(members->count + 1);

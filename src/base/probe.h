@@ -23,6 +23,7 @@
     X(VOTE_DENIED_OLDER_LOG, "a vote was denied because the candidate's log was behind")                               \
     X(PREVOTE_DENIED_LEADER_ALIVE, "a PreVote was denied because the leader was alive")                                \
     X(VOTE_SPLIT, "a majority denied a candidate their votes")                                                         \
+    X(ELECTED_BY_ALL_VOTERS, "a leader was elected with the votes of suspected members")                               \
     X(LATE_VOTE_COUNTED, "a candidate got a vote after its election timer had run out")                                \
     X(PAUSE_DETECTED, "a member detected its own pause, and didn't time out its peers")                                \
     X(APPLY_DEFERRED, "applying entries was deferred to the next loop iteration")                                      \

@@ -98,6 +98,15 @@ class CloneTest(IdentityCase):
         self.assert_undisturbed(nodes)
         self.assert_owner(clones, "clone")
 
+    def test_clones_that_were_made_one_after_the_other_serve(self):
+        """The later clones remember restarts that the earlier ones lack."""
+        nodes = self.begin()
+        clones = [self.clone([node], [spare])[0] for node, spare in zip(nodes, self.spares)]
+        self.start_with(clones, clones)
+        self.assert_owner(clones, "original")
+        self.put(clones[0], "owner", "clone")
+        self.assert_undisturbed(nodes)
+
     def test_clones_of_a_majority_do_not_capture_the_third_member(self):
         """Their list names it, and their configuration is newer than its own."""
         *cloned, third = nodes = self.begin()

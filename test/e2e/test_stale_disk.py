@@ -87,7 +87,7 @@ class StaleDiskTest(e2e.TestCase):
         self.assert_all_have(cluster, "after")
 
     def test_all_run_on_copies(self):
-        """No member may vote, and each must log why, until an operator intervenes."""
+        """A copy may lack the last writes, so a majority isn't enough. All voters together are."""
         cluster = self.cluster(3).start()
         cluster.wait_until_writable()
         self.write(cluster.nodes[0], "before")
@@ -97,14 +97,16 @@ class StaleDiskTest(e2e.TestCase):
         for node in cluster.nodes:
             node.kill()
             self.put_back(node, cluster.directory / "copies" / node.name)
-        cluster.start()
-        for node in cluster.nodes:
+        *first, last = cluster.nodes
+        for node in first:
+            node.start()
+        for node in first:
             e2e.wait_until(lambda: "copied while the member was running" in node.log(), "it says so")
-            self.assert_unavailable(node, "GET", "/readyz")
-        for node in cluster.nodes:
-            node.kill()
-            node.flags.append("--force-start")
-        cluster.start()
+            self.assert_unavailable(node, "PUT", "/v1/data/between")
+        first[0].stop()  # the suspicion outlasts a clean restart
+        first[0].start()
+        self.assert_unavailable(first[0], "PUT", "/v1/data/between")
+        last.start()
         cluster.wait_until_writable()
         self.assert_all_have(cluster, "before")
 

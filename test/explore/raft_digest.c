@@ -70,9 +70,10 @@ static uint64_t digest_progress(const struct raft *raft, const struct progress *
 {
     time_ns timeout = raft->config.election_timeout;
     bool probes = peer->state != PROGRESS_REPLICATE;
-    uint64_t digest = DIGEST(peer->state, peer->match, peer->next, peer->sent_commit, peer->removal_index,
-                             probes && peer->probe_sent, probes && peer->probe_has_entries, peer->log_read_pending,
-                             peer->read_round, peer->last_contact + timeout > raft->now);
+    uint64_t digest =
+        DIGEST(peer->state, peer->match, peer->next, peer->sent_commit, peer->removal_index, probes && peer->probe_sent,
+               probes && peer->probe_has_entries, peer->log_read_pending, peer->read_round,
+               peer->vote == BALLOT_SUSPECTED, peer->last_contact + timeout > raft->now);
     for (uint32_t i = 0; i < peer->inflight_count; i++) {
         raft_index last_index = peer->inflight[(peer->inflight_head + i) % PROGRESS_INFLIGHT_MAX].last_index;
         digest = DIGEST(digest, last_index, peer->last_advanced + 2 * timeout > raft->now);
@@ -87,7 +88,7 @@ static uint64_t digest_peer(const struct raft *raft, const struct progress *peer
     if (wiped || raft->now < raft->listen_until) digest = DIGEST(digest, peer->term_known, peer->first_term);
     if (raft->role == RAFT_LEADER) return DIGEST(digest, digest_progress(raft, peer));
     if (raft->role == RAFT_FOLLOWER) return digest;
-    return DIGEST(digest, peer->granted, peer->rejected, raft->is_vote_open && peer->voted);
+    return DIGEST(digest, peer->prevote, raft->is_vote_open ? peer->vote : BALLOT_NONE);
 }
 
 static uint64_t digest_leader(const struct raft *raft, const member_id *names)
@@ -114,8 +115,8 @@ static uint64_t digest_recovering(const struct raft *raft)
 {
     bool awaits_response =
         raft->recovery_read_requested && raft->now < raft->recovery_read_requested_at + raft->config.election_timeout;
-    return DIGEST(raft->extent_known, raft->known_last_index, raft->known_last_term, awaits_response,
-                  raft->recovery_read_index);
+    return DIGEST(raft->suspected, raft->clearing_index, raft->extent_known, raft->known_last_index,
+                  raft->known_last_term, awaits_response, raft->recovery_read_index);
 }
 
 uint64_t raft_digest(const struct raft *raft, const member_id *names)

@@ -336,6 +336,7 @@ struct replog_event {
         struct {
             uint64_t incarnation; /* the new incarnation to continue with */
             bool stale_disk;      /* the files lack state that peers have seen, so the member is treated as wiped */
+            bool suspected;       /* with stale_disk: treat it as suspected instead (raft/raft.h) */
         } restart;
         bool full;
     };

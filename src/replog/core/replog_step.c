@@ -321,7 +321,9 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
         snapshot_waiters_fail(replog, ERR_NOT_READY);
         break;
     case REPLOG_NEW_INCARNATION:
-        if (event->restart.stale_disk) replog_step_raft(replog, &(struct raft_event){.type = RAFT_STALE_DISK}, effects);
+        if (event->restart.stale_disk)
+            replog_step_raft(replog, &(struct raft_event){RAFT_STALE_DISK, .suspected = event->restart.suspected},
+                             effects);
         replog_begin_incarnation(replog, event->restart.incarnation, effects);
         break;
     case REPLOG_MOVE_LEADER:

@@ -76,7 +76,7 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     put_u64(payload + 40, state->vote);
     put_u64(payload + 48, state->incarnation);
     put_u64(payload + 56, state->no_vote_before_term);
-    payload[64] = state->recovering;
+    payload[64] = state->recovering ? 1 + state->suspected : 0;
     payload[65] = state->stopped;
     payload[66] = state->removed;
     payload[67] = state->spent_settings;
@@ -148,10 +148,11 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->upgrade_waited_s = upgrade % RAFT_STATE_UPGRADE_SECONDS;
     out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;
     struct bytes id = reader_bytes(&reader, reader_u8(&reader));
-    if (reader.failed || recovering > 1 || stopped > 1 || removed > 1 || out->member == 0) return false;
+    if (reader.failed || recovering > 2 || stopped > 1 || removed > 1 || out->member == 0) return false;
     if (!copy_valid_string(id, NODE_ID_BYTES_MAX, out->node_id)) return false;
     if (!configuration_read(&reader, &out->members) || !read_incarnations(&reader, out)) return false;
-    out->recovering = recovering == 1;
+    out->recovering = recovering > 0;
+    out->suspected = recovering == 2;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
     /* A raft state written by a release before 0.4 has no further fields. Accept it as valid, so that startup doesn't

@@ -13,7 +13,7 @@
  *          40     8  vote: member ID, or 0
  *          48     8  current incarnation (replog/configuration/incarnation.h)
  *          56     8  first term in which the member may vote; set if its record of votes was lost
- *          64     1  recovering: 1 until the member has caught up (replog/raft/raft.h, 'Recovering')
+ *          64     1  recovering: 1 until the member has caught up, or 2 if it is only suspected (replog/raft/raft.h)
  *          65     1  stopped: 1 after a clean shutdown, when the files reflect every message that the member sent
  *          66     1  removed: 1 if the member was permanently removed from the cluster
  *          67     1  spent one-time settings (replog/recovery/recovery.h): 1 force_start, 2 force_new_cluster
@@ -58,6 +58,9 @@
 #define RAFT_STATE_UPGRADE_SECONDS (1u << 25) /* exclusive upper bound of upgrade_waited_s; more than a year */
 #define RAFT_STATE_UPGRADE_RELEASES (1u << 7)
 
+/* The first release (configuration.release) in which a member may be suspected. */
+#define SUSPICION_RELEASE 6u
+
 enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
 
 struct raft_state {
@@ -70,6 +73,7 @@ struct raft_state {
     uint64_t incarnation;
     raft_term no_vote_before_term;
     bool recovering;
+    bool suspected; /* only together with `recovering` */
     bool stopped;
     bool removed;
     uint8_t spent_settings;    /* SPENT_… bits: the one-time settings that were already used */

@@ -400,6 +400,7 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     state->no_vote_before_term = save->no_vote_before_term;
     if (state->recovering && !save->recovering) repair_member_recovered(&member->repair);
     state->recovering = save->recovering;
+    state->suspected = save->suspected;
     uint64_t incarnation = replog_incarnation(member->replog);
     if (incarnation > state->incarnation) stale_disk_switch_incarnation(state, incarnation);
     if (!save->recovering) wal_clear_uncertainty(member->wal);

@@ -518,7 +518,8 @@ void member_correct_own_entry(struct member *member)
 
 /* Switches this member to a new incarnation number (configuration/incarnation.h). This is needed when a peer has seen an
    incarnation or state of this member that this member's files don't record. */
-static void member_begin_incarnation(struct member *member, const struct membership_comparison *comparison)
+static void member_begin_incarnation(struct member *member, const struct peer_identity *peer,
+                                     const struct membership_comparison *comparison)
 {
     if (comparison->forgotten != NULL) {
         logger_error(member->ports.logger,
@@ -526,11 +527,15 @@ static void member_begin_incarnation(struct member *member, const struct members
                      "it has caught up",
                      "missing=\"%s\"", comparison->forgotten);
     }
+    /* Clones that were made one after the other remember starts and terms of each other's originals. */
+    bool are_copies = peer->hello.has_moved && peers_own_location(member->peers).state == LOCATION_MOVED &&
+                      member->state.members.release >= SUSPICION_RELEASE;
     uint64_t known = comparison->known_incarnation, now = member->state.incarnation, random;
     loop_entropy(member->ports.loop, &random, sizeof random);
     struct replog_event event = {REPLOG_NEW_INCARNATION,
                                  .restart = {.incarnation = incarnation_next(known > now ? known : now, 0, random),
-                                             .stale_disk = comparison->forgotten != NULL}};
+                                             .stale_disk = comparison->forgotten != NULL,
+                                             .suspected = are_copies}};
     member_step(member, &event);
 }
 
@@ -551,7 +556,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
     if (state != HANDSHAKE_COMPARING) return state;
 
     struct membership_comparison comparison = membership_compare_history(&member->membership, peer, member->replog);
-    if (comparison.needs_new_incarnation) member_begin_incarnation(member, &comparison);
+    if (comparison.needs_new_incarnation) member_begin_incarnation(member, peer, &comparison);
     struct replog_event save = {REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}};
     if (comparison.save) member_step(member, &save);
     return comparison.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;

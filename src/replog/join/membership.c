@@ -530,7 +530,7 @@ static void detect_stale_disk(struct membership *membership, const struct incarn
 {
     struct raft_state *state = membership->state;
     struct replog_status status = replog_status(replog);
-    bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0;
+    bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0 && !status.raft.suspected;
     /* Skip the check on a sole voter: it has no other member to catch up from. */
     bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
     if (!is_in_recovery && !votes_alone && !membership->config->force_start)

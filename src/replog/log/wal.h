@@ -141,9 +141,9 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
                        struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
 
-/* Declares that this member is the only voter, and that its files were copied from a running member. Such a copy may
-   lack some batches, so wal_recover may truncate the WAL at the first missing one (see LIVE COPIES above). Call this
-   function before wal_recover. */
+/* Declares that this member's files were copied from a running member, and that it is the only voter or is suspected
+   (raft/raft.h). Such a copy may lack some batches, so wal_recover may truncate the WAL at the first missing one (see
+   LIVE COPIES above). Call this function before wal_recover. */
 void wal_expect_gap(struct wal *wal);
 
 /* Tells the WAL that this member has finished recovering lost entries from its peers. If the WAL was marked uncertain

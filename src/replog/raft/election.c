@@ -85,7 +85,7 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
 static enum vote_decision check_candidate(const struct raft *raft, const struct peer_message *request)
 {
     if (election_in_startup_wait(raft)) return VOTE_DENIED_JUST_STARTED;
-    if (raft->recovering && !raft->extent_known) return VOTE_DENIED_RECOVERING;
+    if (raft->recovering && !raft->extent_known && !raft->suspected) return VOTE_DENIED_RECOVERING;
     if (request->term < raft->no_vote_before_term) return VOTE_DENIED_MAY_HAVE_VOTED;
     return log_is_up_to_date(raft, request->index, request->log_term) ? VOTE_GRANTED : VOTE_DENIED_LOG_BEHIND;
 }
@@ -111,10 +111,7 @@ static void begin_round(struct raft *raft)
 {
     reset_retry_timer(raft);
     raft->quick_tries += raft->leader_crashed && raft->quick_tries < QUICK_TRIES_MAX;
-    for (uint32_t i = 0; i < raft->peer_count; i++) {
-        raft->peers[i].granted = false;
-        raft->peers[i].rejected = false;
-    }
+    for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].prevote = BALLOT_NONE;
 }
 
 static void election_request_votes(struct raft *raft, enum peer_message_type type, raft_term term,
@@ -131,30 +128,63 @@ static void election_request_votes(struct raft *raft, enum peer_message_type typ
     }
 }
 
-/* Returns true if a quorum, counting this member, has granted its vote or its pre-vote, as `request` says. */
-static bool election_is_won(const struct raft *raft, enum peer_message_type request)
+static enum ballot ballot_of(const struct peer_message *reply)
 {
-    member_set granted = 1u << raft->number;
+    if (reply->rejected) return reply->recovering ? BALLOT_LOST : BALLOT_DENIED;
+    return reply->recovering ? BALLOT_SUSPECTED : BALLOT_GRANTED;
+}
+
+/* Returns the members, including this one, that have responded to the `request` with this ballot. */
+static member_set members_with_ballot(const struct raft *raft, enum peer_message_type request, enum ballot ballot)
+{
+    member_set set = (member_set)(ballot == (raft->suspected ? BALLOT_SUSPECTED : BALLOT_GRANTED)) << raft->number;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         const struct progress *peer = &raft->peers[i];
-        granted |= (member_set)(request == PEER_VOTE ? peer->voted : peer->granted) << peer->number;
+        set |= (member_set)((request == PEER_VOTE ? peer->vote : peer->prevote) == ballot) << peer->number;
     }
-    return configuration_is_quorum(raft_members(raft), granted);
+    return set;
 }
 
-static bool election_is_lost(const struct raft *raft)
+static bool is_won_by_quorum(const struct raft *raft, enum peer_message_type request)
 {
-    member_set rejected = 0;
-    for (uint32_t i = 0; i < raft->peer_count; i++) {
-        rejected |= (member_set)raft->peers[i].rejected << raft->peers[i].number;
-    }
-    return configuration_is_quorum(raft_members(raft), rejected);
+    member_set granted = members_with_ballot(raft, request, BALLOT_GRANTED);
+    return !raft->suspected && configuration_is_quorum(raft_members(raft), granted);
 }
 
-/* Becomes the leader if a quorum has voted for this member, and its vote for itself is durable. */
+/* See 'Suspected' in raft.h. */
+static bool is_won_with_all_voters(const struct raft *raft, enum peer_message_type request)
+{
+    const struct configuration *members = raft_members(raft);
+    member_set granted =
+        members_with_ballot(raft, request, BALLOT_GRANTED) | members_with_ballot(raft, request, BALLOT_SUSPECTED);
+    member_set present = granted | members_with_ballot(raft, request, BALLOT_LOST);
+    return configuration_count_voters(members, ~present) == 0 && configuration_is_quorum(members, granted);
+}
+
+static bool election_is_lost(const struct raft *raft, enum peer_message_type request)
+{
+    member_set denied =
+        members_with_ballot(raft, request, BALLOT_DENIED) | members_with_ballot(raft, request, BALLOT_LOST);
+    return configuration_is_quorum(raft_members(raft), denied);
+}
+
+/* Becomes the leader if this member has won the vote, and its vote for itself is durable. */
 static void election_tally_votes(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->is_vote_open && raft_state_durable(raft) && election_is_won(raft, PEER_VOTE)) leader_begin(raft, effects);
+    if (!raft->is_vote_open || !raft_state_durable(raft)) return;
+    if (is_won_by_quorum(raft, PEER_VOTE)) {
+        /* This election clears nobody: a voter that is absent may know better. */
+        for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].vote = BALLOT_NONE;
+        leader_begin(raft, effects);
+    } else if (is_won_with_all_voters(raft, PEER_VOTE)) {
+        PROBE(ELECTED_BY_ALL_VOTERS);
+        raft->state_dirty |= raft->suspected;
+        if (raft->suspected) raft->no_vote_before_term = 0;
+        raft->recovering = raft->suspected = false;
+        for (uint32_t i = 0; i < raft->peer_count; i++)
+            raft->peers[i].recovering |= raft->peers[i].vote == BALLOT_SUSPECTED;
+        leader_begin(raft, effects);
+    }
 }
 
 void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
@@ -190,7 +220,8 @@ static bool may_campaign(const struct raft *raft)
 {
     if (!election_is_voter(raft) && !learner_must_campaign(raft)) return false;
     if (raft->config.witness && !raft->is_ahead) return false;
-    return !raft->recovering && !raft->must_not_lead && raft->term + 1 >= raft->no_vote_before_term;
+    return (!raft->recovering || raft->suspected) && !raft->must_not_lead &&
+           raft->term + 1 >= raft->no_vote_before_term;
 }
 
 void election_campaign(struct raft *raft, bool transfer, struct raft_effects *effects)
@@ -203,7 +234,7 @@ void election_campaign(struct raft *raft, bool transfer, struct raft_effects *ef
     raft->verified = 0;
     cast_vote(raft, raft->term + 1, raft->config.self);
     raft->is_vote_open = true;
-    for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].voted = false;
+    for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].vote = BALLOT_NONE;
     begin_round(raft);
     effects->role_changed = true;
     logger_debug(raft->logger, "campaigning", "term=%" PRIu64 " last_index=%" PRIu64, raft->term, raft->log.last_index);
@@ -244,11 +275,14 @@ void election_tick(struct raft *raft, struct raft_effects *effects)
 }
 
 static void election_reply(struct raft *raft, const struct peer_message *request, enum peer_message_type type,
-                           raft_term term, bool rejected, struct raft_effects *effects)
+                           raft_term term, enum vote_decision decision, struct raft_effects *effects)
 {
     struct peer_message message = raft_message_to(raft, type, request->from);
     message.term = term;
-    message.rejected = rejected;
+    message.rejected = decision != VOTE_GRANTED;
+    bool is_for_lost_data =
+        decision == VOTE_DENIED_RECOVERING || (decision == VOTE_DENIED_LOG_BEHIND && raft->recovering);
+    message.recovering = raft->suspected ? !message.rejected : is_for_lost_data;
     raft_send(raft, &message, effects);
 }
 
@@ -277,21 +311,20 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
            pre-vote. */
         raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
     }
-    election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, !granted, effects);
+    election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, decision, effects);
 }
 
 void election_on_prevote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     struct progress *peer = raft_peer(raft, message->from);
     if (raft->role != RAFT_PRE_CANDIDATE || peer == NULL) return;
-    if (message->rejected) {
-        peer->rejected = true;
-        if (election_is_lost(raft)) raft_become_follower(raft, raft->term, 0, effects);
-        return;
+    if (!message->rejected && message->term != raft->term + 1) return;
+    peer->prevote = ballot_of(message);
+    if (is_won_by_quorum(raft, PEER_PREVOTE) || is_won_with_all_voters(raft, PEER_PREVOTE)) {
+        election_campaign(raft, false, effects);
+    } else if (election_is_lost(raft, PEER_PREVOTE)) {
+        raft_become_follower(raft, raft->term, 0, effects);
     }
-    if (message->term != raft->term + 1) return;
-    peer->granted = true;
-    if (election_is_won(raft, PEER_PREVOTE)) election_campaign(raft, false, effects);
 }
 
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
@@ -306,27 +339,22 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
         election_reset_timer(raft);
         if (raft->leader_crashed) set_timer_with_backoff(raft, 3 * QUICK_RETRY, 5 * QUICK_RETRY);
     }
-    election_reply(raft, message, PEER_VOTE_REPLY, raft->term, !granted, effects);
+    election_reply(raft, message, PEER_VOTE_REPLY, raft->term, decision, effects);
 }
 
 void election_on_vote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     struct progress *peer = raft_peer(raft, message->from);
     if (!raft->is_vote_open || peer == NULL || message->term != raft->term) return;
-    if (message->rejected) {
-        if (raft->role != RAFT_CANDIDATE) return;
-        peer->rejected = true;
-        if (election_is_lost(raft)) {
-            member_id vote = raft->vote;
-            PROBE(VOTE_SPLIT);
-            raft_become_follower(raft, raft->term, 0, effects);
-            CHECK(raft->vote == vote);
-        }
-        return;
-    }
-    if (raft->role != RAFT_CANDIDATE) PROBE(LATE_VOTE_COUNTED);
-    peer->voted = true;
+    if (raft->role != RAFT_CANDIDATE && !message->rejected) PROBE(LATE_VOTE_COUNTED);
+    peer->vote = ballot_of(message);
     election_tally_votes(raft, effects);
+    if (raft->role == RAFT_CANDIDATE && election_is_lost(raft, PEER_VOTE)) {
+        member_id vote = raft->vote;
+        PROBE(VOTE_SPLIT);
+        raft_become_follower(raft, raft->term, 0, effects);
+        CHECK(raft->vote == vote);
+    }
 }
 
 void election_peer_lost(struct raft *raft, member_id peer, bool crashed)

@@ -90,6 +90,7 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
 {
     struct raft_log *log = &raft->log;
     raft_index previous = message->index;
+    if (raft->suspected && message->hint_index != 0) raft->clearing_index = message->hint_index;
     if (raft->installing) {
         /* While a snapshot is being installed, accept no entries, but still acknowledge. Installing a large snapshot
            takes longer than an election timeout, and the leader would consider a silent follower to be down. */
@@ -144,6 +145,7 @@ void follower_acknowledge(struct raft *raft, struct raft_effects *effects)
 void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncertainty)
 {
     raft->recovering = true;
+    raft->suspected = uncertainty->suspected;
     raft->extent_known = uncertainty->extent_known;
     raft->known_last_index = uncertainty->known_last_index;
     raft->known_last_term = uncertainty->known_last_term;
@@ -151,10 +153,12 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
 
 /* Treats this member like one whose disk was wiped, because the term and vote on a stale (rolled-back) disk may be as
    outdated as its log. The peers' terms must be collected again, as they are after a restart. */
-void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
+void recovering_on_stale_disk(struct raft *raft, bool suspected, struct raft_effects *effects)
 {
     PROBE(STALE_DISK_DETECTED);
     raft_become_follower(raft, raft->term, 0, effects);
+    raft->suspected = suspected && (raft->suspected || !raft->recovering);
+    raft->clearing_index = 0;
     raft->recovering = true;
     raft->extent_known = false;
     if (raft->no_vote_before_term == 0) raft->no_vote_before_term = 1;
@@ -201,9 +205,25 @@ static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
     return true;
 }
 
+static void recovering_finish(struct raft *raft)
+{
+    raft->recovering = raft->suspected = false;
+    raft_require_save(raft);
+    raft->ack_due = true;
+    logger_info(raft->logger, "recovery finished: the log has caught up with the leader",
+                "index=%" PRIu64 " term=%" PRIu64, raft_acknowledged(raft), raft->term);
+}
+
 void recovering_continue(struct raft *raft, struct raft_effects *effects)
 {
     if (!raft->recovering || raft->leader == 0 || raft->role != RAFT_FOLLOWER) return;
+    if (raft->clearing_index != 0) {
+        if (raft_acknowledged(raft) < raft->clearing_index) return;
+        raft->no_vote_before_term = 0;
+        recovering_finish(raft);
+        return;
+    }
+
     raft_term before_wipe = 0;
     if (is_wiped(raft)) {
         if (!find_term_before_wipe(raft, &before_wipe)) return;
@@ -225,15 +245,10 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
         }
         return;
     }
-    raft_index held = raft_acknowledged(raft);
-    if (held < raft->recovery_read_index) return;
-    raft->recovering = false;
+    if (raft_acknowledged(raft) < raft->recovery_read_index) return;
     if (is_wiped(raft)) PROBE(WIPED_MEMBER_RECOVERED);
     if (!is_wiped(raft)) PROBE(MEMBER_RECOVERED);
     /* A wiped member has also lost its votes. So it votes only in terms in which it can't have voted before. */
     if (is_wiped(raft)) raft->no_vote_before_term = before_wipe + 1;
-    raft_require_save(raft);
-    raft->ack_due = true;
-    logger_info(raft->logger, "recovery finished: the log has caught up with the leader",
-                "index=%" PRIu64 " term=%" PRIu64, held, raft->term);
+    recovering_finish(raft);
 }

@@ -75,6 +75,7 @@ static void send_append(struct raft *raft, struct progress *peer, struct entry *
     message.index = peer->next - 1;
     message.log_term = raft_log_term(&raft->log, peer->next - 1);
     message.commit = raft->commit;
+    message.hint_index = raft_clearing_index(raft, peer);
     if (count > 0) {
         message.entries = mem_alloc(count * sizeof message.entries[0]);
         message.entry_count = count;
@@ -224,13 +225,15 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 
 /* ---- time ---- */
 
-/* Returns the set of this member and all peers that have responded after `time` and aren't recovering. */
+/* Returns the set of this member and all peers that have responded after `time`, and aren't recovering or are about to
+   be cleared. */
 static member_set active_since(const struct raft *raft, time_ns time)
 {
     member_set active = 1u << raft->number;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         const struct progress *peer = &raft->peers[i];
-        active |= (member_set)(!peer->recovering && peer->last_contact > time) << peer->number;
+        bool counts = !peer->recovering || peer->vote == BALLOT_SUSPECTED;
+        active |= (member_set)(counts && peer->last_contact > time) << peer->number;
     }
     return active;
 }
@@ -416,6 +419,7 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
     peer->log_read_pending = false;
     bool restarted = peer->incarnation_record.incarnation != event->connected.incarnation;
     if (restarted) peer->incarnation_record = (struct incarnation_record){.incarnation = event->connected.incarnation};
+    if (restarted && peer->vote == BALLOT_SUSPECTED) peer->vote = BALLOT_NONE; /* it may have other files now */
     if (event->connected.peer == raft->leader)
         raft->last_ack_at = ACK_AT_ONCE; /* the leader will probe the new connection, and needs an immediate reply */
     if (raft->role != RAFT_LEADER) return;

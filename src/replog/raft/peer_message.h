@@ -14,12 +14,12 @@
 
 enum peer_message_type {
     PEER_PREVOTE = 1,   /* index, log_term: the last entry; term: the term in which the sender would campaign */
-    PEER_PREVOTE_REPLY, /* rejected: the vote was denied */
+    PEER_PREVOTE_REPLY, /* rejected: the vote was denied; recovering: see enum ballot */
     PEER_VOTE,          /* index, log_term: the last entry; transfer: vote even if there is a leader */
-    PEER_VOTE_REPLY,    /* rejected: the vote was denied */
+    PEER_VOTE_REPLY,    /* rejected: the vote was denied; recovering: see enum ballot */
     /* index, log_term: the entry before `entries`; commit: the leader's commit index; context: the number of the
        heartbeat round that confirms leadership for reads. Without entries, this is a heartbeat, or tests whether the
-       logs match at `index`. */
+       logs match at `index`. hint_index: a suspected receiver is cleared once it has this entry (raft.h). */
     PEER_APPEND,
     /* index: the last durable entry that matches the leader's log or, if `rejected` is set, the `index` of the rejected
        PEER_APPEND; hint_index, hint_term: after a rejection, the last entry that may still match; context: echoed from

@@ -59,6 +59,17 @@
  * (RAFT_STALE_DISK). Only a peer can detect that. So after a start, a member votes and campaigns only once every other
  * member has contacted it, or raft_config.listen_time has passed.
  *
+ * ---- Suspected ----
+ *
+ * A member that runs on a copy of its files may have lost nothing, but can't know. It is *suspected*, and recovers like
+ * a wiped one. If a majority is suspected, no ordinary election is possible. So a candidate, which may be suspected
+ * itself, also wins if it has a ballot from *every* voter, and those that grant it are a quorum. The only other ballot
+ * that counts is that of a member with a proven loss, which can't judge the candidate.
+ *
+ * That is safe if only a minority has really lost data. Each committed entry and each earlier leader's term is then on
+ * an intact voter, which has to agree. The winner is no longer suspected. Each suspected member that voted for it is
+ * cleared once it has the first entry of the new term.
+ *
  * ---- Members ----
  *
  * A configuration is a log entry of type ENTRY_MEMBERSHIP, and takes effect as soon as it is appended
@@ -138,6 +149,7 @@ struct raft_uncertainty {
     bool extent_known; /* nothing after (known_last_index, known_last_term) was ever acknowledged */
     raft_index known_last_index;
     raft_term known_last_term;
+    bool suspected; /* no loss is proven; see 'Suspected' above */
 };
 
 /* If an event uses a field of the union in struct raft_event, the event's comment begins with that field's name. */
@@ -166,7 +178,8 @@ enum raft_event_type {
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
-    RAFT_STALE_DISK, /* the disk is stale: it lacks state that peers have seen, so the member is treated as wiped */
+    /* suspected: the disk lacks state that peers have seen, so the member is treated as wiped, or else as suspected */
+    RAFT_STALE_DISK,
     /* This process was paused or busy, so the lack of messages doesn't mean that its peers are down. Raft restarts the
        election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since
        the first. The caller must send this event before any events that queued up during the pause. */
@@ -186,6 +199,7 @@ struct raft_event {
         uint64_t number;
         raft_index index;
         member_id target;
+        bool suspected;
         struct {
             member_id peer;
             struct entry *const *entries; /* borrowed */
@@ -232,7 +246,7 @@ struct raft_save {
     raft_term term;
     member_id vote;
     raft_term no_vote_before_term;
-    bool recovering;
+    bool recovering, suspected;
 };
 
 /* The result of a RAFT_READ. */
@@ -307,6 +321,7 @@ struct raft_status {
     raft_index durable_index;
     raft_index first_index; /* index of the first entry that the log still has */
     bool recovering;
+    bool suspected; /* implies `recovering` */
     /* This member must not vote in terms below this one, because it has lost the record of its votes in them. 0 if it
        lost none. */
     raft_term no_vote_before_term;
@@ -346,7 +361,7 @@ uint32_t raft_peers(const struct raft *raft, struct raft_peer_status *out);
 /* Returns the status of one peer; its id is 0 if it isn't a member. */
 struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id);
 
-/* Returns this member's term and last entry; the `incarnation` field isn't set. If this member is recovering, the
+/* Returns this member's term and last entry; the `incarnation` field isn't set. If this member has lost data, the
    values are upper bounds that include whatever it may have lost. */
 struct incarnation_record raft_own_incarnation_record(const struct raft *raft);
 /* Returns what this member knows about the current run (incarnation) of a peer's process: the peer's highest durable

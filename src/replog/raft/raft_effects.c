@@ -121,7 +121,8 @@ void raft_issue_save(struct raft *raft, struct raft_effects *effects)
                                        .term = raft->term,
                                        .vote = raft->vote,
                                        .no_vote_before_term = raft->no_vote_before_term,
-                                       .recovering = raft->recovering};
+                                       .recovering = raft->recovering,
+                                       .suspected = raft->suspected};
 }
 
 void raft_forget_votes(struct raft *raft, member_id peer)

@@ -113,6 +113,15 @@ enum progress_state {
 
 #define PROGRESS_INFLIGHT_MAX 256
 
+/* A peer's response to a request for its vote or pre-vote (raft.h, 'Suspected'). */
+enum ballot {
+    BALLOT_NONE,
+    BALLOT_GRANTED,
+    BALLOT_DENIED,
+    BALLOT_SUSPECTED, /* granted and `recovering`: it counts only if every voter takes part */
+    BALLOT_LOST,      /* denied and `recovering`: the peer has lost what it would need to judge */
+};
+
 struct inflight {
     raft_index last_index;
     uint64_t bytes;
@@ -140,10 +149,11 @@ struct progress {
     /* In PROGRESS_PROBE: true if the probe (the append that tests whether the logs match) carries entries. Such a probe
        succeeds only if an acknowledgment covers at least one of those entries. */
     bool probe_has_entries;
-    bool log_read_pending;  /* entries for the peer are being read from disk */
-    bool recovering;        /* its acknowledgments count toward no quorum */
-    bool granted, rejected; /* the peer's response to the current round of pre-votes or votes */
-    bool voted;             /* the peer has voted for this member in the current term; see raft.is_vote_open */
+    bool log_read_pending; /* entries for the peer are being read from disk */
+    bool recovering;       /* its acknowledgments count toward no quorum */
+    enum ballot prevote;   /* in the current round */
+    /* In the current term. On a leader, BALLOT_SUSPECTED means that the election has cleared this peer. */
+    enum ballot vote;
     bool term_known; /* the peer has reported its term since this member started; first_term is the first report */
     raft_term first_term;
     /* The term and last entry that the peer has reported since its last restart. */
@@ -215,6 +225,8 @@ struct raft {
 
     /* Recovering (raft.h). */
     bool recovering;
+    bool suspected;
+    raft_index clearing_index; /* a suspected member has recovered once it has this entry; 0 if there is none */
     bool extent_known;
     raft_index known_last_index;
     raft_term known_last_term;
@@ -305,6 +317,12 @@ static inline time_ns raft_random_time(struct raft *raft, time_ns low, time_ns h
 static inline raft_index raft_acknowledged(const struct raft *raft)
 {
     return raft->verified < raft->log.durable_index ? raft->verified : raft->log.durable_index;
+}
+
+/* Returns the hint_index of the leader's appends to this peer. */
+static inline raft_index raft_clearing_index(const struct raft *raft, const struct progress *peer)
+{
+    return peer->vote == BALLOT_SUSPECTED && peer->recovering ? raft->term_first_index : 0;
 }
 
 /* ---- raft_effects.c ---- */
@@ -425,7 +443,7 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects);
 /* Returns true if this member was wiped and needs the peer's term before it can finish recovering. */
 bool recovering_awaits(const struct raft *raft, const struct progress *peer);
 /* Handles RAFT_STALE_DISK. */
-void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects);
+void recovering_on_stale_disk(struct raft *raft, bool suspected, struct raft_effects *effects);
 
 void follower_on_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 /* Sends a cumulative acknowledgment to the leader. */

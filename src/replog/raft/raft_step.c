@@ -101,7 +101,7 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
         raft_accept_leader(raft, message, effects);
         break;
     case PEER_TIMEOUT_NOW:
-        if (raft->role == RAFT_FOLLOWER && raft->leader == message->from && !raft->installing) {
+        if (raft->role == RAFT_FOLLOWER && raft->leader == message->from && !raft->installing && !raft->recovering) {
             election_campaign(raft, true, effects);
         }
         break;
@@ -300,7 +300,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         if (raft->role != RAFT_FOLLOWER) raft_become_follower(raft, raft->term, 0, effects);
         break;
     case RAFT_STALE_DISK:
-        recovering_on_stale_disk(raft, effects);
+        recovering_on_stale_disk(raft, event->suspected, effects);
         break;
     case RAFT_RESUMED:
         election_on_resume(raft);
@@ -367,6 +367,7 @@ struct raft_status raft_status(const struct raft *raft)
         .durable_index = raft->log.durable_index,
         .first_index = raft->log.first_index,
         .recovering = raft->recovering,
+        .suspected = raft->suspected,
         .no_vote_before_term = raft->no_vote_before_term,
         .contradicted_index = raft->contradicted_index,
         .may_serve = raft->role == RAFT_LEADER && raft->commit >= raft->term_first_index,
@@ -382,7 +383,7 @@ struct incarnation_record raft_own_incarnation_record(const struct raft *raft)
 {
     struct incarnation_record incarnation_record = {
         .term = raft->term, .last_term = raft_log_last_term(&raft->log), .last_index = raft->log.last_index};
-    if (!raft->recovering) return incarnation_record;
+    if (!raft->recovering || raft->suspected) return incarnation_record;
     if (!raft->extent_known) {
         incarnation_record.last_term = UINT64_MAX;
     } else if (incarnation_log_is_newer(raft->known_last_term, raft->known_last_index, incarnation_record.last_term,

@@ -190,6 +190,7 @@ void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_roun
     message.log_term = message.index == 0 ? 0 : raft_log_term(&raft->log, message.index);
     message.commit = raft->commit;
     message.context = read_round;
+    message.hint_index = raft_clearing_index(raft, peer);
     raft_send(raft, &message, effects);
     if (peer->state == PROGRESS_REPLICATE) progress_record_sent_commit(raft, peer, peer->next - 1);
 }

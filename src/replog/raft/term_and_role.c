@@ -52,6 +52,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
         raft->last_acked_context = 0;
         raft->last_ack_at = ACK_AT_ONCE;
         raft->recovery_read_requested = false;
+        raft->clearing_index = 0;
         raft->role = RAFT_FOLLOWER;
         raft->leader = leader;
         raft->transfer_target = 0;

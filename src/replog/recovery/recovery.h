@@ -12,6 +12,7 @@
  *    uncertain   The WAL is corrupt or incomplete, so acknowledged entries may be lost.
  *    extent      The term and index of the last entry that the member ever had. It may be unknown.
  *    recovering  The member's state while it may have lost something (raft.h, 'Recovering').
+ *    suspected   Recovering without proof of a loss. It may vote if all voters do (raft.h, 'Suspected').
  *    sole voter  A member of a cluster with no other voter.
  *
  * SEQUENCE
@@ -33,7 +34,7 @@
  *    uncertain WAL                            recovering                         fail to start
  *    snapshot lost                            recovering if the WAL lacks its    fail to start if no valid
  *                                             entries                            snapshot is left
- *    files copied while the member ran        recovering; votes unknown          truncate the WAL at its first gap
+ *    files copied while the member ran        suspected; truncate at a gap       truncate the WAL at its first gap
  *
  * A wiped or rolled-back disk looks healthy, so it is detected later, in the handshake with the peers (stale_disk.h).
  *

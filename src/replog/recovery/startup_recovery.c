@@ -89,6 +89,7 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
 static void state_from_identity(const struct startup *startup, struct raft_state *state)
 {
     state->vote = 0;
+    state->suspected = false;
     /* Drop the peers' incarnations, because the WAL metadata's records of them are out of date. If a peer has entered
        recovery since that metadata was saved, it wouldn't recognize its old incarnation when this member reports it. */
     state->other_count = 0;
@@ -209,6 +210,7 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     logger_warn(startup->ports->logger,
                 "the data directory was copied while the member was running; catching up before voting", "file=%s",
                 config->raft_state_file);
+    if (!state->recovering) state->suspected = state->members.release >= SUSPICION_RELEASE;
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
@@ -297,7 +299,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     if (state->cluster_id != 0 && state->recovering && (config->force_start || config->force_new_cluster)) {
         logger_warn(startup->ports->logger,
                     "forced start: voting without catching up, although earlier votes are unknown", "");
-        state->recovering = false;
+        state->recovering = state->suspected = false;
         state->no_vote_before_term = 0;
     }
     /* no_vote_before_term forbids voting in earlier terms after this member lost its record of votes. Clear it once
@@ -315,6 +317,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         state->members.items[0].key = startup->ports->keys->public_of(&state->key);
     }
     detect_live_copy(startup, state);
+    if (state->suspected) wal_expect_gap(startup->wal);
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
                                  random_nonzero(startup));
@@ -434,6 +437,7 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
             uncertainty.known_last_term = lost->term;
         }
     }
+    uncertainty.suspected = state->suspected && !corrupt && !shorter;
     replog_set_recovering(replog, &uncertainty);
     if (corrupt) PROBE(LOG_UNCERTAIN);
     if (corrupt) {
@@ -448,8 +452,9 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     } else {
         logger_info(logger, "this member must catch up before it votes again", "last_index=%" PRIu64, scan->last_index);
     }
-    if (state->recovering) return ERR_OK;
+    if (state->recovering && state->suspected == uncertainty.suspected) return ERR_OK;
     state->recovering = true;
+    state->suspected = false;
     return state_file_save_now(startup->state_file, state, text);
 }
 

@@ -262,7 +262,8 @@ static void recover(struct harness *harness, struct harness_member *member)
     }
     replog_recover_commit(member->replog, disk->commit, bytes);
     if (!member->corrupt && !disk->recovering) return;
-    struct raft_uncertainty uncertainty = {0};
+    disk->suspected &= !member->corrupt;
+    struct raft_uncertainty uncertainty = {.suspected = disk->suspected};
     if (!disk->recovering) uncertainty = member->uncertainty;
     replog_set_recovering(member->replog, &uncertainty);
     disk->recovering = true;
@@ -284,6 +285,7 @@ void harness_start(struct harness *harness, member_id id)
     const struct raft_status *status = &member->status.raft;
     const char *doubt = "";
     if (status->recovering) doubt = status->no_vote_before_term != 0 ? " wiped" : " recovering";
+    if (status->suspected) doubt = " suspected";
     harness_print(harness,
                   "%" PRIu64 " starts, term=%" PRIu64 " vote=%" PRIu64 " log=%" PRIu64 "..%" PRIu64
                   " last_term=%" PRIu64 " commit=%" PRIu64 "%s",

@@ -254,6 +254,8 @@ bool harness_complete_install(struct harness *harness, member_id id);
    had. */
 void harness_disk_corruption(struct harness *harness, member_id id, raft_index index, bool extent_known);
 void harness_disk_wipe(struct harness *harness, member_id id);
+/* Replaces a stopped member's files by a complete copy, which the member can't tell from an incomplete one. */
+void harness_disk_suspect(struct harness *harness, member_id id);
 
 /* Changes the state of a running member: its store gets `revisions` revisions more than the others have. */
 void harness_tamper(struct harness *harness, member_id id, unsigned revisions);

@@ -96,3 +96,12 @@ void harness_disk_wipe(struct harness *harness, member_id id)
     member->corrupt = false;
     sim_checker_corrupt(&harness->checker, (unsigned)id - 1, 1, true);
 }
+
+void harness_disk_suspect(struct harness *harness, member_id id)
+{
+    struct harness_member *member = harness_member(harness, id);
+    CHECK(member->replog == NULL);
+    member->disk.recovering = member->disk.suspected = true;
+    member->disk.no_vote_before_term = 1;
+    sim_checker_corrupt(&harness->checker, (unsigned)id - 1, 0, false);
+}

@@ -79,6 +79,7 @@ void log_disk_save(struct log_disk *disk, const struct raft_save *save)
     disk->vote = save->vote;
     disk->no_vote_before_term = save->no_vote_before_term;
     disk->recovering = save->recovering;
+    disk->suspected = save->suspected;
 }
 
 bool log_disk_fits(const struct log_disk *disk, const struct raft_write *write)

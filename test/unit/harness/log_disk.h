@@ -14,7 +14,7 @@ struct log_disk {
     raft_term term;
     member_id vote;
     raft_term no_vote_before_term;
-    bool recovering;
+    bool recovering, suspected;
     raft_index base_index; /* index of the entry before the log's first one */
     raft_term base_term;
     uint32_t base_chain;

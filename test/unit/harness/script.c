@@ -378,6 +378,8 @@ static bool do_lifecycle(struct script *script)
         harness_disk_corruption(harness, id_at(script, 1), number(script, 2), !flag(script, "unknown"));
     } else if (is(script, "wipe")) {
         harness_disk_wipe(harness, id_at(script, 1));
+    } else if (is(script, "suspect")) {
+        harness_disk_suspect(harness, id_at(script, 1));
     } else if (is(script, "tamper")) {
         harness_tamper(harness, id_at(script, 1), 1);
     } else if (is(script, "start")) {

@@ -15,7 +15,7 @@
  *                               starts N nodes, unless `down`; the first are initial members, the last of those
  *                               are learners
  *     disk ID [term=T] [vote=V] [commit=C] [log=T,T,T]   sets a stopped member's disk; T is an entry's term
- *     corrupt ID INDEX [unknown] | wipe ID | start ID… | crash ID [silently] | restart ID
+ *     corrupt ID INDEX [unknown] | wipe ID | suspect ID | start ID… | crash ID [silently] | restart ID
  *     tick ID [MS] | pass MS | run MS | elect ID | stabilize | status [ID…]
  *     hurry ID MS               like `tick`, but only this member's clock advances
  *     sleep MS                  pauses all members for this time

@@ -124,6 +124,28 @@ class CloneTest(IdentityCase):
             node.start()
         self.assert_undisturbed(nodes)
 
+    def test_a_machine_from_the_image_of_a_single_node_does_not_start(self):
+        image, *machines = Machines(self, 3).nodes
+
+        def start(node, name, listed):
+            url = f"http://{peer_address(node)}"
+            flags = [f"--listen-peer-urls={url}", f"--initial-advertise-peer-urls={url}", f"--listen-client-urls=http://{node.endpoint()}"]
+            flags.append("--initial-cluster=" + ",".join(f"{other}=http://{peer_address(at)}" for other, at in listed.items()))
+            node.command = lambda: [e2e.BINARY, "etcd", f"--name={name}", f"--data-dir={node.data_dir}", *flags]
+            node.start()
+
+        start(image, "one", {"one": image})
+        e2e.wait_until_writable(image)
+        image.stop()
+        for node, name in zip(machines, ("one", "two")):
+            shutil.copytree(image.data_dir, node.data_dir)
+            start(node, name, dict(zip(("one", "two"), machines)))
+            self.assertNotEqual(node.wait(), 0)
+        self.assertIn("is a copy from the single-node cluster", machines[0].log())
+
+        start(machines[0], "one", {"one": machines[0]})
+        e2e.wait_until_writable(machines[0])
+
 
 class MoveTest(IdentityCase):
     def test_a_rolling_restart_with_new_names(self):

@@ -189,22 +189,38 @@ static enum error quarantine_raft_state(const struct startup *startup, char text
     return error;
 }
 
+static bool is_other_file(const struct startup *startup, const struct raft_state *state)
+{
+    uint64_t identity = disk_identity(startup->ports->disk, startup->config->raft_state_file);
+    return identity != 0 && state->file_identity != 0 && identity != state->file_identity;
+}
+
+/* Returns true if this is a copy of a single node's files, on a machine that is meant to be one of several members. Each
+   machine that is made from the same image would become a store of its own. A copy by blocks shows only in its name, so
+   a new name counts too, unless the node is what remains of a larger cluster. Pods never start like this (node/pod.h). */
+static bool is_copied_single_node(const struct startup *startup, const struct raft_state *state)
+{
+    const struct member_config *config = startup->config;
+    bool has_run_alone = state->members.count == 1 && state->file_identity != 0;
+    if (!has_run_alone || config->members.count == 1 || config->may_join || config->force_new_cluster) return false;
+    bool has_new_name = strcmp(state->node_id, config->node_id) != 0 && state->members.removed_count == 0;
+    return has_new_name || is_other_file(startup, state);
+}
+
 /* Detects whether the data directory was copied while the member was running. Such a copy may lack the member's later
    votes and acknowledged entries. A copy made after a clean shutdown is complete and needs no handling here. If the
    original ran again after that shutdown, the peers detect it (stale_disk.h). */
 static void detect_live_copy(const struct startup *startup, struct raft_state *state)
 {
     const struct member_config *config = startup->config;
-    uint64_t identity = disk_identity(startup->ports->disk, config->raft_state_file);
-    bool other_file = identity != 0 && state->file_identity != 0 && identity != state->file_identity;
-    bool copied = other_file && !state->stopped && state->cluster_id != 0;
+    bool copied = is_other_file(startup, state) && !state->stopped && state->cluster_id != 0;
     if (copied && is_sole_voter(startup, state)) {
         /* Keep the old file_identity until the WAL is recovered. If the node crashes before then, the next start must
            detect the copy again. */
         wal_expect_gap(startup->wal);
         return;
     }
-    state->file_identity = identity;
+    state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
     if (!copied || config->force_start) return;
     PROBE(COPIED_FILES);
     logger_warn(startup->ports->logger,
@@ -247,12 +263,21 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             "directory away and start it with the flags that `coracle member add` prints",
             config->raft_state_file);
     }
-    if (strcmp(state->node_id, config->node_id) != 0) {
-        if (!is_renamed(startup, state)) {
-            return error_format(text, ERR_CONFIG,
-                                "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
-                                config->raft_state_file, state->node_id, config->node_id);
-        }
+    bool has_other_name = strcmp(state->node_id, config->node_id) != 0;
+    if (has_other_name && !is_renamed(startup, state)) {
+        return error_format(text, ERR_CONFIG,
+                            "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
+                            config->raft_state_file, state->node_id, config->node_id);
+    }
+    if (is_copied_single_node(startup, state)) {
+        return error_format(
+            text, ERR_CONFIG,
+            "%s is a copy from the single-node cluster of \"%.100s\", but the settings list other members. If this "
+            "machine was made from an image, move the data directory away. To continue with this data, start the node "
+            "once with only itself in the list",
+            config->raft_state_file, state->node_id);
+    }
+    if (has_other_name) {
         logger_info(startup->ports->logger, "this node was renamed", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     }

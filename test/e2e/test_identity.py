@@ -214,6 +214,23 @@ class MissedChangeTest(IdentityCase):
         away.start()
         self.assert_owner([away, new], "without two")
 
+    def test_a_successor_that_loses_its_state_does_not_wait_for_its_predecessor(self):
+        one, two, dead = self.begin()
+        new = self.spares[0]
+        dead.kill()
+        token = self.command(one, "member", "replace", dead.name, f"--with={peer_address(new)}", "--detach").split()[-1]
+        two.pause()  # without a quorum, the successor can't be promoted
+        self.machines.join(new, dead.name, [one, two], token)
+        e2e.wait_until(lambda: "WAL recovery finished" in new.log(), "it has joined")
+        new.kill()
+        (new.data / "state").unlink()
+        new.start()
+        two.resume()
+        wait_for_members([one, two, new])
+        self.assertIn("recovery finished: the log has caught up", new.log())
+        one.kill()
+        self.put(new, "owner", "successor")
+
     def test_a_member_that_missed_two_replacements_follows_the_chain(self):
         """The second new member was promoted under the first one, which is gone again."""
         one, two, away = self.begin()

@@ -173,12 +173,22 @@ static bool is_wiped(const struct raft *raft)
     return !raft->extent_known && raft->no_vote_before_term > 0;
 }
 
-/* Returns true if this member, whose disk was wiped, still needs to learn this peer's term, because it may have voted
-   for the peer. A peer without a name is exempt: it has never started, so it can't have been a candidate
-   (membership_change.c). */
+/*
+ * Returns true if this member, whose disk was wiped, still needs to learn this peer's term, because it may have voted
+ * for the peer. Two kinds of peer are exempt:
+ *
+ * - One without a name has never started, so it can't have been a candidate (membership_change.c).
+ * - The member that this one is to replace is usually dead. Until the promotion, this member's vote counts only for a
+ *   candidate with a configuration that the leader has overwritten, and such a candidate can't win anymore. The read
+ *   index covers the leader's latest configuration, so a promotion that is in progress ends the exemption in time.
+ */
 static bool recovering_needs_term(const struct raft *raft, const struct progress *peer)
 {
-    return !peer->term_known && progress_is_member(peer) && raft_members(raft)->items[peer->number].node_id[0] != 0;
+    const struct configuration *members = raft_members(raft);
+    if (peer->term_known || !progress_is_member(peer)) return false;
+    const struct configured_member *self = configuration_find(members, raft->config.self);
+    bool is_predecessor = self != NULL && self->role != MEMBER_VOTER && self->replaces == peer->id;
+    return configured_member_has_started(&members->items[peer->number]) && !is_predecessor;
 }
 
 bool recovering_awaits(const struct raft *raft, const struct progress *peer)

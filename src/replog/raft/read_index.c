@@ -7,6 +7,8 @@
  */
 #include "replog/raft/raft_internal.h"
 
+#include <sys/param.h>
+
 #include "base/probe.h"
 
 /* A heartbeat round for reads is first sent to just enough members for a quorum. If they haven't all replied after this
@@ -35,6 +37,8 @@ static void read_index_respond(struct raft *raft, const struct pending_read *rea
     struct peer_message message = raft_message_to(raft, PEER_READ_REPLY, read->from);
     message.context = read->context;
     message.index = read->index;
+    if (read->context == READ_CONTEXT_RECOVERY && error == ERR_OK)
+        message.index = MAX(read->index, MIN(raft_members(raft)->index, raft->log.last_index));
     message.commit = raft->commit;
     message.rejected = error != ERR_OK;
     raft_send(raft, &message, effects);

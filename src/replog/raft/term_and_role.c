@@ -31,6 +31,8 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
         for (uint32_t i = 0; i < raft->peer_count; i++) progress_record_acknowledged(raft, &raft->peers[i]);
     }
     if (new_term) raft_set_vote(raft, term, 0);
+    /* The index that ends a recovery may be uncommitted, and beyond the end of the next leader's log. */
+    if (new_term && raft->recovery_read_index > raft->commit) raft->recovery_read_index = 0;
     raft->is_vote_open = false;
     if (raft->role != RAFT_FOLLOWER) {
         if (raft->role == RAFT_LEADER) {

@@ -86,6 +86,7 @@ struct client {
     time_ns resume_at; /* nothing is sent before this time */
     bool due;          /* client_process has work to do */
     bool paused;
+    uint32_t connect_timeout_count; /* connection attempts that have timed out since the last one succeeded */
 
     const struct client_credential_source *source; /* NULL if there is none */
     void *source_user;
@@ -503,7 +504,10 @@ static void client_stream_received(void *user, struct bytes bytes)
         client_close_connection(connection);
         return;
     }
-    if (!connection->got_preface) record_endpoint_failure(connection, CLIENT_UNTRIED);
+    if (!connection->got_preface) {
+        record_endpoint_failure(connection, CLIENT_UNTRIED);
+        connection->client->connect_timeout_count = 0;
+    }
     connection->got_preface = connection->client->endpoints.responded = true;
     connection->client->untrusted_until = 0;
     connection->last_received_at = loop_now(connection->client->loop);
@@ -634,17 +638,21 @@ static void flush_client_connection(struct endpoint_connection *connection)
     }
 }
 
+static time_ns connect_timeout(const struct client *client)
+{
+    uint32_t round_count = client->connect_timeout_count / client->endpoints.count;
+    time_ns timeout = CLIENT_CONNECT_TIMEOUT << MIN(round_count, CLIENT_CONNECT_DOUBLINGS_MAX);
+    /* With no other endpoint to try, wait longer. But still time out: the server might have lost power since it accepted
+       the connection. */
+    return client->endpoints.count > 1 ? timeout : MAX(timeout, CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT);
+}
+
 /* Returns the time of the connection's next connect timeout, keep-alive ping or ping timeout. */
 static time_ns connection_deadline(const struct endpoint_connection *connection)
 {
     const struct client *client = connection->client;
     if (client->paused) return TIME_NS_NEVER;
-    if (!connection->got_preface) {
-        /* Even with no other endpoint to try, time out eventually: the server might have lost power since it accepted
-           the connection. */
-        time_ns timeout = CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT;
-        return connection->last_received_at + (client->endpoints.count > 1 ? CLIENT_CONNECT_TIMEOUT : timeout);
-    }
+    if (!connection->got_preface) return connection->last_received_at + connect_timeout(client);
     if (http2_stream_count(connection->http2) == 0) return TIME_NS_NEVER;
     if (connection->pinged_at != 0) return connection->pinged_at + CLIENT_KEEPALIVE_TIMEOUT;
     return connection->last_received_at + CLIENT_KEEPALIVE_TIME;
@@ -659,8 +667,10 @@ static bool service_connection(struct endpoint_connection *connection)
     if (draining || http2_client_done(connection->http2)) return false;
     time_ns now = loop_now(client->loop);
     if (now < connection_deadline(connection)) return true;
-    if (!connection->got_preface)
+    if (!connection->got_preface) {
         record_endpoint_failure(connection, connection->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
+        client->connect_timeout_count++;
+    }
     if (!connection->got_preface || connection->pinged_at != 0) return false;
     connection->pinged_at = now;
     http2_client_ping(connection->http2);

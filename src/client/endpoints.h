@@ -17,8 +17,10 @@
 #define CLIENT_RETRY_PAUSE_MAX (500 * TIME_NS_PER_MS)
 #define CLIENT_UNTRUSTED_BYTES 400u /* buffer size for a TLS error message */
 /* If there are several endpoints, the client fails over unless an endpoint accepts the connection and sends its HTTP/2
-   preface within this time. */
+   preface within this time. That includes DNS and TLS, which may be slow for all endpoints. So the time doubles after
+   each round of timeouts, up to CLIENT_CONNECT_DOUBLINGS_MAX times. */
 #define CLIENT_CONNECT_TIMEOUT (1 * TIME_NS_PER_S)
+#define CLIENT_CONNECT_DOUBLINGS_MAX 6u
 
 struct client_endpoint {
     char host[ADDRESS_BYTES_MAX + 1]; /* a path of a Unix socket if it contains a slash; the port is then 0 */

@@ -121,6 +121,31 @@ static void a_dead_endpoint_causes_failover_however_short_the_calls_are(void **s
     client_fixture_free(fixture);
 }
 
+/* Looking up any endpoint's name takes longer than the first timeout. */
+static void the_connect_timeout_grows_until_a_connection_succeeds(void **state)
+{
+    (void)state;
+    struct client_fixture *fixture = client_fixture_new(2);
+    open_call(fixture, 'A', "/echo", TIME_NS_NEVER, true);
+    settle(fixture);
+    advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
+    advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
+    advance_time(fixture, CLIENT_RETRY_PAUSE);
+    expect_trace(fixture, "connect 0 a:1\nabort 0\nconnect 1 b:1\nabort 1\nconnect 2 a:1\n");
+    advance_time(fixture, 2 * CLIENT_CONNECT_TIMEOUT - 1);
+    expect_trace(fixture, "");
+    accept_connection(fixture, "a");
+    expect_trace(fixture, "write\n  a: /echo A\n" RESPONSE("a", "A"));
+
+    /* After that, failover is as quick as at first. */
+    close_connection(fixture, "a", NET_CLOSED_BY_PEER);
+    write_call(fixture, 'B', "/echo");
+    settle(fixture);
+    advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
+    expect_trace(fixture, "connect 3 a:1\nabort 3\nconnect 4 b:1\n");
+    client_fixture_free(fixture);
+}
+
 static void rejected_certificates_end_calls_unless_they_were_accepted_before(void **state)
 {
     (void)state;
@@ -752,6 +777,7 @@ int main(void)
         cmocka_unit_test(the_scheme_reflects_encryption),
         cmocka_unit_test(the_next_endpoint_is_tried_until_the_time_is_up),
         cmocka_unit_test(a_dead_endpoint_causes_failover_however_short_the_calls_are),
+        cmocka_unit_test(the_connect_timeout_grows_until_a_connection_succeeds),
         cmocka_unit_test(rejected_certificates_end_calls_unless_they_were_accepted_before),
         cmocka_unit_test(plain_requests_carry_their_own_credentials),
         cmocka_unit_test(a_request_can_be_limited_to_one_attempt_per_endpoint),

@@ -54,6 +54,7 @@ if unit_tests
             'config',
             'console',
             'coordination',
+            'core_dumps',
             'deploy',
             'doctor',
             'drill',

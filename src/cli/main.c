@@ -4,6 +4,7 @@
  */
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -222,6 +223,9 @@ int main(int argument_count, char **arguments)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd) _exit(CLI_FAILED);
     }
     terminal_protect();
+    /* Most commands hold a password or a key. A node decides again, once it has read its settings. */
+    const char *core_dumps = getenv("CORACLE_CORE_DUMPS");
+    os_allow_core_dumps(core_dumps != NULL && strcmp(core_dumps, "true") == 0);
     uint32_t seed;
     /* With seed 0, the JSON library (jansson) seeds itself from /dev/urandom. */
     if (getrandom(&seed, sizeof seed, GRND_NONBLOCK) != sizeof seed) seed = 0;

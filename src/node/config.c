@@ -205,6 +205,9 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_CONSOLE] = {
         "console", "console", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
         "Serve the web console at /console/ on api_port. It has the permissions of the signed-in user."},
+    [SETTING_CORE_DUMPS] = {
+        "core_dumps", "core-dumps", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
+        "Dump core after a crash, for debugging. A core dump contains the data, passwords and private keys."},
     [SETTING_CERT_FILE] = {
         "cert_file", "cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "TLS certificate for client connections, followed by its intermediate certificates (PEM). If set, "

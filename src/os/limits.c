@@ -275,6 +275,29 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
            lower_rlimit(RLIMIT_FSIZE, file_bytes);
 }
 
+static struct rlimit inherited_core_limit;
+static bool has_changed_core_limit;
+
+/*
+ * If core_pattern is a pipe, Linux ignores RLIMIT_CORE unless it is exactly 1 (fs/coredump.c). That is also too small
+ * for a file. PR_SET_DUMPABLE is only the last resort, because it also keeps the process's own user from using ss(8),
+ * lsof(8), perf(1) and debuggers on it.
+ */
+void os_allow_core_dumps(bool allowed)
+{
+    if (!has_changed_core_limit) has_changed_core_limit = getrlimit(RLIMIT_CORE, &inherited_core_limit) == 0;
+
+    struct rlimit limit = inherited_core_limit;
+    limit.rlim_cur = allowed ? limit.rlim_max : 1;
+    bool is_set = has_changed_core_limit && setrlimit(RLIMIT_CORE, &limit) == 0;
+    if (!is_set) prctl(PR_SET_DUMPABLE, allowed, 0, 0, 0);
+}
+
+void os_restore_core_dumps(void)
+{
+    if (has_changed_core_limit) setrlimit(RLIMIT_CORE, &inherited_core_limit);
+}
+
 void os_lower_priority(void)
 {
     /* Use the lowest I/O priority of the best-effort class (ioprio_set(2)). The idle class is lower still, but it could
@@ -282,12 +305,13 @@ void os_lower_priority(void)
     enum { NICE = 10, WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
     if (getpriority(PRIO_PROCESS, 0) < NICE) setpriority(PRIO_PROCESS, 0, NICE);
     syscall(SYS_ioprio_set, WHO_PROCESS, 0, LOWEST_BEST_EFFORT);
-    lower_rlimit(RLIMIT_CORE, 0);
 
     FILE *file = fopen("/proc/self/oom_score_adj", "we");
-    if (file == NULL) return;
-    fputs("1000", file);
-    fclose(file);
+    if (file != NULL) {
+        fputs("1000", file);
+        fclose(file);
+    }
+    os_allow_core_dumps(false);
 }
 
 /* ---- usage ---- */

@@ -45,6 +45,12 @@ uint64_t os_cgroup_free_memory_at(const char *membership, const char *root);
    a limit. Returns false with errno on failure. */
 bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes);
 
+/* Disables core dumps, which would contain passwords and keys, or allows them up to the hard limit of RLIMIT_CORE.
+   Child processes inherit this. */
+void os_allow_core_dumps(bool allowed);
+/* Restores the limit that the process had before os_allow_core_dumps. Call it between fork and exec. */
+void os_restore_core_dumps(void);
+
 /* Lowers the process's CPU and I/O priority, makes it the OOM killer's first choice, and disables core dumps, all on a
    best-effort basis. Call it before starting threads. */
 void os_lower_priority(void);

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
+#include "os/limits.h"
 #include "os/loop.h"
 
 /*
@@ -287,6 +288,7 @@ static _Noreturn void exec_child(char *const *arguments, char **environment, pid
     sigset_t none;
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
+    os_restore_core_dumps();
     execvpe(arguments[0], arguments, environment);
     exit_with_errno(failure);
 }

@@ -246,7 +246,7 @@ class SafetyTest(DrillCase):
         drill, worker = self.paused_while_restoring()
         self.assertEqual(pathlib.Path(f"/proc/{worker}/oom_score_adj").read_text(), "1000\n")
         self.assertGreaterEqual(os.getpriority(os.PRIO_PROCESS, worker), 10)
-        self.assertEqual(resource.prlimit(worker, resource.RLIMIT_CORE)[0], 0)
+        self.assertEqual(resource.prlimit(worker, resource.RLIMIT_CORE)[0], 1)  # not even to a pipe
         self.assertNotEqual(resource.prlimit(worker, resource.RLIMIT_DATA)[0], resource.RLIM_INFINITY)
         (directory,) = self.temporary.iterdir()
         self.assertEqual(directory.stat().st_mode & 0o777, 0o700)

@@ -12,6 +12,7 @@
 #include "base/release.h"
 #include "node/context.h"
 #include "node/pod.h"
+#include "os/limits.h"
 
 static const char usage[] =
     "Usage: coracle serve --id=NAME [flags]     (or: coracle --id=NAME [flags])\n\n"
@@ -68,6 +69,7 @@ static int serve_one_node(const struct config *config, const struct configuratio
 
 int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen)
 {
+    os_allow_core_dumps(config_number(config, SETTING_CORE_DUMPS) != 0);
     struct pod *pod = pod_new(config, cluster);
     int exit_code = NODE_EXIT_OK;
     for (bool continues = true; continues && exit_code == NODE_EXIT_OK;)

@@ -247,6 +247,7 @@ struct awaited_request {
     struct bytes key;      /* API_READ: the first key to read, if known; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
     member_id member;      /* API_MOVE_LEADER: the new leader; for a membership change: the affected member */
+    bool serializable;     /* API_SNAPSHOT: needs no quorum, and has only the writes that this member has applied */
     /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
     struct bytes password;
     struct bytes hash;    /* API_CHECK_PASSWORD: borrowed like `password` */

@@ -45,6 +45,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
     request.own_format = !download->as_etcd;
     request.client_reports = true;
+    request.accepts_stale = download->accepts_stale;
     struct digest_check check = {.sha = digest_new_sha256()};
     download->version[0] = download->text[0] = '\0';
 
@@ -59,6 +60,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
         size_bytes += piece.size;
         if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
         download->omitted_quota_count = response->omitted_quota_count;
+        download->is_stale = response->is_stale;
         total_bytes = size_bytes + response->remaining_bytes;
     }
     observer_progress_end(download->observer);

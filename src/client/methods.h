@@ -20,7 +20,7 @@ enum {
     CALL_STREAM = 4, /* the client may send more than one message */
 };
 
-/* X(NAME, path, response type, flags). RANGE_SERIALIZABLE is for serializable reads, which need no leader. */
+/* X(NAME, path, response type, flags). The …_SERIALIZABLE methods are for reads that need no leader. */
 #define ETCD_METHODS(X)                                                                                                \
     X(RANGE, "/etcdserverpb.KV/Range", etcdserverpb__range_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)              \
     X(RANGE_SERIALIZABLE, "/etcdserverpb.KV/Range", etcdserverpb__range_response, CALL_IDEMPOTENT)                     \
@@ -40,6 +40,8 @@ enum {
       CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                                                                             \
     X(MEMBER_LIST, "/etcdserverpb.Cluster/MemberList", etcdserverpb__member_list_response,                             \
       CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                                                                             \
+    X(MEMBER_LIST_SERIALIZABLE, "/etcdserverpb.Cluster/MemberList", etcdserverpb__member_list_response,                \
+      CALL_IDEMPOTENT)                                                                                                 \
     X(MEMBER_ADD, "/etcdserverpb.Cluster/MemberAdd", etcdserverpb__member_add_response, CALL_NEEDS_LEADER)             \
     X(MEMBER_REMOVE, "/etcdserverpb.Cluster/MemberRemove", etcdserverpb__member_remove_response, CALL_NEEDS_LEADER)    \
     X(MEMBER_UPDATE, "/etcdserverpb.Cluster/MemberUpdate", etcdserverpb__member_update_response,                       \

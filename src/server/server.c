@@ -185,6 +185,8 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         event.request.payload = &lease;
     } else if (event.type == REPLOG_MOVE_LEADER) {
         event.request.target = request->member;
+    } else if (event.type == REPLOG_WANT_SNAPSHOT) {
+        event.request.serializable = request->serializable;
     }
     member_step(server->member, &event);
     return ERR_OK;

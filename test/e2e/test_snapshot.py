@@ -6,6 +6,8 @@ CORACLE_TEST_KEYS changes the number of keys. A run with 1,000,000 keys takes ei
 """
 
 import base64
+import contextlib
+import http.client
 import json
 import os
 import re
@@ -212,6 +214,30 @@ class SnapshotTest(e2e.TestCase):
                 f"log {watch.log[node.name] // MIB:.0f} MiB, snapshots made {metrics['coracle_snapshots_made_total']:.0f}, "
                 f"installed {metrics['coracle_snapshots_installed_total']:.0f}, history {metrics['coracle_store_history_bytes'] / MIB:.0f} MiB"
             )
+
+    def test_a_survivor_without_a_quorum_sends_what_it_has(self):
+        cluster = self.cluster(3, {"election-timeout": 300, "heartbeat": 50}).start()
+        cluster.wait_until_writable()
+        survivor, *lost = cluster.nodes
+        self.assertEqual(survivor.request("PUT", "/v1/data/last", b"write").status, 200)
+        for node in lost:
+            node.kill()
+        path, endpoints = cluster.directory / "saved.db", f"--endpoints={survivor.endpoint()}"
+
+        # etcd's clients send an empty request. This one may arrive before the survivor has noticed the loss.
+        with contextlib.closing(http.client.HTTPConnection(survivor.api_host, survivor.api_port, timeout=e2e.WAIT_S)) as connection:
+            connection.request("POST", "/v3/maintenance/snapshot", "{}")
+            self.assertIn(b"last", b"".join(base64.b64decode(json.loads(line)["result"]["blob"]) for line in connection.getresponse()))
+
+        done = e2e.coracle("backup", path, endpoints, "--timeout=1000")
+        self.assertEqual(done.returncode, 4, done)
+        self.assertIn("`coracle etcdctl snapshot save FILE`", done.stderr)
+
+        self.assertIn("node-3", e2e.coracle("etcdctl", "member", "list", "--consistency=s", endpoints).stdout)
+        done = e2e.coracle("etcdctl", "snapshot", "save", path, endpoints)
+        self.assertEqual(done.returncode, 0, done)
+        self.assertIn("the node has no quorum", done.stderr)
+        self.assertEqual(json.loads(e2e.coracle("backup", path, "--check", "--json").stdout)["keys"], 2)
 
 
 if __name__ == "__main__":

@@ -305,6 +305,9 @@ const struct etcd_stream_kind etcd_hash_kv = {.bytes = sizeof(struct hash_call),
  * Snapshot: creates a snapshot on this node and streams it, followed by its SHA-256. A caller who may read all keys,
  * but isn't root, gets a snapshot without users.
  *
+ * The snapshot has all acknowledged writes. But as with etcd, a member that has lost its quorum sends what it has,
+ * because that is how operators rescue the data. Our own backups and archives fail instead.
+ *
  * Each download buffers two chunks: one queued for the client, and one being read. A chunk is about 256 KiB, or one
  * larger value. The download pins the snapshot file on disk, so it is aborted if the client averages less than
  * TAKEN_BYTES_PER_SECOND_MIN.
@@ -326,9 +329,20 @@ struct snapshot_call {
     struct api_snapshot_kind kind;
     bool is_complete;    /* the snapshot's data was sent; only its SHA-256 is left */
     bool client_reports; /* the client sends a backup report itself, once its file is durable (backup_status.h) */
+    bool accepts_stale, is_stale;
     uint64_t sent_bytes;
     time_ns began; /* when measuring the download speed started; 0 before that */
 };
+
+static bool may_send_stale(const struct snapshot_call *call)
+{
+    return call->accepts_stale && replog_current(call->stream.api->replog)->leader == 0;
+}
+
+static void request_snapshot(struct snapshot_call *call)
+{
+    etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_SNAPSHOT, .serializable = call->is_stale});
+}
 
 static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked)
 {
@@ -336,7 +350,9 @@ static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked
     const Etcdserverpb__SnapshotRequest *request = unpacked;
     call->kind.own_format = request->own_format;
     call->client_reports = request->client_reports;
-    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_SNAPSHOT});
+    call->accepts_stale = !request->client_reports || request->accepts_stale;
+    call->is_stale = may_send_stale(call) && !stream->api->reaches_quorum(stream->api->user);
+    request_snapshot(call);
 }
 
 static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t left_bytes)
@@ -347,6 +363,7 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     response.version = (char *)API_ETCD_STORAGE_VERSION;
     const struct api_snapshots *snapshots = call->stream.api->snapshots;
     if (call->client_reports) response.omitted_quota_count = snapshots->omitted_quota_count(call->download);
+    response.is_stale = call->client_reports && call->is_stale;
     protobuf_pack(&response.base, etcd_stream_begin(&call->stream));
     etcd_stream_sent(&call->stream);
 }
@@ -374,7 +391,7 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
     }
     if (call->is_complete) {
         send_piece(call, data, 0);
-        if (!call->client_reports) record_backup(stream);
+        if (!call->client_reports && !call->is_stale) record_backup(stream);
         etcd_stream_finish(stream, GRPC_OK, "");
         return;
     }
@@ -410,6 +427,12 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
     const struct api *api = stream->api;
     enum error error = result->error;
+    if ((error == ERR_NO_LEADER || error == ERR_TIMEOUT) && !call->is_stale && may_send_stale(call)) {
+        call->is_stale = true; /* the quorum was lost during the read barrier, or no election has succeeded */
+        request_snapshot(call);
+        return;
+    }
+
     call->kind.has_users = may_see_users(stream);
     const struct store *store = kv_store(api->kv);
     call->kind.version_count = store_version_count(store) + VERSIONS_PER_LEASE * store_lease_count(store);

@@ -64,17 +64,24 @@ static void warn_of_omitted_quotas(size_t count)
             count, cli_plural(count));
 }
 
-int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
+int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd, bool accepts_stale,
                   char version[static SNAPSHOT_VERSION_BYTES])
 {
     struct snapshot_saver save = {
         .session = session,
-        .download = {.as_etcd = as_etcd, .observer = cli_observer(), .write = append_piece},
+        .download = {.as_etcd = as_etcd,
+                     .accepts_stale = accepts_stale,
+                     .observer = cli_observer(),
+                     .write = append_piece},
     };
     int exit_code = new_file_create(path, json, download_into, &save);
     if (exit_code == CLI_OK) {
         warn_of_omitted_quotas(save.download.omitted_quota_count);
-        report_backup(session);
+        if (save.download.is_stale) {
+            fputs("coracle: warning: the node has no quorum, so this snapshot may lack the newest writes\n", stderr);
+        } else {
+            report_backup(session);
+        }
     }
     memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
     return exit_code;
@@ -310,8 +317,17 @@ static int save_cluster(struct backup *backup, bool as_etcd)
     struct call_run *run = backup->run;
     char version[SNAPSHOT_VERSION_BYTES];
     if (!call_connect(run, true)) return run->exit_code;
-    if (!session_can_serve(run->session)) return remote_fail(run->session, "nothing was saved");
-    return snapshot_save(run->session, run->remote.json, backup->path, as_etcd, version);
+    if (session_can_serve(run->session))
+        return snapshot_save(run->session, run->remote.json, backup->path, as_etcd, false, version);
+
+    int exit_code = remote_fail(run->session, "nothing was saved");
+    enum error error = session_error(run->session);
+    if (!run->remote.json && (error == ERR_NO_LEADER || error == ERR_TIMEOUT)) {
+        fputs("without a quorum, `coracle etcdctl snapshot save FILE` saves what one running node has; on a stopped "
+              "node, add --data-dir=DIR to this command\n",
+              stderr);
+    }
+    return exit_code;
 }
 
 static int backup_dispatch(struct backup *backup)

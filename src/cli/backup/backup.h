@@ -7,8 +7,8 @@
 #include "backup/snapshot_download.h"
 
 /* Downloads a snapshot to `path`, which may be "-" (new_file.h), in Coracle's format or etcd's. The caller has checked
-   session_can_serve. Stores the server's version in `version`. Prints any error, and returns the exit code. */
-int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
+   session_can_serve, or session_can_serve_stale if it `accepts_stale`. Stores the server's version in `version`. Prints any error, and returns the exit code. */
+int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd, bool accepts_stale,
                   char version[static SNAPSHOT_VERSION_BYTES]);
 
 #endif

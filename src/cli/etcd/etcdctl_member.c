@@ -26,7 +26,8 @@ static int ctl_member_list(struct call_run *run)
     if (!request.linearizable && strcmp(consistency, "s") != 0) {
         return cli_fail(CTL_BAD_FORMAT, "--consistency: unknown value \"%s\"; use l or s", consistency);
     }
-    const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &request.base);
+    enum client_method method = request.linearizable ? ETCD_MEMBER_LIST : ETCD_MEMBER_LIST_SERIALIZABLE;
+    const Etcdserverpb__MemberListResponse *list = call_request(run, method, &request.base);
     if (list == NULL) return run->exit_code;
     if (run->format != CALL_TABLE && call_print_response(run, ETCD_MEMBER_LIST, &list->base)) return run->exit_code;
     struct ctl_cells cells = {.heads = heads, .column_count = ARRAY_COUNT(heads)};
@@ -165,8 +166,11 @@ static int ctl_snapshot_save(struct call_run *run)
     const char *path = run->arguments[0];
     char server[SNAPSHOT_VERSION_BYTES];
     if (!call_connect(run, true)) return CTL_BAD_ARGUMENTS;
-    if (!session_can_serve(run->session)) return cli_fail(CTL_INTERRUPTED, "%s", call_ctl_error(run));
-    if (snapshot_save(run->session, false, path, true, server) != CLI_OK) return CTL_INTERRUPTED;
+    /* Prefer a node that has a quorum. */
+    bool serves = session_can_serve(run->session);
+    if (!serves && session_error(run->session) != ERR_NETWORK) serves = session_can_serve_stale(run->session);
+    if (!serves) return cli_fail(CTL_INTERRUPTED, "%s", call_ctl_error(run));
+    if (snapshot_save(run->session, false, path, true, true, server) != CLI_OK) return CTL_INTERRUPTED;
     printf("Snapshot saved at %s\n", path);
     if (server[0] != '\0') printf("Server version %s\n", server);
     return CTL_OK;

@@ -481,13 +481,25 @@ const json_t *session_call_json(struct session *session, const char *method, con
     return NULL;
 }
 
-bool session_can_serve(struct session *session)
+static bool serves_read(struct session *session, bool serializable)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.serializable = serializable;
     request.key = proto_binary(bytes_of_string("any"));
     request.count_only = true;
     /* A permission error also counts as success, since it shows that the cluster is serving requests. */
-    return session_call(session, ETCD_RANGE, &request.base, 0) != NULL || session->error == ERR_DENIED;
+    return session_call(session, serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE, &request.base, 0) != NULL ||
+           session->error == ERR_DENIED;
+}
+
+bool session_can_serve(struct session *session)
+{
+    return serves_read(session, false);
+}
+
+bool session_can_serve_stale(struct session *session)
+{
+    return serves_read(session, true);
 }
 
 void session_abort_call(struct session *session, enum error error)

@@ -97,6 +97,8 @@ time_ns session_timeout(const struct session *session);
 /* Returns true if the cluster serves a linearizable read; otherwise session_error has the reason. Check this before
    opening a stream, because a stream has no timeout and would wait silently for an unavailable cluster. */
 bool session_can_serve(struct session *session);
+/* Like session_can_serve, but a serializable read is enough, which needs no quorum. */
+bool session_can_serve_stale(struct session *session);
 
 /* Makes the request in progress fail with `error`. */
 void session_abort_call(struct session *session, enum error error);

@@ -132,6 +132,7 @@ struct replog_request {
         } proposal;              /* REPLOG_PROPOSE */
         const void *payload;     /* REPLOG_MACHINE_REQUEST: defined by the state machine; borrowed */
         member_id target;        /* REPLOG_MOVE_LEADER */
+        bool serializable; /* REPLOG_WANT_SNAPSHOT: what this member has applied is enough, so no quorum is needed */
     };
 };
 

@@ -10,7 +10,7 @@ import threading
 
 import cluster as e2e
 import peer
-from test_members import FAST, Machines, peer_address, wait_for_members
+from test_members import FAST, Machines, members, peer_address, wait_for_members
 
 ROOT = "root:a long password"
 REJECTED = "the cluster rejected this node"
@@ -39,6 +39,10 @@ def forged_members(rows):
         encoded += struct.pack("<BBH", 1, 0, len(node.rpc_host)) + node.rpc_host.encode() + struct.pack("<HB", node.rpc_port, 0)
     encoded += bytes([128 | 64]) + b"".join(key + bytes(8) for _, _, key in rows) + bytes([1]) + bytes(32)
     return peer.handshake("members", peer.field(1, encoded))
+
+
+def removal_notice(member):
+    return peer.handshake("reject", peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, member) + peer.field(4, 2**40))
 
 
 def sender_key(link):
@@ -86,6 +90,13 @@ class AdmissionCase(e2e.TestCase):
             link.receive()
             return sender_key(link)
 
+    def steal(self, node, public=None):
+        """Stops the node. Returns the key in its files, and a listener on its peer address."""
+        public = public or self.key_of(node)
+        listener = self.take_address(node)
+        state = (node.data / "state").read_bytes()[:4096]
+        return next(key for at in range(len(state) - 32) if (key := peer.Key(state[at : at + 32])).public == public), listener
+
     def accept_from(self, listener, is_wanted):
         """Returns the next connection from a node whose key satisfies `is_wanted`."""
         while not is_wanted(sender_key(link := self.attacker.accept(listener))):
@@ -131,7 +142,7 @@ class AttackTest(AdmissionCase):
         cluster_id, victim_id = ids_of(victim)
         victim.stop()
         self.enable_authentication(first)
-        removed = peer.handshake("reject", peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, victim_id) + peer.field(4, 2**40))
+        removed = removal_notice(victim_id)
         as_member = peer.hello(ids_of(first)[1], first.name, first.rpc_port, cluster_id)
         as_joiner = peer.hello(UNKNOWN_ID, "mallory", 1)
         attacks = [[removed], [as_member, removed], [as_joiner, removed]]
@@ -240,26 +251,69 @@ class AttackTest(AdmissionCase):
     def test_a_removed_key_does_not_fool_a_member_that_missed_the_removal(self):
         *informed, removed, stale = self.begin(size=5, settings=PATIENT)
         cluster_id, removed_id = ids_of(removed)
-        stale_row, public = (ids_of(stale)[1], stale, self.key_of(stale)), self.key_of(removed)
+        stale_row, stale_key = (ids_of(stale)[1], stale, self.key_of(stale)), self.key_of(stale)
         stale.stop()
-        removed.stop()
+        key, listener = self.steal(removed)
         self.command(informed[0], "member", "remove", removed.name, "--force")
-        state = b"".join(path.read_bytes()[:4096] for path in removed.data.glob("*state*") if path.is_file())
-        key = next(key for at in range(len(state) - 32) if (key := peer.Key(state[at : at + 32])).public == public)
 
         for node in informed:  # so that the attacker is first
             node.pause()
         stale.start()
-        with self.dial_when_up(stale) as link:
+        with self.accept_from(listener, lambda sender: sender == stale_key) as link:
             link.send(link.authenticate(key), peer.hello(removed_id, removed.name, removed.rpc_port, cluster_id))
-            notice = peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, stale_row[0]) + peer.field(4, 2**40)
-            self.assertIn("hello", link.receive_until("hello"), "the key is still in this member's files")
-            link.send(forged_members([stale_row, (removed_id, removed, public)]), peer.handshake("reject", notice))
+            self.assertIn("members", link.receive_until("members"), "the key is still in this member's files")
+            link.send(forged_members([stale_row, (removed_id, removed, key.public)]), removal_notice(stale_row[0]))
             link.receive_until()
         for node in informed:
             node.resume()
         wait_for_members([*informed, stale])
         e2e.wait_until_writable(stale)
+
+    def test_a_dispute_outlasts_the_silence_of_the_informed_member(self):
+        informed, other, removed, stale = self.begin(size=4, settings={**FAST, "rpc-timeout": 2000})
+        cluster_id, removed_id = ids_of(removed)
+        rows = [(ids_of(node)[1], node, self.key_of(node)) for node in (stale, removed, informed)]
+        stale.stop()
+        self.command(informed, "member", "remove", removed.name, "--force")
+        key, listener = self.steal(removed, rows[1][2])
+        other.stop()
+
+        informed.pause()  # so that the attacker is first
+        stale.start()
+        with self.accept_from(listener, lambda sender: sender == rows[0][2]) as link:
+
+            def stay_until(condition, what):
+                e2e.wait_until(lambda: link.send(peer.handshake("status", b"")) or condition(), what)
+
+            link.send(link.authenticate(key), peer.hello(removed_id, removed.name, removed.rpc_port, cluster_id), forged_members(rows[:2]))
+            link.receive_until("members")
+            informed.resume()
+            stay_until(lambda: "contradict" in stale.log(), "the member trusts neither")
+            informed.kill()
+            link.send(forged_members(rows[:2]))
+            for _ in range(6):  # the member reevaluates the attacker with each of its status messages
+                link.send(peer.handshake("status", b""))
+                self.assertIn(link.receive()[0], ("status", "history"))
+        self.assertEqual(len(stale.cluster()["members"]), 4, "it has not adopted the attacker's configuration")
+
+    def test_a_learner_cannot_remove_the_voters(self):
+        nodes = self.begin()
+        learner = self.machines.nodes[3]
+        token = self.command(nodes[0], "member", "add", peer_address(learner), "--learner").split()[-1]
+        self.machines.join(learner, "learner", nodes, token)
+        e2e.wait_until(lambda: all("learner" in [row["node_id"] for row in members(node)] for node in [*nodes, learner]), "it has joined")
+        (cluster_id, learner_id), victims = ids_of(learner), {self.key_of(node): ids_of(node)[1] for node in nodes}
+        key, listener = self.steal(learner)
+
+        while victims:
+            with self.accept_from(listener, lambda sender: sender in victims) as link:
+                link.send(link.authenticate(key), peer.hello(learner_id, "learner", learner.rpc_port, cluster_id))
+                if "members" in link.receive_until("members"):
+                    link.send(forged_members([(learner_id, learner, key.public)]), removal_notice(victims.pop(sender_key(link))))
+                    link.receive_until()
+        for node in nodes:
+            e2e.wait_until_writable(node)
+            self.assertNotIn("was removed", node.log())
 
     def test_an_old_secret_does_not_fool_a_member_that_missed_the_rotation(self):
         old = secrets.token_hex(32)
@@ -281,8 +335,7 @@ class AttackTest(AdmissionCase):
         for node in informed:  # so that the attacker is first
             node.pause()
         stale.start()
-        notice = peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, stale_id) + peer.field(4, 2**40)
-        for frames in ([peer.handshake("reject", notice)], *([claim] for claim in claims)):
+        for frames in ([removal_notice(stale_id)], *([claim] for claim in claims)):
             with self.dial_when_up(stale) as link:
                 link.send(link.authenticate(self.attacker.key, old_key), *frames)
                 self.assert_rejected(link)

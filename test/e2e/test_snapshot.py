@@ -216,7 +216,7 @@ class SnapshotTest(e2e.TestCase):
             )
 
     def test_a_survivor_without_a_quorum_sends_what_it_has(self):
-        cluster = self.cluster(3, {"election-timeout": 300, "heartbeat": 50}).start()
+        cluster = self.cluster(3, {"election-timeout": 300, "heartbeat": 50, "api-timeout": 2000}).start()
         cluster.wait_until_writable()
         survivor, *lost = cluster.nodes
         self.assertEqual(survivor.request("PUT", "/v1/data/last", b"write").status, 200)

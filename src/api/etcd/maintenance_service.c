@@ -305,8 +305,8 @@ const struct etcd_stream_kind etcd_hash_kv = {.bytes = sizeof(struct hash_call),
  * Snapshot: creates a snapshot on this node and streams it, followed by its SHA-256. A caller who may read all keys,
  * but isn't root, gets a snapshot without users.
  *
- * The snapshot has all acknowledged writes. But as with etcd, a member that has lost its quorum sends what it has,
- * because that is how operators rescue the data. Our own backups and archives fail instead.
+ * The snapshot has all acknowledged writes. But a member that finds no leader within the request timeout sends what it
+ * has, as etcd does, because that is how operators rescue the data. Our own backups and archives fail instead.
  *
  * Each download buffers two chunks: one queued for the client, and one being read. A chunk is about 256 KiB, or one
  * larger value. The download pins the snapshot file on disk, so it is aborted if the client averages less than
@@ -334,11 +334,6 @@ struct snapshot_call {
     time_ns began; /* when measuring the download speed started; 0 before that */
 };
 
-static bool may_send_stale(const struct snapshot_call *call)
-{
-    return call->accepts_stale && replog_current(call->stream.api->replog)->leader == 0;
-}
-
 static void request_snapshot(struct snapshot_call *call)
 {
     etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_SNAPSHOT, .serializable = call->is_stale});
@@ -351,7 +346,6 @@ static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked
     call->kind.own_format = request->own_format;
     call->client_reports = request->client_reports;
     call->accepts_stale = !request->client_reports || request->accepts_stale;
-    call->is_stale = may_send_stale(call) && !stream->api->reaches_quorum(stream->api->user);
     request_snapshot(call);
 }
 
@@ -427,8 +421,9 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
     const struct api *api = stream->api;
     enum error error = result->error;
-    if ((error == ERR_NO_LEADER || error == ERR_TIMEOUT) && !call->is_stale && may_send_stale(call)) {
-        call->is_stale = true; /* the quorum was lost during the read barrier, or no election has succeeded */
+    bool lacks_quorum = (error == ERR_NO_LEADER || error == ERR_TIMEOUT) && replog_current(api->replog)->leader == 0;
+    if (lacks_quorum && call->accepts_stale && !call->is_stale) {
+        call->is_stale = true;
         request_snapshot(call);
         return;
     }

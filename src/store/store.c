@@ -529,6 +529,24 @@ enum error store_compact(struct store *store, store_revision revision)
     return ERR_OK;
 }
 
+void store_jump(struct store *store)
+{
+    /* Every revision from the compacted one on needs a change (store_snapshot.h). As in a restore, the new revision
+       deletes a key that nobody uses. The put before it is compacted at once. */
+    uint8_t placeholder[1 + sizeof(uint32_t)] = {0};
+    struct bytes key = bytes_of(placeholder, sizeof placeholder);
+    const struct store_record *record;
+    for (uint32_t number = 1; store_get(store, key, 0, &record) == ERR_OK; number++) put_u32(placeholder + 1, number);
+
+    store->revision += STORE_REVISION_JUMP - 2;
+    store_begin(store);
+    store_put(store, key, bytes_of(NULL, 0), 0, NULL);
+    store_end(store);
+    store_begin(store);
+    store_delete(store, key, NULL);
+    CHECK(store_compact(store, store_end(store)) == ERR_OK);
+}
+
 /* Returns the revision up to which superseded versions may be freed: the compacted revision, or the oldest pin if that
    is lower. */
 static store_revision compaction_limit(const struct store *store)

@@ -602,6 +602,13 @@ void watch_registry_store_replaced(struct watch_registry *registry, struct store
     watch_schedule_parked(registry, &missed);
 }
 
+void watch_registry_store_jumped(struct watch_registry *registry)
+{
+    watch_unpin(registry);
+    if (registry->gathering_pin != PIN_NONE) store_unpin(registry->store, registry->gathering_pin);
+    watch_registry_store_replaced(registry, registry->store);
+}
+
 /* ---- queries ---- */
 
 struct watch_owner *watcher_owner(const struct watcher *watcher)

@@ -8,7 +8,7 @@
  * Clients remember revisions of the old cluster that are newer than the backup. If the new cluster simply continued
  * after the backup's revision, it would reuse those revisions for other changes. A resumed watch would silently miss
  * changes, a comparison could succeed by accident, and the next holder of a lock would get a smaller fencing token than
- * the last one. So the new cluster starts REVISION_BUMP revisions later, and all earlier revisions are compacted:
+ * the last one. So the new cluster starts STORE_REVISION_JUMP revisions later, and all earlier revisions are compacted:
  * requests for them fail. Keys keep their mod revisions. (etcdutl does the same with --bump-revision and
  * --mark-compacted.)
  *
@@ -37,12 +37,6 @@
 #include "replog/log/wal_format.h"
 
 #define EPOCH 1u
-
-/* How far a restore advances the revision. This must exceed the number of revisions that the old cluster created after
-   its last backup. Creating this many revisions would take 116 days at 100,000 changes per second. The value is a power
-   of ten, so the old revision stays recognizable in the low digits. Even after 9,000 successive restores, revisions
-   stay below 2^53, and so are exact in every JSON parser. */
-#define REVISION_BUMP 1000000000000
 
 struct restore {
     const struct restore_request *request;
@@ -97,7 +91,7 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     uint32_t own = release_of(version_string()), written = from->members.release;
     restore->cluster.release = written > own ? written : own;
     if ((restore->request->what & RESTORE_HISTORY) == 0)
-        header->position = header->floor = from->position + REVISION_BUMP;
+        header->position = header->floor = from->position + STORE_REVISION_JUMP;
     restore->revision = header->position;
     header->members = restore->cluster;
     qsort(header->members.items, header->members.count, sizeof header->members.items[0], compare_member_ids);

@@ -78,6 +78,32 @@ static struct store *sample_store(void)
     return store;
 }
 
+static void a_store_that_has_jumped_can_be_saved_and_loaded(void **state)
+{
+    (void)state;
+    struct store *store = sample_store();
+    store_begin(store);
+    store_put(store, bytes_of("\0\0\0\0\0", 5), TEXT("in the way"), 0, NULL);
+    store_revision jumped = store_end(store) + STORE_REVISION_JUMP;
+    uint64_t key_count = store_key_count(store);
+
+    store_jump(store);
+    assert_int_equal(store_current_revision(store), jumped);
+    assert_int_equal(store_compacted_revision(store), jumped);
+    struct buffer before = snapshot_of(store, 100);
+    while (store_compact_step(store, 1)) continue;
+    store_verify(store);
+    struct buffer after = snapshot_of(store, 100);
+    assert_true(bytes_equal(buffer_bytes(&before), buffer_bytes(&after)));
+    store_free(store);
+
+    assert_int_equal(try_load(buffer_bytes(&after), jumped, jumped, &store), ERR_OK);
+    assert_int_equal(store_key_count(store), key_count);
+    store_free(store);
+    buffer_free(&before);
+    buffer_free(&after);
+}
+
 static void an_empty_store_has_an_empty_snapshot(void **state)
 {
     (void)state;
@@ -544,6 +570,7 @@ static void a_large_snapshot_loads_and_accepts_changes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_store_that_has_jumped_can_be_saved_and_loaded),
         cmocka_unit_test(an_empty_store_has_an_empty_snapshot),
         cmocka_unit_test(the_format_is_as_the_header_says),
         cmocka_unit_test(a_snapshot_does_not_depend_on_chunk_or_step_sizes),

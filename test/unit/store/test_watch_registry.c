@@ -562,6 +562,27 @@ static void a_store_without_the_history_cancels(void **state)
     watch_remove(registry, ahead);
 }
 
+static void a_jump_cancels_even_those_that_are_ahead(void **state)
+{
+    (void)state;
+    put("a", "1");
+    struct watcher *live = watch_all(0);
+    struct watcher *ahead = watch_all(5);
+    watch_iteration_begin(registry);
+    expect_nothing();
+
+    store_jump(store);
+    watch_registry_store_jumped(registry);
+    watch_iteration_begin(registry);
+    expect(live, "compacted 1000000000002");
+    expect(ahead, "compacted 1000000000002");
+    expect_nothing();
+    while (store_compact_step(store, 10)) continue;
+    assert_int_equal(store_version_count(store), 2); /* no pin is left: only the key and the placeholder remain */
+    watch_remove(registry, live);
+    watch_remove(registry, ahead);
+}
+
 /* ---- limits ---- */
 
 static void a_batch_is_limited_but_never_splits_a_revision(void **state)
@@ -906,6 +927,7 @@ int main(void)
         TEST(watchers_are_removed_during_an_iteration),
         TEST(an_older_store_brings_nothing_again),
         TEST(a_store_without_the_history_cancels),
+        TEST(a_jump_cancels_even_those_that_are_ahead),
         TEST(a_batch_is_limited_but_never_splits_a_revision),
         TEST(lagging_watchers_share_a_budget),
         TEST(lagging_watchers_share_one_cursor),

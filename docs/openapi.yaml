@@ -352,6 +352,7 @@ paths:
                   disk_full: {type: boolean, description: This member's disk is full}
                   witness: {const: true, description: 'This member is a witness. Only then `revision`, `apply_hash` and `alarms` are missing'}
                   catching_up: {const: true, description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
+                  obstacle: {$ref: '#/components/schemas/Obstacle'}
                   memory_full: {const: true, description: This member has no memory for new data}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
@@ -496,6 +497,7 @@ paths:
                 properties:
                   sentence: {type: string, description: The summary}
                   level: {$ref: '#/components/schemas/Level'}
+                  obstacle: {$ref: '#/components/schemas/Obstacle'}
                   findings:
                     type: array
                     items:
@@ -857,6 +859,16 @@ components:
   schemas:
     Id: {description: 16 hexadecimal digits, type: string, pattern: '^[0-9a-f]{16}$'}
     Revision: {description: A revision of the store, type: integer, minimum: 1}
+    Obstacle:
+      type: object
+      description: Why this node doesn't take part in its cluster. Missing if it does
+      required: [reason, what, advice, command]
+      additionalProperties: false
+      properties:
+        reason: {type: string, description: 'A code such as `no_quorum`; docs/reference/recover.md lists them'}
+        what: {type: string, description: The reason as a sentence}
+        advice: {type: string, description: What to do}
+        command: {type: string, description: The command that helps}
     Level: {enum: [note, warning, bad], description: A note requires no action}
     Tag:
       type: string

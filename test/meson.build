@@ -77,6 +77,7 @@ if unit_tests
             'members',
             'memory',
             'mirror',
+            'obstacles',
             'old_releases',
             'peer_tls',
             'permissions',

@@ -39,8 +39,8 @@ enum error api_check_state(const struct api *api, enum api_needs needs)
 
 bool api_is_worth_waiting(const struct api *api, enum api_needs needs)
 {
-    /* A Service sends clients to a removed pod until its probes have failed. They should try another pod at once. */
-    if (api->host->member_config->stands_by) return false;
+    /* Clients come to a removed node until its probes have failed. They should try another node at once. */
+    if (api->host->is_dormant) return false;
 
     enum error error = api_check_state(api, needs);
     return error == ERR_NO_LEADER || error == ERR_NOT_READY;

@@ -62,11 +62,12 @@ enum api_wait api_root(struct api_call *call, const struct http1_request *reques
 /* Properties of routes. A route without IS_STATUS, IS_CHECK or IS_STATIC is served only by a node that has caught up
    (api_check_state). */
 enum {
-    MAY_WAIT = 1,    /* defer requests, rather than reject them, even while the node has no replog (api_should_wait) */
-    IS_STATUS = 2,   /* see api_is_status */
-    IS_CHECK = 4,    /* see api_is_check */
-    IS_STATIC = 8,   /* the response doesn't depend on the cluster */
-    ON_WITNESS = 16, /* a witness serves this route; IS_STATUS and IS_CHECK imply that */
+    MAY_WAIT = 1,     /* defer requests, rather than reject them, even while the node has no replog (api_should_wait) */
+    IS_STATUS = 2,    /* see api_is_status */
+    IS_CHECK = 4,     /* see api_is_check */
+    IS_STATIC = 8,    /* the response doesn't depend on the cluster */
+    ON_WITNESS = 16,  /* a witness serves this route; IS_STATUS and IS_CHECK imply that */
+    WITHOUT_LOG = 32, /* with IS_STATUS: a node that has no replog serves this route, too */
 };
 
 static const struct route {
@@ -98,7 +99,7 @@ static const struct route {
     {"/v1/backups", READS, api_backups, MAY_WAIT, {NULL}},
     {"/v1/backups", METHOD(HTTP1_DELETE), api_backups_forget, MAY_WAIT, {"target", "last_backup"}},
     {"/v1/cluster", READS, api_cluster, IS_STATUS, {NULL}},
-    {"/v1/findings", READS, api_diagnostics, IS_STATUS, {"hide_prefixes"}},
+    {"/v1/findings", READS, api_diagnostics, IS_STATUS | WITHOUT_LOG, {"hide_prefixes"}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, 0, {NULL}},
     {"/v1/cluster/members", READS, api_members, 0, {NULL}},
     {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, 0, {NULL}},
@@ -173,7 +174,7 @@ static bool is_cross_origin_write(const struct http1_request *request)
 
 static enum api_needs needs_of_route(const struct route *route)
 {
-    if (route->properties & (IS_CHECK | IS_STATIC)) return API_NEEDS_NOTHING;
+    if (route->properties & (IS_CHECK | IS_STATIC | WITHOUT_LOG)) return API_NEEDS_NOTHING;
     return route->properties & IS_STATUS ? API_NEEDS_LOG : API_NEEDS_CATCH_UP;
 }
 
@@ -209,6 +210,8 @@ static enum api_wait reject_for_state(struct api_call *call, const struct route 
     struct buffer why = {0};
     if (error == ERR_NOT_READY && api_awaits_auth(call->api)) {
         buffer_append_string(&why, API_AWAITS_AUTH_TEXT "; retry");
+    } else if (call->api->kv != NULL && call->api->host->is_dormant) {
+        buffer_append_format(&why, "%s; try another node", obstacle_sentence(OBSTACLE_REMOVED));
     } else if (call->api->kv != NULL && api_is_worth_waiting(call->api, API_NEEDS_CATCH_UP)) {
         const char *until = api_has_store(call->api) ? "caught up after starting" : "loaded the leader's snapshot";
         buffer_append_format(&why, "%s, and serves no data until it has %s; retry, or try another node",

@@ -35,7 +35,8 @@ int call_command(const char *command, int argument_count, char **arguments);
 const char *call_summary(const char *command);
 
 /* Runs a node until a signal stops it or it fails. Shared by `serve` and `etcd`. Returns the exit code. */
-int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen);
+int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen,
+              bool outlives_removal);
 
 /* Restores a node from a backup file, for `coracle restore` and `etcdutl snapshot restore`. `what` has flags of enum
    restore_flags. Prints the result, and returns the exit code. */

@@ -6,6 +6,7 @@ cli_sources = files(
     'backup/mirror.c',
     'backup/new_file.c',
     'backup/recover.c',
+    'backup/recover_node.c',
     'backup/recover_plan.c',
     'backup/recover_survey.c',
     'backup/restore.c',

@@ -161,12 +161,15 @@ export async function show(page, _, signal) {
 
   async function refresh() {
     try {
-      const [cluster, health] = await Promise.all([get("/v1/cluster", { signal }), get("/v1/findings", { signal })]);
-      last = cluster;
+      const health = await get("/v1/findings", { signal });
       say(health.sentence, health.level);
+      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Notes" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))] : []));
+      // A node that isn't in a cluster yet can only say why.
+      const cluster = await get("/v1/cluster", { signal }).catch((error) => (health.obstacle && error.status === 503 ? null : Promise.reject(error)));
+      if (cluster === null) return;
+      last = cluster;
       const leader = cluster.leader ? `${cluster.leader} leads term ${number(cluster.term)}` : `no leader in term ${number(cluster.term)}`;
       under.textContent = `${leader} · revision ${number(cluster.revision)} · reported by ${cluster.node_id}`;
-      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Notes" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))] : []));
       members.replaceChildren(heading, ...cluster.members.map((member) => memberRow(member, cluster)));
       state.replaceChildren(facts(cluster));
     } catch (error) {

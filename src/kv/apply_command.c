@@ -295,9 +295,20 @@ static void apply_end_observation(const struct kv *kv, struct kv_applied *applie
     kv->observer.applied(kv->observer.user, applied);
 }
 
+/* Clients may have seen revisions that the recovery has lost. Without a jump, they would take the next revisions of
+   the same numbers for ones that they know, and miss those changes. */
+static void apply_recovery(struct kv *kv)
+{
+    store_jump(kv->store);
+    watch_registry_store_jumped(kv->watch_registry);
+    revision_times_compact(&kv->times, store_compacted_revision(kv->store));
+    kv->compaction_pending = true;
+}
+
 uint64_t apply_entry(void *machine, struct replog_entry *entry)
 {
     struct kv *kv = machine;
+    if (entry->is_recovery) apply_recovery(kv);
     struct kv_result result = {.revision = store_current_revision(kv->store)};
     struct kv_applied observed;
     bool is_observed = apply_begin_observation(kv, entry, &observed);

@@ -292,14 +292,12 @@ const struct setting settings_table[SETTING_COUNT] = {
         "its wiped nodes can't rejoin the previous cluster. Ignored if the node has data."},
     [SETTING_FORCE_START] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Vote without waiting for the other members, even if this node has lost data. Writes that only this "
-        "node stored are lost. This setting takes effect only once. To use it again, first start the node "
-        "without it. See docs/guides/troubleshooting.md."},
+        "Superseded by `coracle recover`. Vote without waiting for the other members, even if this node has lost "
+        "data. Writes that only this node stored are lost. It takes effect only once; see docs/reference/recover.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Form a new single-member cluster from this node's data, after a majority is permanently lost. Use it "
-        "on only one node. This setting takes effect only once. To use it again, first start the node "
-        "without it. See docs/guides/lost-quorum.md."},
+        "Superseded by `coracle recover`. Form a new single-member cluster from this node's data, as with etcd. Use "
+        "it on only one node. It takes effect only once; see docs/reference/recover.md."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. "

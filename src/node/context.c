@@ -69,12 +69,13 @@ struct context {
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
 
-    struct pod *pod;              /* NULL unless the rules of pod.h apply */
-    struct os_ticker *pod_ticker; /* NULL once the node has a log */
-    bool pod_continues;
+    struct pod *pod;                   /* NULL unless the rules of pod.h apply */
+    struct os_ticker *pod_ticker;      /* NULL once the node has a log */
+    bool continues;                    /* the process must run another node after this one */
+    char *restart_command, *data_flag; /* for member_config.commands */
 
     bool stop_requested; /* SIGTERM or SIGINT was received */
-    bool has_exited;
+    bool has_exited, was_removed;
     int exit_code;
 };
 
@@ -319,6 +320,50 @@ static struct platform detect_platform(const struct config *config)
     return platform;
 }
 
+/* Returns the flag with which `coracle recover` finds this node's files, for a shell in any directory. */
+static char *recover_data_flag(const struct config *config)
+{
+    bool has_own_path = config->values[SETTING_RAFT_STATE_PATH].source != CONFIG_DEFAULT;
+    const char *path = has_own_path ? config->raft_state_file : config_text(config, SETTING_DATA_DIR);
+    if (strchr(path, '\'') != NULL) return mem_copy_string("");
+
+    char *here = path[0] == '/' ? NULL : getcwd(NULL, 0);
+    char *absolute = here != NULL ? path_join(here, path) : mem_copy_string(path);
+    bool is_plain = true;
+    for (const char *at = absolute; *at != '\0'; at++) is_plain &= *at == '/' || member_url_is_host_byte((uint8_t)*at);
+    char *flag =
+        mem_format(is_plain ? "--%s=%s" : "--%s='%s'", has_own_path ? "raft-state-path" : "data-dir", absolute);
+    mem_free(absolute);
+    free(here);
+    return flag;
+}
+
+/* Fits the commands of replog/host/obstacle.h to the platform. */
+static void context_set_commands(struct context *context)
+{
+    struct member_config *member = &context->server_config.member;
+    const char *name = member->node_id;
+    switch (context->platform.kind) {
+    case PLATFORM_UNKNOWN:
+        context->restart_command = mem_copy_string(member->commands.restart);
+        break;
+    case PLATFORM_SYSTEMD:
+        member->commands.start = "systemctl start coracle";
+        context->restart_command = mem_copy_string("systemctl restart coracle");
+        break;
+    case PLATFORM_KUBERNETES:
+        member->commands.start = "kubectl get pods";
+        context->restart_command = mem_format("kubectl delete pod %s", name);
+        break;
+    case PLATFORM_LOCAL_CLUSTER:
+        member->commands.start = "coracle cluster start";
+        context->restart_command = mem_format("coracle cluster start %s", name);
+        break;
+    }
+    member->commands.restart = context->restart_command;
+    member->commands.data_flag = context->data_flag = recover_data_flag(context->config);
+}
+
 static void context_refresh_host(void *user, struct api_host *host)
 {
     const struct context *context = user;
@@ -524,8 +569,8 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
 
 static void context_on_server_exit(void *user, int exit_code, const char *text)
 {
-    (void)text; /* the server has already logged the reason */
     struct context *context = user;
+    context->was_removed = strcmp(text, SERVER_REMOVED_TEXT) == 0; /* the server has already logged the reason */
     context->has_exited = true;
     context->exit_code = exit_code;
     loop_stop(os_loop_port(context->loop));
@@ -658,7 +703,7 @@ static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BY
 
 /* ---- the pod (pod.h) ---- */
 
-/* Between two nodes of a pod, no loop handles the termination signals. They are blocked meanwhile, so none is lost. */
+/* Between two nodes of a process, no loop handles the termination signals. They are blocked meanwhile, so none is lost. */
 static void mask_termination_signals(int how)
 {
     sigset_t signals;
@@ -691,7 +736,6 @@ static void context_poll_pod(void *user)
 {
     struct context *context = user;
     char unused[ERROR_TEXT_BYTES];
-    mask_termination_signals(SIG_UNBLOCK);
     const struct member_ports ports = {
         .net = context->member_net, .loop = os_loop_port(context->loop), .keys = &os_keys, .logger = context->logger};
     if (server_replog(context->server) != NULL) {
@@ -735,6 +779,7 @@ struct context *context_new(const struct config *config, const struct configurat
     context->lifecycle =
         (struct lifecycle){.components = components, .component_count = ARRAY_COUNT(components), .user = context};
     context_server_config(config, cluster, listen, version, &context->server_config);
+    context_set_commands(context);
     start_logging(context);
     return context;
 }
@@ -744,9 +789,14 @@ void context_set_pod(struct context *context, struct pod *pod)
     context->pod = pod;
 }
 
-bool context_pod_continues(const struct context *context)
+void context_outlive_removal(struct context *context)
 {
-    return context->pod_continues;
+    context->server_config.member.outlives_removal = true;
+}
+
+bool context_continues(const struct context *context)
+{
+    return context->continues;
 }
 
 bool context_start(struct context *context, struct lifecycle_error *error)
@@ -759,11 +809,14 @@ bool context_start(struct context *context, struct lifecycle_error *error)
 
 int context_run(struct context *context)
 {
+    mask_termination_signals(SIG_UNBLOCK);
     if (!context->has_exited) os_loop_run(context->loop);
     CHECK(context->has_exited);
-    if (context->pod != NULL && !context->stop_requested && context->exit_code == NODE_EXIT_OK) {
+    bool may_continue =
+        context->pod != NULL || (context->server_config.member.outlives_removal && context->was_removed);
+    if (may_continue && !context->stop_requested && context->exit_code == NODE_EXIT_OK) {
         mask_termination_signals(SIG_BLOCK);
-        context->pod_continues = pod_continues(context->pod);
+        context->continues = context->pod == NULL || pod_continues(context->pod);
     }
     return context->exit_code;
 }
@@ -774,6 +827,8 @@ bool context_destroy(struct context *context, struct lifecycle_error *error)
     bool good = lifecycle_stop(&context->lifecycle, error);
     lifecycle_error_log(error, first, context->logger);
     os_logger_free(context->logger);
+    mem_free(context->restart_command);
+    mem_free(context->data_flag);
     mem_free(context);
     return good;
 }

@@ -32,8 +32,11 @@ struct context *context_new(const struct config *config, const struct configurat
    may be NULL. */
 struct pod;
 void context_set_pod(struct context *context, struct pod *pod);
-/* Returns true if, after context_run, the process must run another node for the same pod. */
-bool context_pod_continues(const struct context *context);
+/* Makes the process stay up after its member is removed: the node stops, and the next one only reports the removal. Call
+   it before context_start, and not for a pod. */
+void context_outlive_removal(struct context *context);
+/* Returns true if, after context_run, the process must run another node. */
+bool context_continues(const struct context *context);
 
 /* Recovers the data, and starts serving. Returns false if a component failed. In that case nothing is left running, and
    all failures are logged and added to `error`. */

@@ -17,6 +17,7 @@
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
+#include "replog/recovery/recover_request.h"
 
 /* The pause between two rounds of probes. */
 #define PROBE_INTERVAL (500 * TIME_NS_PER_MS)
@@ -126,7 +127,7 @@ static enum pod_volume inspect_volume(const struct config *config, struct disk *
     char corruption[SLOT_CORRUPTION_BYTES];
     enum error error = disk_read_file(disk, config->raft_state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
     if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), state, &generation, corruption);
-    bool is_removed = error == ERR_OK && state->removed;
+    bool is_removed = error == ERR_OK && state->removed && !recover_request_exists(disk, config->raft_state_file);
     bool is_new = error == ERR_OK ? state->cluster_id == 0 : error == ERR_NO_FILE || error == ERR_CORRUPT_FILE;
     mem_free(file);
     mem_free(state);
@@ -312,6 +313,9 @@ static struct pod_decision pod_observe(struct pod *pod, const struct member_port
                                        const struct private_key *secret)
 {
     const struct pod_facts *facts = &pod->facts;
+    /* `coracle recover` may undo a removal, and needs a node with the files for that. */
+    if (facts->volume == POD_VOLUME_REMOVED && recover_request_exists(&pod->disk.port, pod->config->raft_state_file))
+        pod->facts.volume = POD_VOLUME_MEMBER;
     bool needs_probes = facts->volume == POD_VOLUME_REMOVED ? !facts->awaits_deletion
                                                             : facts->volume == POD_VOLUME_EMPTY && facts->ordinal == 0;
     if (!needs_probes) pod_cancel_probes(pod);

@@ -532,7 +532,7 @@ static bool continue_shutdown(struct server *server)
     }
     if (server->phase != SERVER_CLOSING || !snapshot_downloads_idle(server->api.snapshots_host)) return false;
     if (!member_is_closed(server->member)) return false;
-    server_exit(server, 0, member_was_removed(server->member) ? "removed from the cluster" : "stopped");
+    server_exit(server, 0, member_was_removed(server->member) ? SERVER_REMOVED_TEXT : "stopped");
     return true;
 }
 
@@ -559,6 +559,7 @@ static void server_on_iteration_end(void *user)
     /* Then react to the resulting changes of the membership and of the node's state. */
     member_end_iteration(server->member);
     if (member_was_removed(server->member)) server_stop(server);
+    server->host.is_dormant = member_is_dormant(server->member);
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);
@@ -708,6 +709,7 @@ enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES
     enum error error = member_start(server->member, text);
     if (error != ERR_OK) return error;
     if (member_replog(server->member) != NULL) connect_api(server);
+    server->host.is_dormant = member_is_dormant(server->member);
     const struct net *net = server->ports.net;
     error = member_listen(server->member);
     if (error == ERR_OK) {
@@ -756,6 +758,11 @@ void server_free(struct server *server)
 const struct replog *server_replog(const struct server *server)
 {
     return server->api.replog;
+}
+
+void server_get_obstacle(const struct server *server, struct obstacle *out)
+{
+    member_get_obstacle(server->member, out);
 }
 
 const struct kv *server_kv(const struct server *server)

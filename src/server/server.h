@@ -17,9 +17,13 @@
 #ifndef CORACLE_SERVER_SERVER_H
 #define CORACLE_SERVER_SERVER_H
 
+#include "replog/host/running_member.h"
 #include "server/server_config.h"
 
 struct server;
+
+/* The `text` of server_handler.ended if the node stops because its member was removed. */
+#define SERVER_REMOVED_TEXT "removed from the cluster"
 
 struct server_handler {
     /* Called when the node has stopped; no further callbacks follow. `exit_code` is 0 after server_stop. After a
@@ -50,5 +54,6 @@ void server_free(struct server *server);
 /* Read-only access to the node's state. */
 const struct replog *server_replog(const struct server *server);
 const struct kv *server_kv(const struct server *server);
+void server_get_obstacle(const struct server *server, struct obstacle *out);
 
 #endif

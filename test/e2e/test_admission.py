@@ -10,7 +10,7 @@ import threading
 
 import cluster as e2e
 import peer
-from test_members import FAST, Machines, members, peer_address, wait_for_members
+from test_members import FAST, Machines, members, peer_address, stop_once_it_says, wait_for_members, wait_for_obstacle
 
 ROOT = "root:a long password"
 REJECTED = "the cluster rejected this node"
@@ -243,7 +243,7 @@ class AttackTest(AdmissionCase):
         listener = self.take_address(absent)
 
         stale.start()
-        while "restart this one with --force-start" not in stale.log():
+        while "command=" not in stale.log():
             with self.attacker.accept(listener) as link:
                 link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
                 self.assert_rejected(link)
@@ -446,8 +446,7 @@ class PolicyTest(AdmissionCase):
 
     def assert_join_fails(self, node, member):
         self.join_without_settings(node, "uninvited", member)
-        self.assertNotEqual(node.wait(), 0)
-        self.assertIn(f"coracle member add {peer_address(node)}", node.log())
+        stop_once_it_says(node, "no_credential", f"coracle member add {peer_address(node)}")
         node.wipe()
 
     def restart_with_secret(self, node, secret):
@@ -568,8 +567,7 @@ class PolicyTest(AdmissionCase):
         away.stop()
         self.command(first, "member", "remove", away.name)
         away.start()
-        self.assertEqual(away.wait(), 0)
-        self.assertIn("this member was removed from the cluster", away.log())
+        stop_once_it_says(away, "removed", "this member was removed from the cluster")
 
     def test_a_member_that_was_away_while_the_others_were_replaced_says_how_to_rejoin(self):
         *old, away = self.begin()
@@ -581,13 +579,14 @@ class PolicyTest(AdmissionCase):
             e2e.wait_until_writable(node)
         for node in old:
             self.command(new[0], "member", "remove", node.name)
-            node.wait()
+            stop_once_it_says(node, "removed")
 
         away.start()
-        self.wait_for_log(away, "restart all members with the same --cluster-secret-file")
-        secret = secrets.token_hex(32)
-        for node in [*new, away]:
-            self.restart_with_secret(node, secret)
+        self.assertEqual(wait_for_obstacle(away, "unknown_peers"), f"coracle member replace {away.name}")
+        away.stop()
+        away.wipe()
+        token = self.command(new[0], "member", "replace", away.name, "--detach").split()[-1]
+        self.machines.join(away, away.name, new, token)
         wait_for_members([*new, away])
 
 

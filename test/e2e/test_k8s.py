@@ -13,6 +13,7 @@ import uuid
 
 import cluster as e2e
 from archiver import Archiver, next_second
+from test_members import stop_once_it_says
 
 ID, SERVICE, NAMESPACE = "coracle", "coracle-peers", "databases"
 HOSTS = "127.0.0.1 localhost\n::1 localhost\n"
@@ -332,14 +333,12 @@ class K8sTest(e2e.TestCase):
             pods.wait_until_writable()
             self.assertEqual(self.wait_for_members(pods, 5), ids)
 
-        # To scale down, the last pod's member is removed first. Its container restarts until the pod is gone.
+        # To scale down, the last pod's member is removed first. It stays up until the pod is gone.
         last = pods.nodes[4]
         e2e.wait_until(lambda: self.remove(pods, last), "it is removed")
-        last.exit_expected = True
-        self.assertEqual(last.wait(), 0)
+        stop_once_it_says(last, "removed")
         last.start()
-        last.exit_expected = True
-        self.assertEqual(last.wait(), 2)
+        stop_once_it_says(last, "removed")
         self.wait_for_members(pods, 4)
         pods.publish(*range(4))
         pods.wait_until_writable()

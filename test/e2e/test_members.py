@@ -131,6 +131,33 @@ def wait_until_durable(node):
     e2e.wait_until(durable, f"{node.name} has persisted its log")
 
 
+def readyz_fields(node):
+    """Returns the lines that follow etcd's in /readyz, as a dictionary."""
+    node.assert_alive()
+    try:
+        lines = node.request("GET", "/readyz").body.decode().splitlines()
+    except e2e.Unavailable:
+        return {}
+    return dict(line.split(": ", 1) for line in lines if ": " in line and not line.startswith("["))
+
+
+def wait_for_obstacle(node, reason, missing=None):
+    """Waits until the node names this reason why it doesn't take part. Returns its command."""
+
+    def named():
+        fields = readyz_fields(node)
+        return fields.get("reason", "").startswith(f"{reason}: ") and missing in (None, fields.get("missing", "")) and fields["command"]
+
+    return e2e.wait_until(named, f"{node.name} names the reason {reason}")
+
+
+def stop_once_it_says(node, reason, text=""):
+    """Waits until the node names the reason, and has logged the text. Then stops it."""
+    wait_for_obstacle(node, reason)
+    e2e.wait_until(lambda: text in node.tail(), f"{node.name} logs {text!r}")
+    assert node.stop() == 0, node.tail()
+
+
 def is_ready(node):
     try:
         return node.request("GET", "/readyz").status == 200
@@ -217,12 +244,11 @@ class GrowTest(e2e.TestCase):
                 there.append(node)
                 wait_for_members(there)
                 clients.wait_for_more()
-            # The oldest members leave first, including the leader. Each must stop by itself.
+            # The oldest members leave first, including the leader. Each must notice it.
             while len(there) > 1:
                 leaves = there.pop(0)
                 change_members("remove", leaves.name, nodes=there)
-                leaves.exit_expected = True
-                self.assertEqual(leaves.wait(), 0)
+                stop_once_it_says(leaves, "removed")
                 wait_for_members(there)
                 clients.wait_for_more()
         clients.check_history(there)
@@ -250,9 +276,9 @@ class Replacer:
         return node
 
     def wait_for_end(self, node):
-        """If a node was removed while it ran, it must notice this and stop."""
+        """If a node was removed while it ran, it must notice this."""
         if node.running():
-            assert node.wait() == 0, f"{node.name} was removed, but didn't exit with code 0"
+            stop_once_it_says(node, "removed")
 
     def command(self, *arguments, nodes, done=None):
         """Retries a command until it succeeds. If an attempt timed out but took effect, the next one fails with the text `done`. Returns the command's
@@ -364,7 +390,6 @@ class Replacer:
         new = how(old, new) or new
         self.there = [new if node is old else node for node in self.there]
         self.disturb()
-        old.exit_expected |= old is not new
         self.finish(self.there)
 
     def grow(self):
@@ -482,18 +507,13 @@ class LostMajorityTest(e2e.TestCase):
             wait_for_members(there)
         clients.check_history(there)
 
-        # The lost members could elect a leader by themselves. When they come back, they must notice that they were removed, and
-        # stop.
+        # The lost members could elect a leader by themselves. When they come back, they must notice that they were removed.
         for node in lost:
             node.start()
         for node in lost:
-            node.exit_expected = True
-            self.assertEqual(node.wait(), 0)
-            self.assertIn("this member was removed from the cluster", node.log())
+            stop_once_it_says(node, "removed", "this member was removed from the cluster")
             node.start()
-            node.exit_expected = True
-            self.assertEqual(node.wait(), 2)
-            self.assertIn("`coracle member add`", node.tail())
+            stop_once_it_says(node, "removed", 'command="coracle member add ')
         wait_for_members(there)
         clients.check_history(there)
 
@@ -609,9 +629,7 @@ class OperatorTest(e2e.TestCase):
 
         token = add(two, "add", peer_address(two))
         machines.join(two, "node-2", [one])  # at the right address, but without the token
-        two.exit_expected = True
-        self.assertNotEqual(two.wait(), 0)
-        self.assertIn("it has neither a join token nor the cluster secret", two.tail())
+        stop_once_it_says(two, "no_credential", "it has no join token")
         machines.join(two, "node-2", [one], token)
         two.user = one.user
         e2e.wait_until_writable(two)
@@ -672,9 +690,7 @@ class OperatorTest(e2e.TestCase):
 
         content = key + bytes.fromhex(members(one)[0]["key_id"])  # src/replog/join/join_token.h
         machines.join(two, "node-2", [one], "--join-token=cjt1" + (content + struct.pack("<I", peer.crc32c(content))).hex())
-        two.exit_expected = True
-        self.assertNotEqual(two.wait(), 0)
-        self.assertIn("the join token has expired", two.tail())
+        stop_once_it_says(two, "no_credential", "The join token has expired")
 
     def test_auth_enable_warns_if_wiped_members_will_need_a_token(self):
         for program, secret in ((), False), (("etcdctl",), False), ((), True):
@@ -711,9 +727,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         self.enable_authentication(one)
         machines.join(two, "node-2", [one])
-        two.exit_expected = True
-        self.assertNotEqual(two.wait(), 0)
-        self.assertIn(f"`coracle member add {peer_address(two)}`", two.tail())
+        stop_once_it_says(two, "no_credential", f"coracle member add {peer_address(two)}")
         self.assertNotIn("node-2", one.request("GET", "/v1/cluster", headers=root).body.decode())
         added = one.request("POST", "/v1/cluster/members", {"peer_urls": [peer_address(two)], "force": True}, headers=root)
         self.assertEqual(added.status, 200, added)
@@ -733,20 +747,14 @@ class OperatorTest(e2e.TestCase):
         nodes = machines.bootstrap(3)
         *rest, leaves = nodes
         self.assertEqual(member_command("remove", "node-3", nodes=rest).returncode, 0)
-        leaves.exit_expected = True
-        self.assertEqual(leaves.wait(), 0)
-        self.assertRegex(leaves.log(), "WARN this member was removed from the cluster; stopping node=node-3")
+        stop_once_it_says(leaves, "removed", "WARN this member was removed from the cluster; it serves no more requests node=node-3")
         wait_for_members(rest)
 
         leaves.start()
-        leaves.exit_expected = True
-        self.assertEqual(leaves.wait(), 2)
-        self.assertIn("move its data directory away and start it with the flags that `coracle member add` prints", leaves.tail())
+        stop_once_it_says(leaves, "removed", "start this node with an empty data directory and the flags that it prints")
         # A new name doesn't make it another node.
         machines.join(leaves, "node-4", rest)
-        leaves.exit_expected = True
-        self.assertEqual(leaves.wait(), 2)
-        self.assertIn("move its data directory away and start it with the flags that `coracle member add` prints", leaves.tail())
+        stop_once_it_says(leaves, "removed")
         wait_for_members(rest)
         # The remedy in the message must work.
         leaves.wipe()
@@ -791,8 +799,7 @@ class OperatorTest(e2e.TestCase):
         leaves.kill()
         self.assertEqual(member_command("remove", "node-3", nodes=rest).returncode, 0)
         leaves.start()
-        leaves.exit_expected = True
-        self.assertEqual(leaves.wait(), 0)
+        stop_once_it_says(leaves, "removed")
         self.assertIn("this member was removed from the cluster", leaves.log())
         wait_for_members(rest)
 
@@ -843,9 +850,7 @@ class OperatorTest(e2e.TestCase):
 
         # A new node has the name or the address of a running node.
         machines.join(spare, "node-2", nodes)
-        spare.exit_expected = True
-        self.assertNotEqual(spare.wait(), 0)
-        self.assertIn("the name is in use by a running member", spare.tail())
+        stop_once_it_says(spare, "in_use", "the name is in use by a running member")
         self.assertEqual([row["member_id"] for row in members(nodes[0])], [row["member_id"] for row in before])
         wait_for_members(nodes)
 
@@ -855,9 +860,7 @@ class OperatorTest(e2e.TestCase):
         dead.kill()
         dead.wipe()
         machines.join(dead, "node-9", rest)
-        dead.exit_expected = True
-        self.assertNotEqual(dead.wait(), 0)
-        self.assertIn("the peer URL is in use by another member", dead.tail())
+        stop_once_it_says(dead, "in_use", "the peer URL is in use by another member")
         # The new node may replace the dead one if an operator allows it. The same command again reports the progress.
         change_members("replace", "node-3", "--detach", nodes=rest)
         output, errors = (self.directory() / name for name in ("output", "errors"))
@@ -911,8 +914,7 @@ class OperatorTest(e2e.TestCase):
         results = at_once(("remove", "node-5"), ("remove", "node-5"))
         self.assertIn(0, [result.returncode for result in results], results)
         self.assertLessEqual({result.returncode for result in results}, {0, 3}, results)
-        spares[1].exit_expected = True
-        self.assertEqual(spares[1].wait(), 0)
+        stop_once_it_says(spares[1], "removed")
         wait_for_members([*nodes, spares[0]])
         # Both commands replace the same member by different nodes. One succeeds, and the other one reports this.
         results = at_once(
@@ -924,8 +926,7 @@ class OperatorTest(e2e.TestCase):
         self.assert_rejected(results[1 - winner], 1, "a replacement for this member is already pending")
         spares[1].wipe()
         machines.join(spares[1 + winner], "node-6", nodes)
-        spares[0].exit_expected = True
-        self.assertEqual(spares[0].wait(), 0)
+        stop_once_it_says(spares[0], "removed")
         wait_for_members([*nodes, spares[1 + winner]])
 
 

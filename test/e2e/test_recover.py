@@ -1,4 +1,5 @@
-"""Tests `coracle recover`: the quorum is lost, and the printed commands are pasted into a shell on the host that each step names."""
+"""Tests the plans of `coracle recover`: the quorum is lost, and the printed commands are pasted into a shell on the host that each step names.
+test_obstacles.py tests how a node acts on --run."""
 
 import contextlib
 import hashlib
@@ -19,13 +20,8 @@ from archiver import Archiver
 SYSTEMCTL = f"#!{sys.executable} -IS" """
 import fcntl, os, pathlib, socket, subprocess, sys
 machine = pathlib.Path(os.environ["MACHINE"])
-variables, pid, action = machine / "variables", machine / "pid", sys.argv[1]
-if action == "set-environment":
-    variables.write_text(sys.argv[2])
-elif action == "unset-environment":
-    assert variables.read_text().startswith(sys.argv[2] + "=")
-    variables.unlink()
-elif action == "stop" and pid.exists():
+pid, action = machine / "pid", sys.argv[1]
+if action == "stop" and pid.exists():
     os.kill(int(pid.read_text()), 15)
     fcntl.flock(open(machine / "running"), fcntl.LOCK_EX)
     pid.unlink()
@@ -36,7 +32,6 @@ elif action == "start":
     notify.bind(f"\\0coracle-recover-{os.getpid()}")
     notify.settimeout(0.1)
     environment = {**os.environ, "NOTIFY_SOCKET": f"@coracle-recover-{os.getpid()}"}
-    environment.update([variables.read_text().split("=", 1)] if variables.exists() else [])
     log = open(machine / "server.log", "a")
     node = subprocess.Popen(["coracle", "serve", f"--config-file={machine}/coracle.json"], env=environment,
                             stdout=log, stderr=log, pass_fds=[running.fileno()])
@@ -51,8 +46,6 @@ elif action == "start":
         except TimeoutError:
             pass
 """
-# All hosts share /var/tmp here, so the fake scp only checks that the file exists and that the arguments match.
-SCP = '#!/bin/sh\n[ -f "$1" ] && [ "$2" = "root@127.0.0.1:$1" ]\n'
 
 
 def digest(directory):
@@ -83,9 +76,8 @@ class Site:
         (self.root / "cluster.json").write_text(json.dumps(initial_members))
         (self.root / "bin").mkdir()
         (self.root / "bin/coracle").symlink_to(e2e.BINARY)
-        for name, text in (("systemctl", SYSTEMCTL), ("scp", SCP)):
-            (self.root / "bin" / name).write_text(text)
-            (self.root / "bin" / name).chmod(0o755)
+        (self.root / "bin/systemctl").write_text(SYSTEMCTL)
+        (self.root / "bin/systemctl").chmod(0o755)
         certs = test.make_certificates() if secure else None
         for name in self.names:
             settings = {"node_id": name, "cluster_config_path": f"{self.root}/cluster.json"}
@@ -182,16 +174,25 @@ class Site:
 
     def paste(self, text, here):
         """Runs the steps of a recovery plan. Paths that would be the same on all real hosts are adjusted for each."""
-        token = None
         for file in set(re.findall(r"/var/tmp/\S+snap", text)):
             text = text.replace(file, f"{self.root}/saved.snap")
         steps = re.findall(r"^\d+\. (?:On (\S+)|Here): .*\n((?:    .*\n)+)", text, re.M)
         self.test.assertTrue(steps, text)
         for machine, commands in steps:
             name = machine or here
-            commands = commands.replace(str(self.data(here)), str(self.data(name))).replace("=TOKEN", f"={token}")
-            if found := re.search(r"--join-token=(\S+)", self.shell(name, commands)):
-                token = found[1]
+            own_paths = {str(self.data(here)): str(self.data(name)), f"{here}/coracle.json": f"{name}/coracle.json"}
+            for path, own in own_paths.items():
+                commands = commands.replace(path, own)
+            self.shell(name, commands if "recover --run" not in commands or "--data-dir" in commands else f"CORACLE_DATA_DIR={self.data(name)} {commands}")
+
+    def add_again(self, *names, through="node-1"):
+        """Gives new, empty nodes to the lost members."""
+        for name in names:
+            (row,) = (row for row in json.loads((self.root / "cluster.json").read_text()) if row["node_id"] == name)
+            added = self.coracle("member", "add", row["rpc_url"], "--force", *["--witness"] * row.get("witness", False), name=through)
+            token = re.search(r"--join-token=(\S+)", added.stdout)
+            self.test.assertTrue(token, added)
+            self.shell(name, f"systemctl stop coracle; rm -rf {self.data(name)}/member; CORACLE_JOIN_TOKEN={token[1]} systemctl start coracle")
 
     def assert_intact(self, keys, witnesses=()):
         """All members vote again, have the keys, and come back from a restart with their settings alone."""
@@ -235,7 +236,7 @@ class MachinesTest(e2e.TestCase):
         self.assertNotIn("systemctl", rejection)
         self.assertIn("could still come back", site.recover("node-1", "--gone=node-2", code=1))
         site.recover("node-1", "--gone=node-7", code=2)
-        site.recover("node-1", "--gone=node-2,node-3", "--run", code=2)
+        site.recover("node-1", "--gone=node-2,node-3", "--run", "--from=monday.snap", code=2)
 
         site.stop("node-1")
         site.start("node-1")  # it remembers no login, and hasn't caught up
@@ -245,9 +246,9 @@ class MachinesTest(e2e.TestCase):
         text = site.recover("node-1", "--gone=node-2,node-3")
         self.assertRegex(text, r"node-1 +voter +intact .* responding")
         self.assertIn("May be lost", text)
-        survivor = json.loads((site.root / "cluster.json").read_text())[0]["rpc_url"]
-        self.assertEqual(text.count(f"must name a running member, such as node-1 ({survivor})"), 2)
+        self.assertNotIn("systemctl", text)
         site.paste(text, "node-1")
+        site.add_again("node-2", "node-3")
         site.assert_intact({"first": "1", "second": "2"})
         site.user = None
         self.assertIsNone(site.request("node-2", "GET", "/v1/data/first"))
@@ -268,14 +269,15 @@ class MachinesTest(e2e.TestCase):
 
         site.start("node-4")
         diagnostics = json.loads(site.coracle("doctor", "--json", name="node-4").stdout)["findings"]
-        self.assertIn("coracle recover", [diagnostic.get("command") for diagnostic in diagnostics])
+        self.assertRegex(diagnostics[0]["command"], "^coracle recover --run --gone=node-1,node-2,node-3,node-5 ")
         queried = json.loads(site.recover("node-1", gone, "--json"))
         self.assertEqual([row["answers"] for row in queried["members"]], [False, False, False, True, False])
         for field in ("last_term", "last_index"):
             self.assertEqual(queried["members"][3][field], from_files["members"][3][field])
+        site.start("node-1")
         site.paste(site.recover("node-1", gone), "node-1")
+        site.add_again("node-2", "node-3", "node-5", through="node-4")
         site.assert_intact({"first": "1", "missed": "by node-1"})
-        self.assertEqual(len(list(site.data("node-1").glob("member.old-*/state"))), 1)
 
     def test_a_longer_log_of_an_older_term_is_not_the_newest(self):
         site = Site(self, 5)
@@ -304,6 +306,7 @@ class MachinesTest(e2e.TestCase):
         self.assertIn("node-2 has the newest data", text)
         self.assertIn("No acknowledged write is lost", text)
         site.paste(text, "node-1")
+        self.assertEqual(len(list(site.data("node-1").glob("member.old-*/state"))), 1)
         site.assert_intact({"first": "1", "missed": "by node-1"})
 
     def test_the_survivor_is_corrupt(self):
@@ -336,7 +339,8 @@ class MachinesTest(e2e.TestCase):
             segment.write_bytes(segment.read_bytes().replace(value, value.replace(b"v", b"w")))
         site.start(*site.names)
         self.assertEqual([site.view(name)["recovering"] for name in site.names], [True] * 3)
-        self.assertIn("Stop this node", site.recover("node-1", code=1))
+        self.assertIn("stop this node, and run the command without --run", site.recover("node-1", "--run", code=1))
+        e2e.wait_until(lambda: site.view("node-1")["obstacle"]["command"] == f"coracle recover --data-dir={site.data('node-1')}", "the advice")
         site.stop("node-1")
         site.paste(site.recover("node-1"), "node-1")
         site.assert_intact(keys | {"key-3": ""})
@@ -366,6 +370,7 @@ class MachinesTest(e2e.TestCase):
         self.assertIn("different clusters", site.coracle("recover", "--gone=node-2").stderr)
         settings.write_text(original)
         site.paste(site.recover("node-1", "--gone=node-3"), "node-1")
+        site.add_again("node-3")
         site.assert_intact({"first": "1", "stray": ""})
 
     def test_nothing_is_found(self):
@@ -441,6 +446,7 @@ class WitnessTest(e2e.TestCase):
         site.lose("node-2", "node-3", "node-4")
         site.wait_for_no_leader("node-1", "node-5")
         site.paste(site.recover("node-1", "--gone=node-2,node-3,node-4"), "node-1")
+        site.add_again("node-2", "node-3", "node-4")
         site.assert_intact({"first": "1"}, witnesses=["node-5"])
 
     def test_initial_members_with_a_witness_are_restored(self):

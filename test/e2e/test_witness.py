@@ -8,7 +8,7 @@ import unittest
 
 import archiver
 import cluster as e2e
-from test_members import FAST, Machines, is_ready, member_command, members, peer_address, wait_for_members
+from test_members import FAST, Machines, is_ready, member_command, members, peer_address, stop_once_it_says, wait_for_members, wait_for_obstacle
 
 SMALL = {"log-segment-bytes": 4 << 20, "snapshot-log-bytes": 8 << 20, "log-tail-bytes": 0}
 # With these timeouts, a process that stalls for seconds loses neither its connections nor its leadership.
@@ -238,15 +238,12 @@ class ClientsTest(TwoAndOne):
 
         machines = Machines(self, 1)
         uninvited = machines.join(machines.nodes[0], "mallory", [self.witness])
-        uninvited.exit_expected = True
-        e2e.wait_until(lambda: "neither a join token nor the cluster secret" in uninvited.log(), "the uninvited node is rejected")
+        stop_once_it_says(uninvited, "no_credential")
         self.witness.kill()  # after the restart, it doesn't know yet that the cluster requires credentials
-        uninvited.wait()
         uninvited.start()
-        uninvited.exit_expected = True
         self.witness.start()
         e2e.wait_until(lambda: is_ready(self.witness), "the witness is back")
-        self.assertNotEqual(uninvited.wait(), 0)
+        wait_for_obstacle(uninvited, "no_credential")
         self.leader.user = ROOT
         self.assertEqual([row["node_id"] for row in members(self.leader)], ["node-1", "node-2", "node-3"])
         self.assertIsNone(uninvited.cluster())
@@ -373,7 +370,7 @@ class MembersTest(e2e.TestCase):
         self.assertIn("already has a witness", member_command("add", "127.0.0.1:1", "--witness", nodes=[one]).stderr)
         self.assertIn("can't be a learner", member_command("add", "127.0.0.1:1", "--witness", "--learner", nodes=[one]).stderr)
         self.assertIn("can't be set for a witness", e2e.coracle("serve", "--id=a", "--witness", "--learner", "--join=127.0.0.1:1", cwd=self.directory()).stderr)
-        self.assert_exits(second, "already has a witness")
+        stop_once_it_says(second, "in_use", "already has a witness")
         for node, flags, advice in ((witness, witness.flags[:-1], "start it with --witness"), (two, [*two.flags, "--witness"], "without --witness")):
             node.kill()
             node.flags, before = flags, node.flags
@@ -406,7 +403,7 @@ class MembersTest(e2e.TestCase):
             machines.start(new, "node-3", *printed)
             wait_for_members([one, two, new])
             self.assert_witnesses(one, ["node-3"] * len(flags))
-            old.wait()
+            stop_once_it_says(old, "removed")
             old = new
             if not flags:
                 self.assert_serves(new)
@@ -419,7 +416,7 @@ class MembersTest(e2e.TestCase):
         enable_authentication(one)
         one.user = two.user = ROOT
         witness = machines.join(machines.nodes[2], "node-3", [one], "--witness")
-        self.assert_exits(witness, f"`coracle member add {peer_address(witness)} --witness`")
+        stop_once_it_says(witness, "no_credential", f"coracle member add {peer_address(witness)} --witness")
         printed = self.invite([one], "add", peer_address(witness), "--witness", f"--user={ROOT}")
         machines.start(witness, "node-3", *printed[1:])
         self.assert_exits(witness, "start it with --witness")

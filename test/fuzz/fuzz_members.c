@@ -46,7 +46,8 @@ static void check_entry(struct bytes bytes)
         again = member_change_entry(&change);
     } else if (configuration_of_entry(entry, &members)) {
         CHECK(members.count > 0);
-        again = configuration_entry(&members);
+        again = configuration_entry_is_recovery(entry) ? configuration_recovery_entry(&members)
+                                                       : configuration_entry(&members);
     }
     if (again != NULL) {
         CHECK(entry_payload_bytes(again).size == entry_payload_bytes(entry).size);

@@ -23,6 +23,7 @@ fuzz_targets = {
     'peer_frame': [kv_dep],
     'peers': [sim_dep],
     'protobuf': [codec_dep],
+    'recover_files': [kv_dep],
     's3_xml': [backup_dep],
     'slots': [cli_dep],
     'snapshot': [cli_dep],

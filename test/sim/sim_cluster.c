@@ -60,7 +60,8 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
     }
     bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "waiting to be added") != NULL ||
                  strstr(event, "waiting to connect to a member") != NULL || strstr(event, "rejected this node") != NULL;
-    if (level >= LOGGER_LEVEL_WARN && strstr(fields, "`coracle member replace") != NULL) node->locked_out = true;
+    if (strstr(fields, "coracle member replace") != NULL || strstr(fields, "reason=untrusted_cluster") != NULL)
+        node->locked_out = true;
     if (waits) save_log_line(node->waiting_log, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);

@@ -239,6 +239,9 @@ void api_backup_status(const struct api *api, struct backup_status *out)
 
 /* ---- the diagnostics route ---- */
 
+/* A copy that still runs connects again within seconds. */
+#define COPY_WARNING_TIME (60 * TIME_NS_PER_S)
+
 static void collect_cluster_state(struct api *api, struct cluster_state *state, struct member_report *reports)
 {
     const struct replog_status *log = api_log(api);
@@ -268,6 +271,9 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
            just after it starts. So count the peer as empty only if the cluster has no leader. */
         out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
+        const struct copy_sighting *copy = is_self ? &api->host->member.copy : peer != NULL ? &peer->copy : NULL;
+        if (copy != NULL && copy->seen_at != 0 && clock_of(api).monotonic < copy->seen_at + COPY_WARNING_TIME)
+            out->copy_host = copy->host;
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
         struct member_progress progress;
         if (api_find_progress(api, member->id, &progress)) out->entries_behind = progress.entries_behind;
@@ -290,10 +296,21 @@ static void collect_prefix_state(const struct api_call *call, bool hides_prefixe
     state->names_prefixes = !hides_prefixes && users_check_read_all(kv_users(api->kv), &caller) == ERR_OK;
 }
 
-static void write_diagnostics_json(const struct diagnostics *diagnostics, struct buffer *out)
+static void write_obstacle_json(const struct obstacle *obstacle, struct buffer *out)
 {
-    json_append_format(out, "{'sentence':%s,'level':%s,'findings':[", diagnostics->sentence,
+    if (obstacle->reason == OBSTACLE_NONE) return;
+    json_append_format(out, ",'obstacle':{'reason':%s,'what':%s,'advice':%s,'command':%s}",
+                       obstacle_code(obstacle->reason), obstacle_sentence(obstacle->reason), obstacle->advice,
+                       obstacle->command);
+}
+
+static void write_diagnostics_json(const struct diagnostics *diagnostics, const struct obstacle *obstacle,
+                                   struct buffer *out)
+{
+    json_append_format(out, "{'sentence':%s,'level':%s", diagnostics->sentence,
                        diagnostic_level_name(diagnostics->level));
+    write_obstacle_json(obstacle, out);
+    json_append_format(out, ",'findings':[");
     for (uint32_t i = 0; i < diagnostics->count; i++) {
         const struct diagnostic *diagnostic = &diagnostics->items[i];
         if (i > 0) buffer_append_byte(out, ',');
@@ -315,22 +332,29 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     bool hides_prefixes = false;
     if (!rest_read_flag(request->query, "hide_prefixes", &hides_prefixes, &why))
         return api_fail(call, ERR_BAD_REQUEST, &why);
-    enum error error = users_identify(kv_users(api->kv), &call->awaited_request.caller);
-    if (api->host->is_witness && api_log(api)->raft.leader != 0) error = ERR_WITNESS;
+    /* A node without a log has no users. It reports only its obstacle, which /readyz shows to anyone. */
+    bool has_log = api->kv != NULL;
+    enum error error = has_log ? users_identify(kv_users(api->kv), &call->awaited_request.caller) : ERR_OK;
+    if (has_log && api->host->is_witness && api_log(api)->raft.leader != 0) error = ERR_WITNESS;
     if (error != ERR_OK) return api_fail(call, error, NULL);
+
     api->refresh_host(api->user);
-    struct cluster_state state;
+    const struct obstacle *obstacle = &api->host->member.obstacle;
+    struct cluster_state state = {.node_id = api->host->node_id, .platform = api->host->platform};
     struct member_report reports[MEMBERS_MAX];
     struct diagnostics *diagnostics = mem_alloc(sizeof *diagnostics);
     struct buffer body = {0};
-    collect_cluster_state(api, &state, reports);
-    collect_prefix_state(call, hides_prefixes, &state);
+    if (has_log && !api->host->is_dormant) {
+        collect_cluster_state(api, &state, reports);
+        collect_prefix_state(call, hides_prefixes, &state);
+    }
+    state.obstacle = obstacle->reason != OBSTACLE_NONE ? obstacle : NULL;
     diagnostics_evaluate(&state, diagnostics);
     /* A witness may be the only running member, so it must be able to say which members the cluster is waiting for. It
-       therefore sends the summary sentence. It omits the individual diagnostics, because only authenticated users may
-       see them, and a witness can't authenticate users. */
-    if (api->host->is_witness) diagnostics->count = 0;
-    write_diagnostics_json(diagnostics, &body);
+       therefore sends the summary sentence and its obstacle. It omits the other diagnostics, because only authenticated
+       users may see them, and a witness can't authenticate users. */
+    if (api->host->is_witness) diagnostics->count = state.obstacle != NULL;
+    write_diagnostics_json(diagnostics, obstacle, &body);
     mem_free(diagnostics);
     work_add(body.size * WORK_JSON_BYTE);
     return api_reply_json(call, &body);
@@ -491,6 +515,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
+    write_obstacle_json(&api->host->member.obstacle, out);
     if (!api->caught_up || !api_has_store(api)) json_append_format(out, ",'catching_up':true");
     if (kv_status(api->kv).memory_is_full) json_append_format(out, ",'memory_full':true");
     if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));

@@ -246,6 +246,18 @@ static void check_reachability(const struct cluster_state *cluster, const struct
     suggest_starting(cluster, diagnostic);
 }
 
+static void check_copy(const struct member_state *state, struct diagnostics *out)
+{
+    if (state->copy_host == NULL) return;
+    struct diagnostic *diagnostic =
+        add_diagnostic(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
+                       state->copy_host);
+    WHY(diagnostic, "That process has the member's key, but not its address. It can't disturb the cluster, but it has "
+                    "all data. If it is a "
+                    "clone, stop it, and delete its files. If the member has moved there, its log names the command "
+                    "that admits it.");
+}
+
 static void check_progress(const struct member_state *state, struct diagnostics *out)
 {
     static const struct symptom recovering = {DIAGNOSTIC_WARNING, "", .after = " are recovering and don't vote"};
@@ -827,18 +839,24 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 
 /* ---- the summary ---- */
 
-static void add_lost_quorum(const struct cluster_state *cluster, struct diagnostics *out)
+/* The first diagnostic, with the same words and the same command as the node's log. */
+static void add_obstacle(const struct cluster_state *cluster, struct diagnostics *out)
 {
-    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "The quorum is lost");
-    if (is_kubernetes(cluster)) { /* the steps that `coracle recover` prints are for hosts */
-        WHY(diagnostic, "Bring the missing pods back with their volumes, and nothing is lost. If the volumes are gone "
-                        "for good, read 'Upgrades and failures' in docs/guides/kubernetes.md.");
-        suggest_kubectl(cluster, diagnostic, "get pods,pvc");
-        return;
+    const struct obstacle *obstacle = cluster->obstacle;
+    const char *sentence = obstacle_sentence(obstacle->reason), *pod = cluster->node_id;
+    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "%c%s", sentence[0] & ~0x20, sentence + 1);
+    WHY(diagnostic, "%s", obstacle->advice);
+    COMMAND(diagnostic, "%s", obstacle->command);
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_state *state = &cluster->members[i];
+        if (state->member->id == obstacle->runs_on && has_plain_name(state)) pod = state->member->node_id;
     }
-    WHY(diagnostic, "Restart the missing members with their data, and nothing is lost. If they are gone for good, this "
-                    "command shows how to recover. It changes nothing by itself.");
-    COMMAND(diagnostic, "coracle recover");
+    if (is_kubernetes(cluster) && obstacle->runs_on != 0)
+        suggest_kubectl(cluster, diagnostic, "exec %s -- %s", pod, obstacle->command);
+
+    out->level = DIAGNOSTIC_BAD;
+    text_format(out->sentence, sizeof out->sentence, "%s doesn't take part in a cluster%s%s.", cluster->node_id,
+                obstacle->member_count > 0 ? ", and is waiting for " : "", obstacle->names);
 }
 
 /* Names the unreachable voters in the summary. If a voter has lost its data, the cluster waits for every unreachable
@@ -901,7 +919,6 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         out->level = DIAGNOSTIC_BAD;
         if (serving < quorum) {
             unsigned missing = quorum - serving;
-            add_lost_quorum(cluster, out);
             text_format(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
                         serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
@@ -931,11 +948,15 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     out->level = DIAGNOSTIC_NOTE;
     out->count = 0;
 
+    if (cluster->obstacle != NULL) add_obstacle(cluster, out);
+    if (cluster->member_count == 0) return;
+
     /* Within a level, the diagnostics keep this order. So whatever endangers the quorum is checked first. */
     diagnostics_summarize(cluster, out);
     check_alarms(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_reachability(cluster, &cluster->members[i], out);
     check_scale_down(cluster, out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_copy(&cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_progress(&cluster->members[i], out);
 
     for (uint32_t i = 0; i < cluster->member_count; i++) {

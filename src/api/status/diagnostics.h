@@ -29,8 +29,8 @@ enum diagnostic_level {
 struct diagnostic {
     enum diagnostic_level level;
     char what[DIAGNOSTIC_WHAT_BYTES]; /* a sentence without the final period */
-    char why[480];                    /* what it means, and what to do */
-    char command[512];                /* the command that helps; "" if there is none */
+    char why[512];                    /* what it means, and what to do */
+    char command[704];                /* the command that helps; "" if there is none */
 
     /* The members that have the problem, worst first; none if it concerns the cluster. */
     uint32_t member_count;
@@ -55,6 +55,7 @@ struct member_state {
     const struct configured_member *member;
     bool is_reachable;
     bool is_empty;                      /* the member's node is running, but has no log yet */
+    const char *copy_host;              /* where a copy of the member was recently kept out; NULL if none was */
     uint64_t entries_behind;            /* UINT64_MAX if unknown */
     const char *version;                /* "" if unknown */
     const struct member_report *report; /* NULL if there is no recent report */
@@ -62,8 +63,9 @@ struct member_state {
 
 struct cluster_state {
     struct member_state members[MEMBERS_MAX];
-    uint32_t member_count;
-    const char *node_id; /* this member's name */
+    uint32_t member_count;           /* 0 if this node isn't a member; only its obstacle is then reported */
+    const char *node_id;             /* this member's name */
+    const struct obstacle *obstacle; /* why this node doesn't take part; NULL if it does */
     struct platform platform;
     bool has_leader;
     bool is_over_quota, is_corrupt; /* the cluster's NOSPACE and CORRUPT alarms */

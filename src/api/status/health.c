@@ -52,6 +52,7 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
 {
     if (api->kv == NULL) return "WAITING FOR MEMBERS";
     if (api->host->shutting_down) return "SHUTTING DOWN";
+    if (api->host->is_dormant) return "REMOVED";
     struct alarms alarms = api_alarms(api);
     if (alarms_any(&alarms, ALARM_NO_SPACE) && !is_excluded(query, "NOSPACE")) return "ALARM NOSPACE";
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
@@ -135,6 +136,18 @@ static const char *check_problem(const struct api *api, enum check check, bool l
     }
 }
 
+/* These lines follow etcd's, so that a reader of a failed probe learns what to do. */
+static void append_obstacle(const struct api *api, struct buffer *body)
+{
+    api->refresh_member(api->user);
+    const struct obstacle *obstacle = &api->host->member.obstacle;
+    if (obstacle->reason == OBSTACLE_NONE) return;
+    buffer_append_format(body, "reason: %s: %s\n", obstacle_code(obstacle->reason),
+                         obstacle_sentence(obstacle->reason));
+    if (obstacle->member_count > 0) buffer_append_format(body, "missing: %s\n", obstacle->names);
+    buffer_append_format(body, "advice: %s\ncommand: %s\n", obstacle->advice, obstacle->command);
+}
+
 static enum api_wait reply_checks(const struct api_call *call, enum error read)
 {
     uint32_t checks = call->flags >> CHECKS_SHIFT;
@@ -154,6 +167,8 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
     if (passed) {
         if ((call->flags & IS_VERBOSE) == 0) buffer_clear(&body);
         buffer_append_string(&body, "ok\n");
+    } else {
+        append_obstacle(call->api, &body);
     }
     struct http_response response = {
         .status = passed ? 200 : 503, .content_type = API_TEXT, .no_sniff = true, .retry_after_s = passed ? 0 : 1};

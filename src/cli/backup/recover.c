@@ -1,6 +1,7 @@
 /*
  * recover.c - `coracle recover`: disaster recovery after quorum loss. Assesses what is left of a cluster
- * (recover_survey.h), and prints or runs a recovery plan (recover_plan.h).
+ * (recover_survey.h), and prints a plan (recover_plan.h). With --run, a surviving node recovers by itself
+ * (recover_node.h), and a local cluster follows the plan.
  */
 #include "cli/backup/archive.h"
 #include "cli/call.h"
@@ -12,19 +13,17 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/backup/recover_node.h"
 #include "cli/backup/recover_plan.h"
 #include "codec/json.h"
 #include "node/config.h"
 #include "node/join.h"
 
-#define PACKAGE_SETTINGS "/etc/coracle/coracle.json"
-#define PACKAGE_DATA "/var/lib/coracle"
-
 enum verdict { HAS_QUORUM, CAN_COME_BACK, NOT_ALL_SEEN, NEEDS_BACKUP, HAS_PLAN };
 static const char *const verdict_names[] = {"has_quorum", "can_come_back", "not_all_seen", "needs_backup", "plan"};
 
 static struct {
-    const char *gone, *from, *data_dirs, *config_file, *cluster_dir, *key_file;
+    const char *gone, *from, *data_dirs, *config_file, *state_file, *cluster_dir, *key_file;
     uint64_t revision;
     bool run;
 } given;
@@ -52,9 +51,7 @@ static bool inspect_node_files(struct recover_run *recovery, const char *flag, s
 {
     struct buffer problems = {0};
     struct config config;
-    char any[] = "--id=any", *no_environment[] = {NULL};
-    char *arguments[] = {mem_format("--%s=%.*s", flag, (int)value.size, (const char *)value.data), any};
-    bool good = config_load(&config, strcmp(flag, "data-dir") == 0 ? 2 : 1, arguments, no_environment, &problems);
+    bool good = recover_load_settings(flag, value, &config, &problems);
     cli_print_error(buffer_bytes(&problems));
     if (good) {
         const char *initial_members = config_text(&config, SETTING_CLUSTER_CONFIG_PATH);
@@ -64,7 +61,6 @@ static bool inspect_node_files(struct recover_run *recovery, const char *flag, s
         survey_read_files(&recovery->survey, &config);
     }
     config_free(&config);
-    mem_free(arguments[0]);
     buffer_free(&problems);
     return good;
 }
@@ -80,7 +76,8 @@ static struct bytes next_comma_item(const char **list)
 static bool inspect_hosts(struct recover_run *recovery)
 {
     const char *settings = given.config_file;
-    if (settings == NULL && given.data_dirs == NULL && access(PACKAGE_SETTINGS, R_OK) == 0) settings = PACKAGE_SETTINGS;
+    if (settings == NULL && given.data_dirs == NULL && access(RECOVER_PACKAGE_SETTINGS, R_OK) == 0)
+        settings = RECOVER_PACKAGE_SETTINGS;
     if (settings != NULL && !inspect_node_files(recovery, "config-file", bytes_of_string(settings))) return false;
     for (const char *list = given.data_dirs; list != NULL;) {
         if (!inspect_node_files(recovery, "data-dir", next_comma_item(&list))) return false;
@@ -230,7 +227,6 @@ static void explain_losses(struct recover_run *recovery, uint32_t position, memb
     EXPLAIN(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
     if (source->revision > 0) EXPLAIN(recovery, " (revision %" PRIu64 " or later)", source->revision);
     EXPLAIN(recovery, ". The surviving members can't tell whether there were any.\n");
-    EXPLAIN(recovery, "Afterwards, restart clients that watch keys or hold locks: they may have seen such writes.\n");
 }
 
 static void explain_witness(struct recover_run *recovery)
@@ -350,19 +346,6 @@ static enum verdict assess_recovery(struct recover_run *recovery)
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
-    /* If the member with the newest data is running and recovering, print no plan until its files have been read,
-       because its log might be corrupt. A member with a corrupt log reports only the entries before the first
-       corruption, and can't be restarted as a single-member cluster. */
-    const struct sighting *newest = survey_member(survey, source);
-    if (newest->responded && newest->recovering) {
-        EXPLAIN(recovery,
-                "%s has the newest data, but it is recovering: its files may be corrupt, and may contain more than it "
-                "reports.\n%s, so that the files can be read.\n",
-                members->items[source].node_id,
-                recovery->is_local ? "Run `coracle cluster down`, and then this command again"
-                                   : "Stop this node, and run this command again on its host");
-        return NOT_ALL_SEEN;
-    }
     explain_losses(recovery, source, intact);
     return HAS_PLAN;
 }
@@ -418,11 +401,9 @@ static void print_recovery_text(struct recover_run *recovery)
     print_survey_table(&recovery->survey);
     printf("\n%.*s", (int)recovery->explanation.size, (const char *)recovery->explanation.data);
     if (recovery->verdict != HAS_PLAN) return;
-    if (!recovery->is_local) {
-        puts("\nRun these commands as root. They assume the package's systemd service; with another service manager,\n"
-             "set the same variable for that one start. \"Here\" is the host where you ran this command. If\n"
-             "authentication is enabled, `coracle member add` needs the root user.");
-    }
+    if (recovery->steps.uses_systemd)
+        puts("\nRun these commands as root. They assume the package's systemd service, and the same paths on all "
+             "hosts.");
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
         struct recovery_step *step = &recovery->steps.items[i];
         printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
@@ -523,7 +504,7 @@ static int run_steps(struct recovery_plan *steps, bool json)
 static const char *local_directory(const struct remote_options *remote)
 {
     if (given.cluster_dir != NULL) return given.cluster_dir;
-    if (given.config_file != NULL || given.data_dirs != NULL) return NULL;
+    if (given.config_file != NULL || given.data_dirs != NULL || given.state_file != NULL) return NULL;
     bool is_local = remote->origin == REMOTE_FROM_LOCAL_CLUSTER || remote->origin == REMOTE_FROM_UNUSABLE_CLUSTER;
     return is_local ? local_cluster_default_directory() : NULL;
 }
@@ -564,7 +545,7 @@ static const char *data_dir_of_others(struct recover_run *recovery)
         const struct sighting *one = survey_member(survey, i);
         if (one->directory != NULL && !one->is_gone) return one->directory;
     }
-    return recovery->data_dir != NULL ? recovery->data_dir : PACKAGE_DATA;
+    return recovery->data_dir != NULL ? recovery->data_dir : RECOVER_PACKAGE_DATA;
 }
 
 static int plan_recovery(struct recover_run *recovery)
@@ -572,15 +553,17 @@ static int plan_recovery(struct recover_run *recovery)
     struct survey *survey = &recovery->survey;
     struct recovery_plan *steps = &recovery->steps;
     bool json = recovery->remote.json;
-    if (given.run && !recovery->is_local)
-        return cli_fail(CLI_USAGE,
-                        "--run works only for a local cluster from `coracle cluster`; specify it with --cluster-dir");
     if (given.from == NULL && (given.key_file != NULL || given.revision != 0))
         return cli_fail(CLI_USAGE, "--key-file and --revision require an archive as --from");
     if (given.from != NULL && given.from[0] == '\0')
         return cli_fail(CLI_USAGE, "--from is empty; is a shell variable unset?");
     if (recovery->is_local && (given.config_file != NULL || given.data_dirs != NULL))
         return cli_fail(CLI_USAGE, "--cluster-dir can't be combined with --config-file or --data-dir");
+    if (given.run && !recovery->is_local) {
+        if (given.from != NULL)
+            return cli_fail(CLI_USAGE, "--from can't be combined with --run; follow its plan instead");
+        return recover_node_run(given.state_file, given.data_dirs, given.config_file, given.gone, json);
+    }
     if (!survey_cluster(recovery)) return CLI_USAGE;
     if (survey->members.count == 0) {
         cli_print_error(buffer_bytes(&survey->problems));
@@ -604,7 +587,8 @@ static int plan_recovery(struct recover_run *recovery)
         steps->survey = survey;
         steps->backup = given.from != NULL ? &recovery->source : NULL;
         steps->data_dir = data_dir_of_others(recovery);
-        steps->remote = &recovery->remote;
+        steps->config_file = given.config_file != NULL ? given.config_file : RECOVER_PACKAGE_SETTINGS;
+        steps->listed = recovery->listed.count > 0 ? &recovery->listed : &survey->members;
         if (recovery->is_local) recovery_plan_for_local_cluster(steps, &recovery->local);
         if (!recovery->is_local) recovery_plan_for_hosts(steps);
     }
@@ -638,9 +622,12 @@ static const struct option_row recover_flags[] = {
     OPT_TEXT("gone", &given.gone, "NODE,…",
              "These members are permanently lost, and will never run with their data again."),
     OPT_TEXT("config-file", &given.config_file, "PATH",
-             "The local node's config file, used to find that node's data. The default is " PACKAGE_SETTINGS "."),
+             "The local node's config file, used to find that node's data. The default is " RECOVER_PACKAGE_SETTINGS
+             "."),
     OPT_TEXT("data-dir", &given.data_dirs, "DIR,…",
              "Read these data directories: the local node's, or those on disks from other hosts."),
+    OPT_TEXT("raft-state-path", &given.state_file, "PATH",
+             "For --run, if the node has this setting, and keeps its state outside its data directory."),
     OPT_TEXT("from", &given.from, "FILE|TARGET", "Restore from this backup or archive instead of a member."),
     ARCHIVE_KEY_ROW(&given.key_file),
     OPT_NUMBER("revision", &given.revision, "N", "Restore this revision of the archive instead of the newest one.",
@@ -649,20 +636,23 @@ static const struct option_row recover_flags[] = {
         "cluster-dir", &given.cluster_dir, "DIR",
         "Recover the local cluster that `coracle cluster` created in DIR. If no flag selects any nodes, the default "
         "is $CORACLE_CLUSTER_DIR or ./local-cluster, if it exists."),
-    OPT_SWITCH("run", &given.run, "Also run the commands. Only for a local cluster from `coracle cluster`."),
+    OPT_SWITCH("run", &given.run, "Recover. Without this flag, nothing is changed."),
 };
 
 const struct call recover_calls[] = {
     {.usage = "recover",
-     .summary = "plan the recovery of a cluster that has permanently lost its quorum",
-     .description =
-         "Queries all reachable nodes, and reads the data on this host. Reports which member has the newest\n"
-         "data and what may be lost, and prints the recovery commands for each host. Nothing is changed\n"
-         "without --run. Prints no plan while a majority could still come back: list lost members in --gone. A\n"
-         "backup or an archive is verified completely first, so it must be readable on this host.\n"
-         "Exit code 0: there is a plan, or none is needed; 1: no plan; 4: no node and no data were found.\n",
-     .examples = "  coracle recover\n"
-                 "  coracle recover --gone=node-2,node-3 --endpoints=10.0.0.1:7777\n"
+     .summary = "recover a cluster that has permanently lost its quorum",
+     .description = "With --run, the node on this host continues as the only voter, and the other survivors catch up.\n"
+                    "That needs access to its data directory, but no password and no restart. The node rejects the\n"
+                    "request if a member in --gone responds with its data, or if another member is unaccounted for or\n"
+                    "has newer data.\n\n"
+                    "Without --run, nothing is changed. The command reports which member has the newest data and what\n"
+                    "may be lost, and prints the commands to run. With --from, these restore a backup or an archive,\n"
+                    "which must be readable on this host.\n"
+                    "Exit code 0: it has recovered, has a plan, or needs none; 1: no plan, or the node rejected the\n"
+                    "request; 4: no node and no data were found.\n",
+     .examples = "  coracle recover --endpoints=10.0.0.1:7777\n"
+                 "  coracle recover --run --gone=node-2,node-3 --data-dir=/var/lib/coracle\n"
                  "  coracle recover --gone=node-1,node-2 --from=/backup/monday.snap\n"
                  "  coracle recover --gone=node-1,node-2 --from=s3://backups/coracle --key-file=archive.key\n"
                  "  coracle recover --cluster-dir=local-cluster --run\n",

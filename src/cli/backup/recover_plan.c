@@ -435,166 +435,83 @@ void recovery_plan_for_local_cluster(struct recovery_plan *steps, const struct l
     mem_free(saved);
 }
 
-/* ---- nodes on separate hosts ---- */
+/* ---- nodes on separate hosts, or in pods ---- */
 
-static const char *directory_of(struct recovery_plan *steps, uint32_t position)
+static bool runs_in_pod(void)
 {
-    const struct sighting *sighting = survey_member(steps->survey, position);
-    return sighting->directory != NULL && !sighting->is_gone ? sighting->directory : steps->data_dir;
+    return getenv("KUBERNETES_SERVICE_HOST") != NULL;
 }
 
-/* Appends the flags with which a `coracle` command connects to this member. Passwords and auth tokens are never
-   included. */
-static void append_connection_flags(struct recovery_plan *steps, const struct configured_member *member)
+static void plan_continuing_alone(struct recovery_plan *steps)
 {
-    const struct remote_options *remote = steps->remote;
-    const struct member_url *url = &member->client_urls.items[0];
-    char address[ADDRESS_TEXT_BYTES], user[256];
-    address_format(address, sizeof address, url->host, url->port);
-    append_shell(steps, url->https || remote_is_secured(remote) ? " --endpoints=https://%s" : " --endpoints=%s",
-                 address);
-    if (remote->tls.ca_file != NULL) append_shell(steps, " --cacert=%s", remote->tls.ca_file);
-    if (remote->tls.certificate != NULL) append_shell(steps, " --cert=%s", remote->tls.certificate);
-    if (remote->tls.key != NULL) append_shell(steps, " --key=%s", remote->tls.key);
-    if (remote->tls.skips_verification) append_shell(steps, " --insecure-skip-verify");
-    const char *name = remote->credentials.from[CREDENTIALS_FLAGS].user;
-    const char *password_file = remote->credentials.from[CREDENTIALS_FLAGS].password_file;
-    if (name != NULL) {
-        snprintf(user, sizeof user, "%.*s", (int)strcspn(name, ":"), name);
-        append_shell(steps, " --user=%s", user);
+    struct survey *survey = steps->survey;
+    const struct sighting *source = survey_member(survey, steps->source);
+    const char *name = survey->members.items[steps->source].node_id, *separator = " --gone=";
+    add_step(steps, name, "Let it continue as the only voter. All other survivors must be running.");
+    if (runs_in_pod()) append_shell(steps, "kubectl exec %s -- ", name);
+    append_shell(steps, "coracle recover --run");
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        if (!survey_member(survey, i)->is_gone) continue;
+        buffer_append_string(&steps->items[steps->count - 1].commands, separator);
+        append_shell(steps, "%s", survey->members.items[i].node_id);
+        separator = ",";
     }
-    if (password_file != NULL) append_shell(steps, " --password-file=%s", password_file);
+    if (source->directory != NULL) append_shell(steps, " --data-dir=%s", source->directory);
     append_shell(steps, "\n");
 }
 
-/* Appends commands that start the service with an environment variable set for this start only. `systemctl start`
-   returns once the node is serving. */
-static void start_with_variable(struct recovery_plan *steps, const char *variable, const char *value)
+/* Adds a step that saves the source member's data as `file`. */
+static void plan_saving_source(struct recovery_plan *steps, const char *file)
 {
-    append_shell(steps, "systemctl set-environment %s=%s\n", variable, value);
-    append_shell(steps, "systemctl start coracle\nsystemctl unset-environment %s\n", variable);
+    const struct sighting *source = survey_member(steps->survey, steps->source);
+    const char *name = steps->survey->members.items[steps->source].node_id;
+    add_step(steps, source->is_gone ? NULL : name, "Save the data of %s. Continue only if this succeeds.", name);
+    save_source(steps, source->directory != NULL ? source->directory : steps->data_dir, file);
 }
 
-/* Returns the index of the seed member, which restarts as a single-member cluster. A witness is never chosen. The
-   criteria, most important first, are: the member's host survives; the member is the source of the recovered data; the
-   member is a voter. */
-static uint32_t choose_seed_member(struct recovery_plan *steps)
+static void plan_restoring_hosts(struct recovery_plan *steps)
 {
-    struct survey *survey = steps->survey;
-    uint32_t first = MEMBERS_MAX;
-    int best = -1;
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        int rank = (survey_member(survey, i)->is_gone ? 0 : 4) + (steps->backup == NULL && i == steps->source ? 2 : 0) +
-                   (survey->members.items[i].role == MEMBER_VOTER ? 1 : 0);
-        if (survey->members.items[i].witness || survey->members.items[i].node_id[0] == '\0' || rank <= best) continue;
-        best = rank;
-        first = i;
+    const struct configuration *hosts = steps->listed, *members = &steps->survey->members;
+    const char *directory = steps->data_dir;
+    steps->uses_systemd = true;
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (survey_member(steps->survey, i)->is_gone || !configured_member_has_started(&members->items[i])) continue;
+        add_step(steps, members->items[i].node_id, "Stop the node.");
+        append_shell(steps, "systemctl stop coracle\n");
     }
-    return first != MEMBERS_MAX ? first : 0;
-}
 
-static void restore_seed_member(struct recovery_plan *steps, uint32_t first)
-{
-    const struct configured_member *member = &steps->survey->members.items[first];
-    const char *file = steps->backup != NULL ? steps->backup->path : NULL, *directory = directory_of(steps, first);
     char saved[64];
-    if (file == NULL) {
-        const struct sighting *source = survey_member(steps->survey, steps->source);
-        const char *name = steps->survey->members.items[steps->source].node_id, *host = member->peer_urls.items[0].host;
-        snprintf(saved, sizeof saved, "/var/tmp/recovered-%s.snap", steps->stamp);
-        file = saved;
-        add_step(steps, source->is_gone ? NULL : name, "Save the data of %s. Continue only if this succeeds.", name);
-        save_source(steps, source->directory != NULL ? source->directory : steps->data_dir, file);
-        if (source->is_gone || first != steps->source) {
-            append_shell(steps, strchr(host, ':') != NULL ? "scp %s 'root@['%s']':%s\n" : "scp %s root@%s:%s\n", file,
-                         host, file);
-        }
+    snprintf(saved, sizeof saved, "/var/tmp/recovered-%s.snap", steps->stamp);
+    if (steps->backup == NULL) plan_saving_source(steps, saved);
+    for (uint32_t i = 0; i < hosts->count; i++) {
+        if (!configured_member_has_started(&hosts->items[i])) continue;
+        add_step(
+            steps, hosts->items[i].node_id,
+            "Restore %s, which must be readable on this host, and start the node. Its settings must list all members.",
+            steps->backup != NULL ? steps->backup->path : saved);
+        append_shell(steps, "systemctl stop coracle\n");
+        append_restore_command(steps, saved, directory);
+        append_shell(steps, " --config-file=%s\n", steps->config_file);
+        move_aside(steps, directory);
+        move_into_place(steps, directory);
+        append_shell(steps, "chown -R --reference=%s %s\nsystemctl start coracle --no-block\n", directory, directory);
     }
-    const char *needs = steps->backup == NULL ? ""
-                        : steps->backup->key_file != NULL
-                            ? ", which must be readable on this host, as must its encryption key file"
-                            : ", which must be readable on this host";
-    add_step(steps, member->node_id, "Restore the node's data from %s%s. Continue only if this succeeds.", file, needs);
-    if (survey_member(steps->survey, first)->is_gone) append_shell(steps, "systemctl stop coracle\n");
-    append_restore_command(steps, file, directory);
-    append_shell(steps, " --id=%s\n", member->node_id);
-
-    add_step(steps, member->node_id, "Move its old data aside, and the restored data into place.");
-    move_aside(steps, directory);
-    move_into_place(steps, directory);
-    append_shell(steps, "chown -R --reference=%s %s\n", directory, directory);
-}
-
-static void join_seed_member(struct recovery_plan *steps, uint32_t first, uint32_t position)
-{
-    const struct configured_member *member = &steps->survey->members.items[position];
-    const struct member_url *url = &member->peer_urls.items[0];
-    char address[ADDRESS_TEXT_BYTES];
-    address_format(address, sizeof address, url->host, url->port);
-    bool is_gone = survey_member(steps->survey, position)->is_gone;
-    add_step(steps, NULL, "Add %s again%s. This prints a join token.", member->node_id,
-             is_gone ? ", once a host with its address and settings is ready" : "");
-    /* Without --force, the cluster would reject this request until the previously added member has been connected for
-       some seconds. */
-    append_shell(steps, "coracle member add %s --force", address);
-    if (member->witness) append_shell(steps, " --witness");
-    if (member->role == MEMBER_LEARNER) append_shell(steps, " --learner");
-    append_connection_flags(steps, &steps->survey->members.items[first]);
-    /* Tell the operator the address of the seed member, which was restarted as a single-member cluster. If that member
-       was added after bootstrap, the joining node's cluster.json might not list it. */
-    url = &steps->survey->members.items[first].peer_urls.items[0];
-    address_format(address, sizeof address, url->host, url->port);
-    add_step(steps, member->node_id,
-             "Start it without data, so that it joins. Its cluster.json or its `join` must name a running member, such "
-             "as %s (%s). "
-             "Replace TOKEN with the join token.",
-             steps->survey->members.items[first].node_id, address);
-    if (is_gone) append_shell(steps, "systemctl stop coracle\n");
-    move_aside(steps, directory_of(steps, position));
-    start_with_variable(steps, "CORACLE_JOIN_TOKEN", "TOKEN");
+    add_archiver_step(steps);
 }
 
 void recovery_plan_for_hosts(struct recovery_plan *steps)
 {
-    struct survey *survey = steps->survey;
-    uint32_t first = choose_seed_member(steps), count = survey->members.count;
     set_stamp(steps, time(NULL));
-    for (uint32_t i = 0; i < count; i++) {
-        if (survey_member(survey, i)->is_gone || survey->members.items[i].node_id[0] == '\0') continue;
-        add_step(steps, survey->members.items[i].node_id, "Stop the node.");
-        append_shell(steps, "systemctl stop coracle\n");
-    }
-    const struct sighting *own = survey_member(survey, first);
-    bool restores = steps->backup != NULL || first != steps->source || own->corrupt || own->is_gone;
-    if (restores) {
-        restore_seed_member(steps, first);
+    const struct sighting *source = steps->backup == NULL ? survey_member(steps->survey, steps->source) : NULL;
+    if (source != NULL && !source->corrupt && !source->is_gone &&
+        !steps->survey->members.items[steps->source].witness) {
+        plan_continuing_alone(steps);
+    } else if (runs_in_pod()) {
+        if (source != NULL) plan_saving_source(steps, "/var/lib/coracle/recovered.snap");
+        add_step(steps, NULL, "Restore that data into a new release, as in docs/guides/kubernetes-restore.md.");
     } else {
-        add_step(steps, survey->members.items[first].node_id,
-                 "Start it once without force_new_cluster, since that setting is ignored if the previous start also "
-                 "had it.");
-        start_with_variable(steps, "CORACLE_FORCE_NEW_CLUSTER", "false");
-        append_shell(steps, "systemctl stop coracle\n");
+        plan_restoring_hosts(steps);
     }
-    add_step(steps, survey->members.items[first].node_id,
-             "Start it as a single-member cluster. From this step on, the cluster is available again.");
-    start_with_variable(steps, "CORACLE_FORCE_NEW_CLUSTER", "true");
-    /* Add surviving data members first, then data members on lost hosts, then witnesses. */
-    for (int round = 0; round < 3; round++) {
-        for (uint32_t i = 0; i < count; i++) {
-            int own_round = survey->members.items[i].witness ? 2 : survey_member(survey, i)->is_gone ? 1 : 0;
-            if (i == first || own_round != round || survey->members.items[i].node_id[0] == '\0') continue;
-            /* Add each name only once. Two members have the same name while one is replacing the other. */
-            if (configuration_find_name(&survey->members, survey->members.items[i].node_id) !=
-                    &survey->members.items[i] ||
-                strcmp(survey->members.items[i].node_id, survey->members.items[first].node_id) == 0)
-                continue;
-            join_seed_member(steps, first, i);
-        }
-    }
-    add_step(steps, NULL, "Check the result, and take a backup soon.");
-    append_shell(steps, "coracle status");
-    append_connection_flags(steps, &survey->members.items[first]);
-    if (restores) add_archiver_step(steps);
 }
 
 void recovery_plan_free(struct recovery_plan *steps)

@@ -2,12 +2,8 @@
  * recover_plan.h - builds the shell commands that recover a cluster, for each host, and checks that they can succeed.
  * Nothing is executed here.
  *
- * If the nodes are on separate hosts, one member, the seed member, restarts as a single-member cluster
- * (--force-new-cluster). The others rejoin with join tokens. So service resumes before lost hosts are replaced, and no
- * node's settings change. If the seed member's own data isn't used, the chosen data is first restored on its host.
- *
- * In a local cluster (`coracle cluster`), all nodes are restored from one file. That needs no credentials and no
- * one-time flags.
+ * If a surviving member can continue with its files, the plan is one command (recover_node.h). Otherwise all nodes are
+ * restored from one file. So are those of a local cluster (`coracle cluster`), which thus gets all its members back.
  *
  * No command deletes data. Old directories are renamed, and only after the new data is complete in a staging directory
  * next to them.
@@ -46,8 +42,8 @@ void recovery_source_free(struct recovery_source *source);
    permissions and free disk space. */
 bool preflight_check_local_cluster(const struct local_cluster *cluster, const struct recovery_source *source);
 
-/* Three steps per member (stop, add, start), and four more: save, restore, verify, and resume the archiver. */
-#define STEPS_MAX (3 * MEMBERS_MAX + 4)
+/* Two steps per member (stop, restore), and two more: save, and resume the archiver. */
+#define STEPS_MAX (2 * MEMBERS_MAX + 2)
 
 struct recovery_step {
     const char *machine; /* borrowed; the name of the member on whose host the step runs, or NULL for this host */
@@ -61,10 +57,12 @@ struct recovery_plan {
     uint32_t source;                      /* index of the member whose data is used, if `backup` is NULL */
     const struct recovery_source *backup; /* the backup file or archive to restore, or NULL */
     const char *data_dir;                 /* the data directory to assume for nodes whose files weren't read */
-    const struct remote_options *remote;  /* the operator's connection flags */
+    const char *config_file;              /* the settings file to assume on each host */
+    const struct configuration *listed;   /* the members in the nodes' settings, which a restore creates */
 
     struct recovery_step items[STEPS_MAX];
     uint32_t count;
+    bool uses_systemd;
     /* For a local cluster: `first_move` is the index of the first step that moves data. If that step or a later one
        fails, the commands in `rollback` put the old data back. */
     uint32_t first_move;

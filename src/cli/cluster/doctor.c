@@ -21,6 +21,7 @@
 #include "cli/terminal.h"
 #include "codec/json.h"
 #include "node/config.h"
+#include "replog/host/obstacle.h"
 
 /* ==== the support bundle ==== */
 
@@ -280,9 +281,18 @@ static bool is_level_bad(const json_t *response)
     return strcmp(json_get_text(response, "level"), "bad") == 0;
 }
 
+/* Returns true if the node only reports why it is outside the cluster. A member knows more. */
+static bool is_about_one_node(const json_t *response)
+{
+    const char *reason = json_get_text(json_object_get(response, "obstacle"), "reason");
+    return reason[0] != '\0' && strcmp(reason, obstacle_code(OBSTACLE_NO_LEADER)) != 0 &&
+           strcmp(reason, obstacle_code(OBSTACLE_NO_QUORUM)) != 0 &&
+           strcmp(reason, obstacle_code(OBSTACLE_DATA_LOST)) != 0;
+}
+
 /* Fetches the diagnostics from one endpoint after another, until a node reports a level other than "bad". A partitioned
    node reports "bad" even if the rest of the cluster is healthy. If no node reports a better level, returns the first
-   response. Returns NULL if no node responds. */
+   response that is about the cluster. Returns NULL if no node responds. */
 static const json_t *query_diagnostics(struct session *session, const struct remote_options *options,
                                        struct arena *arena, char endpoint[CLIENT_ENDPOINT_TEXT_BYTES])
 {
@@ -293,7 +303,8 @@ static const json_t *query_diagnostics(struct session *session, const struct rem
         if (first != NULL) session_use_next_node(session);
         const json_t *response = session_call_json(session, "GET", DIAGNOSTICS_PATH, "", "findings", arena);
         if (response == NULL) break;
-        if (first != NULL && is_level_bad(response)) continue;
+        if (first != NULL && is_level_bad(response) && (is_about_one_node(response) || !is_about_one_node(first)))
+            continue;
         first = response;
         snprintf(endpoint, CLIENT_ENDPOINT_TEXT_BYTES, "%s", session_endpoint(session));
     }
@@ -331,7 +342,7 @@ static int diagnose(struct call_run *run)
             fputs("Start the nodes that are down, or try others with --endpoints.\n", stderr);
             if (has_user(&run->remote)) {
                 fputs("If the password was changed recently, a node without a quorum might still expect the old one;\n"
-                      "see `coracle recover`.\n",
+                      "its log and /readyz say what to do.\n",
                       stderr);
             }
             fputs(advice_without_nodes(), stderr);

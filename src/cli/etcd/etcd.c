@@ -745,7 +745,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
             printf("added member %s\n", members.items[i].node_id); /* scripts written for etcdutl wait for this line */
         }
     } else {
-        exit_code = serve_run(&config, &members, &listen);
+        exit_code = serve_run(&config, &members, &listen, false); /* a removed etcd exits */
     }
     buffer_free(&problems);
     config_free(&config);

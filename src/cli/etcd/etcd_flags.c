@@ -65,6 +65,7 @@ const struct etcd_flag etcd_flags[] = {
     {"auth-token-ttl", FORWARDED, .text = "auth-token-ttl"},
     {"bcrypt-cost", FORWARDED, .text = "bcrypt-cost"},
     {"force-new-cluster", FORWARDED, .text = "force-new-cluster", .is_switch = true},
+    {"force-start", FORWARDED, .text = "force-start", .is_switch = true},
     {"tls-min-version", FORWARDED, .text = "tls-min-version"},
     {"tls-max-version", FORWARDED, .text = "tls-max-version"},
     {"cipher-suites", FORWARDED, .text = "cipher-suites"},
@@ -162,7 +163,7 @@ const struct etcd_flag etcd_flags[] = {
 
     {"discovery", REJECTED, .text = "etcd has also removed v2 discovery"},
     {"discovery-proxy", REJECTED, .text = "etcd has also removed v2 discovery"},
-    {"discovery-fallback", IGNORED, .text = "a node that can't join the cluster exits"},
+    {"discovery-fallback", IGNORED, .text = "a node that can't join the cluster keeps trying"},
     {"discovery-token", REJECTED, .text = "list the members in --initial-cluster or --discovery-srv"},
     {"discovery-endpoints", REJECTED, .text = "list the members in --initial-cluster or --discovery-srv"},
     {"discovery-insecure-transport", IGNORED, .text = NO_DISCOVERY, .is_switch = true},

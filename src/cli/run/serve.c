@@ -50,16 +50,17 @@ static int print_config(const struct config *config)
     return NODE_EXIT_OK;
 }
 
-/* Sets *continues if the pod, which may be NULL, needs another node after this one. */
+/* Sets *continues if the process needs another node after this one. `pod` may be NULL. */
 static int serve_one_node(const struct config *config, const struct configuration *cluster,
-                          const struct join_listen *listen, struct pod *pod, bool *continues)
+                          const struct join_listen *listen, struct pod *pod, bool outlives_removal, bool *continues)
 {
     struct lifecycle_error error = {0};
     struct context *context = context_new(config, cluster, listen, version_string());
     int exit_code = NODE_EXIT_FAILED;
     context_set_pod(context, pod);
+    if (outlives_removal && pod == NULL) context_outlive_removal(context);
     if (context_start(context, &error)) exit_code = context_run(context);
-    *continues = context_pod_continues(context);
+    *continues = context_continues(context);
     enum error code = lifecycle_error_code(&error);
     /* NODE_EXIT_CONFIG tells a service manager that a restart wouldn't help. */
     if (code == ERR_REMOVED || code == ERR_CONFIG) exit_code = NODE_EXIT_CONFIG;
@@ -67,13 +68,14 @@ static int serve_one_node(const struct config *config, const struct configuratio
     return !stopped && exit_code == NODE_EXIT_OK ? NODE_EXIT_FAILED : exit_code;
 }
 
-int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen)
+int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen,
+              bool outlives_removal)
 {
     os_allow_core_dumps(config_number(config, SETTING_CORE_DUMPS) != 0);
     struct pod *pod = pod_new(config, cluster);
     int exit_code = NODE_EXIT_OK;
     for (bool continues = true; continues && exit_code == NODE_EXIT_OK;)
-        exit_code = serve_one_node(config, cluster, listen, pod, &continues);
+        exit_code = serve_one_node(config, cluster, listen, pod, outlives_removal, &continues);
     pod_free(pod);
     return exit_code;
 }
@@ -107,7 +109,7 @@ int serve_command(int argument_count, char **arguments)
             exit_code = NODE_EXIT_OK;
         } else {
             struct join_listen listen = join_listen_on(&config, listen_host);
-            exit_code = serve_run(&config, &cluster, &listen);
+            exit_code = serve_run(&config, &cluster, &listen, true);
         }
     }
     buffer_free(&problems);

@@ -447,6 +447,17 @@ bool configuration_has_removed(const struct configuration *members, member_id id
     return false;
 }
 
+void configuration_forget_removal(struct configuration *members, member_id id)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < members->removed_count; i++) {
+        members->removed[kept] = members->removed[i];
+        members->removed_keys[kept] = members->removed_keys[i];
+        kept += members->removed[i] != id;
+    }
+    members->removed_count = kept;
+}
+
 /* ---- log entries ---- */
 
 struct entry *membership_entry(struct bytes head, const struct configuration *members)
@@ -476,11 +487,22 @@ struct entry *configuration_entry(const struct configuration *members)
     return membership_entry(bytes_of(&kind, 1), members);
 }
 
+struct entry *configuration_recovery_entry(const struct configuration *members)
+{
+    uint8_t kind = members->release >= MEMBERSHIP_RECOVERY_RELEASE ? MEMBERSHIP_RECOVERY : MEMBERSHIP_CONFIGURATION;
+    return membership_entry(bytes_of(&kind, 1), members);
+}
+
+bool configuration_entry_is_recovery(const struct entry *entry)
+{
+    return entry_payload_bytes(entry).data[ENTRY_IDENTITY_BYTES] == MEMBERSHIP_RECOVERY;
+}
+
 bool configuration_of_entry(const struct entry *entry, struct configuration *out)
 {
     uint8_t kind;
-    if (!membership_entry_read(entry, &kind, 1, out) || kind != MEMBERSHIP_CONFIGURATION || out->count == 0)
-        return false;
+    if (!membership_entry_read(entry, &kind, 1, out) || out->count == 0) return false;
+    if (kind != MEMBERSHIP_CONFIGURATION && kind != MEMBERSHIP_RECOVERY) return false;
     out->index = entry_index(entry);
     return true;
 }

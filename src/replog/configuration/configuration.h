@@ -182,12 +182,19 @@ bool configuration_read(struct reader *reader, struct configuration *out);
  * if the entry has another type or is invalid.
  */
 #define MEMBERSHIP_CONFIGURATION 0u
+/* The header of a configuration that `coracle recover` has forced, so that later entries may have been lost. */
+#define MEMBERSHIP_RECOVERY 255u
+#define MEMBERSHIP_RECOVERY_RELEASE 6u
 struct entry *membership_entry(struct bytes head, const struct configuration *members);
 bool membership_entry_read(const struct entry *entry, uint8_t *head, size_t head_bytes, struct configuration *out);
 /* These encode and decode an entry that holds a new configuration. configuration_of_entry sets out->index to the
    entry's index, and returns false for any other kind of entry. */
 struct entry *configuration_entry(const struct configuration *members);
 bool configuration_of_entry(const struct entry *entry, struct configuration *out);
+/* Like configuration_entry, with the header MEMBERSHIP_RECOVERY if the configuration's release has it. */
+struct entry *configuration_recovery_entry(const struct configuration *members);
+/* `entry` must be one that configuration_of_entry accepts. */
+bool configuration_entry_is_recovery(const struct entry *entry);
 
 /* These return the member with this id, or the most recently added one with this name, or NULL if there is none. */
 const struct configured_member *configuration_find(const struct configuration *members, member_id id);
@@ -205,6 +212,8 @@ void configuration_remove(struct configuration *members, member_id id);
 /* Counts a revocation, if the cluster's release can record it. configuration_remove does this itself. */
 void configuration_count_revocation(struct configuration *members);
 bool configuration_has_removed(const struct configuration *members, member_id id);
+/* Takes a member off the list of removed ones, if it is there. */
+void configuration_forget_removal(struct configuration *members, member_id id);
 
 /* A set of members: bit N represents items[N]. */
 typedef uint32_t member_set;

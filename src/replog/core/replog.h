@@ -98,6 +98,8 @@ struct replog_entry {
     uint64_t request;
     struct entry_identity identity;      /* who proposed the entry */
     const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
+    /* The configuration was forced after the quorum was lost. Clients may have seen entries that this log lacks. */
+    bool is_recovery;
     /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
        then delivered through `respond`, once commands.is_complete returns true for that value. */
     uint64_t waits_for;
@@ -313,6 +315,8 @@ enum replog_event_type {
     REPLOG_SNAPSHOT_FAILED, /* The snapshot in progress was aborted. */
     /* Switches to `restart.incarnation`, because peers have seen an incarnation that this member's files lack. */
     REPLOG_NEW_INCARNATION,
+    /* Appends `members` without a leader, as RAFT_FORCE_MEMBERS does. `apply` sees replog_entry.is_recovery. */
+    REPLOG_FORCE_MEMBERS,
     REPLOG_DISK_FULL, /* Reports in `full` whether the disk is full. While it is, commands are rejected. */
     /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
        a command's outcome is unknown. */
@@ -333,6 +337,7 @@ struct replog_event {
                 uint32_t peer_release;      /* RAFT_PEER_CONNECTED: the release of the peer's binary */
             };
         };
+        const struct configuration *members; /* borrowed */
         raft_index snapshot_index;
         struct {
             uint64_t incarnation; /* the new incarnation to continue with */
@@ -384,6 +389,7 @@ uint32_t replog_loaded_chain(const struct replog *replog);
    After a result of true, this member accepts and applies no entries, issues no WAL write, and doesn't campaign until
    replog_install_finish. Repeating the call then returns true again. */
 bool replog_install_prepare(struct replog *replog, raft_index index, raft_term term);
+bool replog_is_installing(const struct replog *replog);
 /* Returns true if the state machine has restore.release. */
 bool replog_can_release(const struct replog *replog);
 /* Frees a part of the state. Call it after replog_install_prepare, until it returns true, and then load the snapshot.

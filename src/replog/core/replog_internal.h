@@ -288,6 +288,8 @@ void proposals_complete_deferred(struct replog *replog);
    committed, so they are retried. */
 void proposals_new_term(struct replog *replog, raft_term term);
 void proposals_flush(struct replog *replog, struct replog_effects *effects);
+void proposals_force_members(struct replog *replog, const struct configuration *members,
+                             struct replog_effects *effects);
 void proposals_expire(struct replog *replog);
 /* Called after a snapshot is installed. Fails the commands that it covers, because their results are unknown. */
 void proposals_after_install(struct replog *replog);

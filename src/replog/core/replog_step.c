@@ -326,6 +326,9 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
                              effects);
         replog_begin_incarnation(replog, event->restart.incarnation, effects);
         break;
+    case REPLOG_FORCE_MEMBERS:
+        proposals_force_members(replog, event->members, effects);
+        break;
     case REPLOG_MOVE_LEADER:
         leadership_move(replog, &event->request, effects);
         break;

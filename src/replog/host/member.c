@@ -512,19 +512,19 @@ void member_tick(struct member *member)
     time_ns now = member_now(member);
     peers_tick(member->peers, now);
     if (member->failed || member->config->stands_by) return;
+    member_log_obstacle(member);
     if (member->replog == NULL) {
-        membership_log_bootstrap_status(&member->membership, now);
         member_try_bootstrap(member);
         return;
     }
+    quorum_recovery_tick(member);
+    if (member->started_removed) return;
     wal_tick(member->wal);
     snapshot_store_tick(member->snapshots);
-    membership_log_recovery_status(&member->membership, member->replog, now);
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
     member_update_admission(member);
     member_record_addresses(member);
-    membership_log_leader_status(&member->membership, member->replog, member->peers, now);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
 }
@@ -535,8 +535,8 @@ time_ns member_deadline(const struct member *member)
     size_t count = 1;
     bool is_collecting = member->verification.phase == VERIFICATION_COLLECTING && !member->closing && !member->failed;
     if (is_collecting) deadlines[count++] = member->verification.deadline;
-    if (member->replog == NULL) {
-        deadlines[count++] = member->membership.report_at;
+    if (member->replog == NULL || member->started_removed) {
+        if (!member->failed) deadlines[count++] = member->obstacle_log.check_at;
     } else {
         deadlines[count++] = replog_deadline(member->replog);
         deadlines[count++] = scrub_deadline(member->scrub);
@@ -648,7 +648,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     text[0] = 0;
     if (member->config->stands_by) {
         member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, NULL);
-        member->membership.report_at = TIME_NS_NEVER;
+        member->obstacle_log.check_at = TIME_NS_NEVER; /* the pod logs what it waits for */
         return ERR_OK;
     }
 
@@ -659,11 +659,9 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     member_id self = member->state.member;
     member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
     peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
-    if (member->state.cluster_id == 0) {
-        member->membership.report_at = member_now(member) + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
-    } else {
-        member_start_replog(member);
-    }
+    member->removed = member->started_removed = member->state.removed;
+    member->recovery.previous_incarnation = member->state.past_incarnations[0];
+    if (member->state.cluster_id != 0) member_start_replog(member);
     if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
     if (member->replog != NULL) member_update_peers(member);
     member->started = true;
@@ -696,7 +694,8 @@ void member_close(struct member *member)
 bool member_is_closed(struct member *member)
 {
     bool is_idle = wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
-                   snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub);
+                   snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) &&
+                   !quorum_recovery_has_job(&member->recovery);
     if (!is_idle) return false;
     if (member->state.stopped || member->replog == NULL) return true;
     member->state.stopped = true;
@@ -713,6 +712,7 @@ void member_get_stats(const struct member *member, struct member_stats *out)
     out->log_sync_recent_mean = recent_durations_mean(&out->recent_log_syncs, member_now(member));
     out->peer_count = peers_get_stats(member->peers, out->peers);
     out->copy = peers_own_copy(member->peers);
+    member_get_obstacle(member, &out->obstacle);
     out->key = member->membership.key;
     out->secret_key = member->membership.secret_key;
     out->log_bytes = wal_bytes(member->wal);

@@ -151,6 +151,7 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership, member->replog);
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
+    presence_record(member, evidence, decision.error);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         member->membership.distrusted_at = member_now(member);
     decision.wants_vouchers = rules.has_log && replog_current(member->replog)->leader == 0;
@@ -191,6 +192,7 @@ static void member_get_history(void *user, member_id receiver, struct peer_histo
 static void member_get_status(void *user, struct peer_status *out)
 {
     struct member *member = user;
+    out->log = member_own_log(member);
     buffer_clear(&member->report);
     if (member->handler->report != NULL) member->handler->report(member->user, &member->report);
     CHECK(member->report.size <= sizeof out->report);
@@ -247,13 +249,31 @@ static void member_mark_removed(struct member *member)
     if (member->removed) return;
     PROBE(MEMBER_REMOVED);
     member->removed = true;
-    logger_warn(member->ports.logger, "this member was removed from the cluster; stopping", "node=%s",
+    logger_warn(member->ports.logger, "this member was removed from the cluster; it serves no more requests", "node=%s",
                 member->config->node_id);
+}
+
+void member_undo_removal(struct member *member)
+{
+    if (!member->removed) return;
+    member->removed = member->started_removed = member->state.removed = false;
+    member->removal_notice.is_pending = false;
+    logger_warn(member->ports.logger, "a recovery has made this node a member again", "node=%s",
+                member->config->node_id);
+}
+
+bool member_is_dormant(const struct member *member)
+{
+    return member->config->stands_by || member->started_removed;
 }
 
 bool member_was_removed(const struct member *member)
 {
-    return member->removed;
+    if (!member->started_removed) return member->removed;
+
+    /* Without outlives_removal, the member has started only for a request of `coracle recover`. */
+    const struct quorum_recovery *recovery = &member->recovery;
+    return !member->config->outlives_removal && recovery->has_looked && recovery->phase == RECOVERY_IDLE;
 }
 
 static void member_on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
@@ -266,12 +286,10 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
-    /* If this joining node has been rejected for too long, member_try_bootstrap stops it with an error. */
-    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member);
 }
 
-/* If startup verification still distrusts a peer this many times rpc_timeout after verification.deadline, a warning is
-   logged. */
+/* If startup verification still distrusts a peer this many times rpc_timeout after verification.deadline, that is
+   an obstacle (obstacle.h). */
 #define DISPUTE_TIMEOUTS 3
 
 /* Returns true while startup verification forbids acting on this peer's messages. */
@@ -287,12 +305,7 @@ static bool member_peer_is_unverified(struct member *member, const struct peer_i
 
     bool is_lasting =
         member_now(member) >= member->verification.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
-    if (is_lasting && !member->verification.has_logged_dispute) {
-        member->verification.has_logged_dispute = true;
-        logger_warn(member->ports.logger, "not trusting a peer, because other members contradict it",
-                    "node=%s advice=\"check which process runs as that member, and start the members that are down\"",
-                    peer->hello.node_id);
-    }
+    member->verification.has_blocked_long |= is_lasting;
     return true;
 }
 
@@ -476,7 +489,13 @@ void member_sync_membership(struct member *member)
     if (!member_config_is_compatible(member->config, replog_members(member->replog), member->state.member, text))
         member_fail(member, text);
     member_update_peers(member);
-    if (configuration_find(status.members, member->state.member) == NULL) member_mark_removed(member);
+    const struct configured_member *committed = configuration_find(status.members, member->state.member);
+    if (committed == NULL && configuration_find(replog_members(member->replog), member->state.member) == NULL)
+        member_mark_removed(member);
+    /* Only a recovery turns a voter into a joining member (quorum_recovery.c). */
+    bool is_demoted = committed != NULL && committed->role == MEMBER_JOINING;
+    if (member->started_removed && is_demoted && status.members->index > member->state.members.index)
+        member_undo_removal(member);
 
     /* If the configuration doesn't have this member's public key, the log entry that recorded the key may have been
        truncated. Have member_correct_own_entry propose it again. */
@@ -575,7 +594,7 @@ void member_start_replog(struct member *member)
     member->membership.files.incarnation = member->state.incarnation;
     member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
     scrub_start(member->scrub, member_now(member));
-    member->membership.report_at = member_now(member) + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
+    if (member->started_removed) return;
     member_forced_start_begin(member);
     if (member->failed) return;
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
@@ -631,7 +650,7 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
 static void member_on_peer_message(void *user, const struct peer_message *message)
 {
     struct member *member = user;
-    if (member->replog == NULL || member->failed) return;
+    if (member->replog == NULL || member->failed || member->started_removed) return;
     struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
     member->effects.snapshot_chunk = false;
     member_step(member, &event);

@@ -34,7 +34,7 @@
     X(OBSTACLE_UNKNOWN_PEERS,     "unknown_peers",         "this member has no leader, and is rejecting peers with unknown keys") \
     X(OBSTACLE_NO_LEADER,         "no_leader",             "no leader, although a majority of the members is connected") \
     X(OBSTACLE_NO_QUORUM,         "no_quorum",             "no leader; reads and writes are blocked until a majority of the members is available") \
-    X(OBSTACLE_DATA_LOST,         "data_lost",             "no leader; a majority of the members has lost data, and can't vote") \
+    X(OBSTACLE_DATA_LOST,         "data_lost",             "no leader; a majority of the members may have lost data, and can't vote") \
     X(OBSTACLE_AWAITING_MEMBERS,  "waiting_for_members",   "this member lost its data and can't vote; waiting for a response from every other member") \
     X(OBSTACLE_DIVERGED,          "diverged",              "this member's data has diverged from its peers, so it serves no requests") \
     X(OBSTACLE_REMOVED,           "removed",               "this member was removed from the cluster")

@@ -22,6 +22,7 @@
 #include "base/duration_histogram.h"
 #include "replog/configuration/member_config.h"
 #include "replog/core/replog.h"
+#include "replog/host/obstacle.h"
 #include "replog/peers/peer_connections.h"
 #include "replog/recovery/corruption.h"
 #include "replog/snapshot/snapshot_store.h"
@@ -81,8 +82,13 @@ time_ns member_deadline(const struct member *member);
    in raft/raft.h), and the caller must stop it. */
 const char *member_failure(const struct member *member);
 
-/* Returns true if the member was permanently removed from the cluster. The caller must then stop it. */
+/* Returns true if the member was permanently removed from the cluster. The caller must then stop it. With
+   member_config.outlives_removal, it may then start the member again, for which this returns false. */
 bool member_was_removed(const struct member *member);
+/* Returns true if the node only reports its status: it stands by, or was removed before it started. */
+bool member_is_dormant(const struct member *member);
+/* Says why this node doesn't take part in its cluster. Call it after member_start. */
+void member_get_obstacle(const struct member *member, struct obstacle *out);
 /* Returns true while force_new_cluster is pending (recovery/recovery.h). */
 bool member_is_forcing(const struct member *member);
 
@@ -105,6 +111,7 @@ struct member_stats {
     struct peer_stats peers[MEMBERS_MAX];
     uint32_t peer_count;
     struct copy_sighting copy; /* of this member; peers[N].copy has those of the others */
+    struct obstacle obstacle;
     /* `key` is this node's public key. `secret_key` is also a public key: the one derived from the cluster secret, or
        all zero if the node has no cluster secret. */
     struct public_key key, secret_key;

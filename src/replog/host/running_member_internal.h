@@ -1,9 +1,12 @@
 /*
  * running_member_internal.h - the state of a running member. Each file calls only those below it:
  *
- *      member.c         lifecycle, end of a loop iteration, timers, disk events, snapshots, log compaction, repair
- *      member_peers.c   handshakes and peer messages; bootstrap, joining, forced starts, membership changes
- *      member_step.c    steps the replicated log, and records fatal errors
+ *      member.c            lifecycle, end of a loop iteration, timers, disk events, snapshots, log compaction, repair
+ *      obstacle.c          why the node doesn't take part
+ *      quorum_recovery.c   acts on `coracle recover --run`
+ *      member_peers.c      handshakes and peer messages; bootstrap, joining, forced starts, membership changes
+ *      presence.c          which other members run, and with which data
+ *      member_step.c       steps the replicated log, and records fatal errors
  */
 #ifndef CORACLE_REPLOG_HOST_RUNNING_MEMBER_INTERNAL_H
 #define CORACLE_REPLOG_HOST_RUNNING_MEMBER_INTERNAL_H
@@ -15,6 +18,7 @@
 #include "replog/join/startup_verification.h"
 #include "replog/log/wal.h"
 #include "replog/recovery/corruption.h"
+#include "replog/recovery/recover_request.h"
 #include "replog/recovery/recovery.h"
 #include "replog/snapshot/snapshot_store.h"
 
@@ -43,6 +47,81 @@ struct witness_files {
     /* The witness will next discard its log up to this entry. The entry becomes state->base once all data members have
        stored it. */
     struct log_position next;
+};
+
+/* What a member knows about another one (presence.c). */
+enum presence {
+    PRESENCE_SILENT,
+    PRESENCE_EMPTY,      /* its node has no data, or a node with an unknown key and no data has its address */
+    PRESENCE_KEPT_OUT,   /* a process with its key responds, but one of the two rejects the other */
+    PRESENCE_CONNECTING, /* it is connected, but hasn't reported its log */
+    PRESENCE_REPLACED,   /* a node with an unknown key and with data has its address */
+    PRESENCE_CONNECTED,  /* it has data, and has reported its log; or it is this member */
+    PRESENCE_COUNT,
+};
+
+/* The last handshake that told something about a member, whether or not it led to a connection. */
+struct sighting {
+    member_id id;
+    enum presence presence;
+    time_ns at;
+};
+
+/* Sets and `logs` are indexed like replog_members. */
+struct presences {
+    member_set sets[PRESENCE_COUNT];
+    struct peer_log logs[MEMBERS_MAX]; /* for PRESENCE_CONNECTED */
+    member_set intact;                 /* connected, and not recovering */
+    member_set removed;                /* connected, and believes that it was removed */
+    /* The connected member with the newest log. Among equal logs, one that can lead is preferred, and then this one. */
+    member_id newest;
+    struct peer_log newest_log;
+    bool newest_can_lead; /* it is no witness, and its data is neither empty nor corrupt */
+};
+
+/* quorum_recovery.c has the diagram. In the phases with a job, the job owns `request`, `response` and `outcome`. */
+struct quorum_recovery {
+    enum recovery_phase {
+        RECOVERY_IDLE,
+        RECOVERY_READING, /* has a job */
+        RECOVERY_CHECKING,
+        RECOVERY_COPYING, /* has a job */
+        RECOVERY_COMMITTING,
+        RECOVERY_RESPONDING, /* has a job */
+    } phase;
+    bool has_looked;               /* this process has looked for a request at least once */
+    uint64_t previous_incarnation; /* the one in the files when this process started */
+    time_ns poll_at, checks_since;
+    raft_index entry_index; /* of the new configuration, in RECOVERY_COMMITTING */
+
+    struct disk_job job;
+    struct disk_outcome outcome;
+    struct recover_request request;
+    struct recover_response response;
+    char copy_directory[ERROR_TEXT_BYTES];
+    uint64_t copy_bytes;
+    bool has_copy;
+};
+
+static inline bool quorum_recovery_is_requested(const struct quorum_recovery *recovery)
+{
+    return recovery->phase >= RECOVERY_CHECKING && recovery->phase <= RECOVERY_COMMITTING;
+}
+
+static inline bool quorum_recovery_has_job(const struct quorum_recovery *recovery)
+{
+    enum recovery_phase phase = recovery->phase;
+    return phase == RECOVERY_READING || phase == RECOVERY_COPYING || phase == RECOVERY_RESPONDING;
+}
+
+/* What obstacle.c has logged. */
+struct obstacle_log {
+    time_ns check_at;
+    time_ns since; /* when the node was first found with an obstacle; 0 if it has none */
+    bool had_log;  /* it had a log then */
+    enum obstacle_reason reason;
+    uint64_t command_hash;
+    time_ns repeat_at;
 };
 
 struct member {
@@ -102,6 +181,14 @@ struct member {
        nothing to propose. */
     bool corrected;
     bool removed;
+    /* The member was already removed when it started. It then connects to its peers, so that `coracle recover` can undo
+       a false removal, but takes no part in Raft. */
+    bool started_removed;
+
+    struct sighting sightings[MEMBERS_MAX];
+    time_ns unknown_member_seen_at; /* when a node with data last showed an unknown key; 0 if none has */
+    struct quorum_recovery recovery;
+    struct obstacle_log obstacle_log;
 };
 
 static inline time_ns member_now(const struct member *member)
@@ -114,6 +201,27 @@ void member_fail(struct member *member, const char *text);
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration);
 /* Like member_step, but doesn't schedule a flush. */
 void member_step_replog(struct member *member, struct replog_event *event);
+
+/* ---- presence.c; all but the first two need a log ---- */
+
+/* Call it with each peer that has proved its key, even if the peer isn't admitted. */
+void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission);
+struct peer_log member_own_log(const struct member *member);
+/* A member that has no connection counts as responding only if it was seen at or after `since`. */
+void presence_survey(const struct member *member, time_ns since, struct presences *out);
+/* Returns true if there is a leader, unless it is known that it can't commit. */
+bool member_has_working_leader(const struct member *member);
+/* Writes the names of a set as in obstacle.names. */
+void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES]);
+
+/* ---- obstacle.c and quorum_recovery.c; call both on each tick, the second only with a log ---- */
+void member_log_obstacle(struct member *member);
+void quorum_recovery_tick(struct member *member);
+
+/* ---- member_peers.c ---- */
+
+/* Lets a removed member take part again. */
+void member_undo_removal(struct member *member);
 
 /* Cancels a pending force_new_cluster if a leader or newer data has appeared, or applies it once the wait for a leader
    is over. Call it before each flush. */

@@ -105,21 +105,16 @@ uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct confi
     return oldest;
 }
 
-void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct configuration *members,
-                              const struct raft_state *state, struct buffer *out)
+member_set bootstrap_missing(const struct bootstrap *bootstrap, const struct configuration *members,
+                             const struct raft_state *state)
 {
-    bool lost = state->bootstrap_nonce == 0, first = true;
+    member_set missing = 0;
     for (uint32_t i = 0; i < members->count; i++) {
-        const struct configured_member *member = &members->items[i];
-        const struct bootstrap_node *node = bootstrap_find(bootstrap, member->id);
-        bool connected = node != NULL && node->connected;
-        if (member->id == state->member) continue;
-        if (connected &&
-            (node->hello.cluster_state == PEER_IN_CLUSTER || (peer_hello_nonce(&node->hello) != 0 && !lost)))
-            continue;
-        bool no_initial_member = connected && has_lost_raft_state(&node->hello);
-        buffer_append_format(out, "%s%s%s", first ? "" : ",", member->node_id,
-                             no_initial_member ? " (lost its Raft state)" : "");
-        first = false;
+        const struct bootstrap_node *node = bootstrap_find(bootstrap, members->items[i].id);
+        bool is_ready = node != NULL && node->connected &&
+                        (node->hello.cluster_state == PEER_IN_CLUSTER ||
+                         (peer_hello_nonce(&node->hello) != 0 && state->bootstrap_nonce != 0));
+        if (!is_ready && members->items[i].id != state->member) missing |= 1u << i;
     }
+    return missing;
 }

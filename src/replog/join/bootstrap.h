@@ -53,8 +53,8 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
    member runs. `own` is the release that this member runs. */
 uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own);
 
-/* Appends the comma-separated names of the initial members that this node is still waiting for. */
-void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct configuration *members,
-                              const struct raft_state *state, struct buffer *out);
+/* Returns the initial members that this node is still waiting for. */
+member_set bootstrap_missing(const struct bootstrap *bootstrap, const struct configuration *members,
+                             const struct raft_state *state);
 
 #endif

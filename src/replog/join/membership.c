@@ -229,14 +229,14 @@ struct admission_rules membership_rules(const struct membership *membership, con
 
 /* Returns true if the peer was removed from this cluster: this node's configuration doesn't list the peer, and is at
    least as new as the peer's own. If the peer's configuration is newer, the peer may instead have been added
-   recently. */
+   recently, unless its removal is on record: a recovery removes members that may know later configurations. */
 static bool was_removed(const struct membership *membership, const struct peer_hello *hello,
                         const struct replog *replog)
 {
     const struct configuration *committed = membership_committed(membership, replog);
     return configuration_find(committed, hello->member) == NULL &&
            configuration_find(replog_members(replog), hello->member) == NULL &&
-           committed->index >= hello->cluster.members_index;
+           (committed->index >= hello->cluster.members_index || configuration_has_removed(committed, hello->member));
 }
 
 /* Builds the configuration entry for a joining node from its Hello. */
@@ -304,8 +304,7 @@ static bool is_unlisted(const struct membership *membership)
            configuration_find(&membership->members, membership->state->member) == NULL;
 }
 
-/* Returns true if the cluster was bootstrapped without this node, and the node isn't configured to join it. */
-static bool is_excluded_from_cluster(const struct membership *membership)
+bool membership_is_excluded(const struct membership *membership)
 {
     return is_unlisted(membership) && !membership->joins && !membership->config->may_join;
 }
@@ -338,8 +337,8 @@ static enum handshake_state evaluate_peer_without_log(const struct membership *m
             return reject_settings(membership, hello, rejection);
         bool knows_members =
             membership->has_received_members && membership->members.index >= hello->cluster.members_index;
-        return knows_members && peer->has_history && !is_excluded_from_cluster(membership) ? HANDSHAKE_BOOTSTRAPPING
-                                                                                           : HANDSHAKE_WAITING;
+        return knows_members && peer->has_history && !membership_is_excluded(membership) ? HANDSHAKE_BOOTSTRAPPING
+                                                                                         : HANDSHAKE_WAITING;
     }
     if (membership->joins || hello->cluster_state == PEER_JOINING) return HANDSHAKE_WAITING;
     bool agrees =
@@ -380,7 +379,6 @@ bool membership_receive_configuration(struct membership *membership, const struc
     membership->members = *members;
     membership->has_received_members = true;
     membership->has_changed = true;
-    if (is_excluded_from_cluster(membership)) membership->report_at = 0; /* log the problem immediately */
     return true;
 }
 
@@ -399,20 +397,11 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
 
 /* ---- rejections by peers ---- */
 
-/* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
-   reconnects, so repeated rejections form an unbroken run. */
-#define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
-/* How long a joining node keeps retrying while it is rejected, in multiples of rpc_timeout. The node retries because
-   two kinds of rejection are transient. First, the members might not have noticed yet that a previous process with the
-   same name has exited. Second, a member that has just started admits no nodes by join token or address for a while
-   (startup_verification.h). */
-#define JOIN_RETRY_TIMEOUTS 5
-
-/* Returns true if members have been rejecting this node for at least `duration`, and still do. */
-static bool is_rejected_for(const struct membership *membership, time_ns duration)
+bool membership_is_rejected_for(const struct membership *membership, time_ns duration)
 {
     time_ns now = loop_now(membership->ports->loop);
-    return membership->rejected.reason != ERR_OK && now < membership->rejected.last_at + REJECTION_LIFETIME &&
+    return membership->rejected.reason != ERR_OK &&
+           now < membership->rejected.last_at + MEMBERSHIP_REJECTION_LIFETIME &&
            membership->rejected.last_at >= membership->rejected.since + duration;
 }
 
@@ -438,33 +427,11 @@ bool membership_receive_rejection(struct membership *membership, const struct pe
                rejection->members_index >= membership->state->members.index;
     }
 
-    time_ns now = loop_now(membership->ports->loop), grace = membership->config->rpc_timeout;
-    bool was_persistent = is_rejected_for(membership, grace);
-    if (!is_rejected_for(membership, 0)) membership->rejected.since = now;
+    time_ns now = loop_now(membership->ports->loop);
+    if (!membership_is_rejected_for(membership, 0)) membership->rejected.since = now;
     membership->rejected.reason = rejection->reason;
     membership->rejected.last_at = now;
-    if (replog == NULL && !was_persistent && is_rejected_for(membership, grace)) membership->report_at = 0;
     return false;
-}
-
-/* Writes instructions for the operator on how to get this node admitted with a join token. */
-static void format_join_token_advice(const struct membership *membership, char *text, size_t size)
-{
-    const struct configured_member *own = member_config_self(membership->config);
-    char address[ADDRESS_TEXT_BYTES];
-    address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
-    const char *witness = own->witness ? " --witness" : "";
-    if (membership->joins) {
-        snprintf(text, size,
-                 "run `coracle member add %.200s%s` (or `coracle member replace %.100s%s` to replace that member), and "
-                 "start this node with the printed --join-token",
-                 address, witness, own->node_id, witness);
-    } else {
-        snprintf(text, size,
-                 "run `coracle member replace %.100s%s`, and start this node with an empty data directory and the "
-                 "printed --join and --join-token",
-                 own->node_id, witness);
-    }
 }
 
 /* ---- this member's own entry ---- */
@@ -580,6 +547,11 @@ static const struct peer_hello *any_cluster_member(const struct membership *memb
     return NULL;
 }
 
+bool membership_has_contact(const struct membership *membership)
+{
+    return any_cluster_member(membership) != NULL;
+}
+
 void membership_connected(struct membership *membership, const struct peer_identity *peer)
 {
     bootstrap_peer_connected(&membership->others, peer);
@@ -630,44 +602,11 @@ static const struct configured_member *find_own_entry(const struct membership *m
     return self;
 }
 
-/* Returns an error, described in `text`, if a joining node has been rejected for so long that it should exit. */
-static enum error check_join_aborted(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
-{
-    const struct member_config *config = membership->config;
-    const struct configured_member *own = member_config_self(config);
-    enum error reason = membership->rejected.reason;
-    if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
-
-    /* If this node's settings list the members by name, the node keeps retrying even though it has no credential. The
-       node might be one of the listed members, and the cluster will then admit it by address once its DNS name
-       resolves. */
-    bool was_given_list = configuration_find_name(&config->members, "") == NULL;
-    bool lacks_credential =
-        reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
-    if (lacks_credential || reason == ERR_JOIN_TOKEN_EXPIRED) {
-        char advice[ERROR_TEXT_BYTES - 250];
-        format_join_token_advice(membership, advice, sizeof advice);
-        snprintf(text, ERROR_TEXT_BYTES, "%.100s can't join the cluster: %.100s. To admit it, %s", own->node_id,
-                 lacks_credential ? "it has neither a join token nor the cluster secret" : error_text(reason), advice);
-    } else if (reason == ERR_TOO_MANY_WITNESSES) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
-                 error_text(reason));
-    } else if (reason == ERR_NAME_IN_USE || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_IN_USE) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%s can't join the cluster: %s. Stop the other node, or give this one a different name and address "
-                 "(%s:%u)",
-                 own->node_id, error_text(reason), own->peer_urls.items[0].host, own->peer_urls.items[0].port);
-    } else {
-        return ERR_OK;
-    }
-    return reason;
-}
-
 static enum error try_to_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
     const struct peer_hello *member = any_cluster_member(membership);
-    if (member == NULL) return check_join_aborted(membership, text);
+    if (member == NULL) return ERR_OK;
     const struct configured_member *self = find_own_entry(membership);
     if (self == NULL) return ERR_OK; /* not added yet; keep waiting */
 
@@ -713,7 +652,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     const struct member_config *config = membership->config;
     struct raft_state *state = membership->state;
     if (membership->joins) return try_to_join(membership, text);
-    if (is_excluded_from_cluster(membership)) return ERR_OK;
+    if (membership_is_excluded(membership)) return ERR_OK;
     if (is_unlisted(membership)) return switch_to_joining(membership, text);
     struct bootstrap_decision decision =
         bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
@@ -743,165 +682,4 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
         logger_info(membership->ports->logger, event, "cluster_id=%016" PRIx64, state->cluster_id);
     }
     return ERR_OK;
-}
-
-/* ---- logging what the node is waiting for ---- */
-
-/* Logs why this node hasn't been added to the cluster yet. Returns false if it isn't waiting for that. */
-static bool log_join_status(const struct membership *membership)
-{
-    enum error reason = membership->rejected.reason;
-    bool lacks_credential =
-        reason == ERR_PEER_UNAUTHENTICATED || reason == ERR_JOIN_TOKEN_EXPIRED || reason == ERR_REMOVED;
-    if (lacks_credential && is_rejected_for(membership, membership->config->rpc_timeout)) {
-        char advice[ERROR_TEXT_BYTES];
-        format_join_token_advice(membership, advice, sizeof advice);
-        logger_warn(membership->ports->logger, "the cluster rejected this node: no valid credential",
-                    "node=%s cause=\"%s\" advice=\"%s\"", membership->config->node_id,
-                    reason == ERR_JOIN_TOKEN_EXPIRED    ? error_text(reason)
-                    : membership->config->token != NULL ? "the join token was already used, or its member was removed"
-                                                        : "this node's key is unknown, and it has no join token",
-                    advice);
-        return true;
-    }
-    if (membership->joins) {
-        logger_info(membership->ports->logger,
-                    any_cluster_member(membership) == NULL ? "waiting to connect to a member of the cluster to join"
-                                                           : "waiting to be added to the cluster",
-                    "member=%016" PRIx64, membership->state->member);
-        return true;
-    }
-    if (!is_excluded_from_cluster(membership)) return false;
-    logger_warn(membership->ports->logger, "the cluster already exists, and this node is not a member",
-                "node=%s advice=\"to add it, run `coracle member add`, and start the node with the printed flags and "
-                "an empty data directory\"",
-                membership->config->node_id);
-    return true;
-}
-
-/* Warns if this node keeps rejecting the cluster's members. A node without a log can authenticate the members only by
-   its own cluster secret or join token, which may not match theirs. */
-static void log_untrusted_cluster(const struct membership *membership, time_ns now)
-{
-    const struct member_config *config = membership->config;
-    bool is_recent = membership->distrusted_at != 0 && now < membership->distrusted_at + REJECTION_LIFETIME;
-    if (!is_recent || any_cluster_member(membership) != NULL || (config->secret == NULL && config->token == NULL))
-        return;
-
-    char advice[ERROR_TEXT_BYTES];
-    format_join_token_advice(membership, advice, sizeof advice);
-    logger_warn(
-        membership->ports->logger, "can't authenticate the nodes at the members' addresses",
-        "cause=\"%s\" advice=\"give all nodes the same --cluster-secret-file. Or, if the cluster is running, %s\"",
-        config->token != NULL ? "their keys aren't listed in this node's join token"
-                              : "they have a different cluster secret, or none",
-        advice);
-}
-
-void membership_log_bootstrap_status(struct membership *membership, time_ns now)
-{
-    if (now < membership->report_at) return;
-    membership->report_at = now + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
-    log_untrusted_cluster(membership, now);
-    if (log_join_status(membership)) return;
-    bool lost = membership->state->bootstrap_nonce == 0;
-    struct buffer missing = {0};
-    bootstrap_append_missing(&membership->others, &membership->members, membership->state, &missing);
-    logger_line(membership->ports->logger, lost ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
-                lost ? "the Raft state was lost; waiting for a majority of the other members to be in a cluster"
-                     : "waiting for the other initial members to bootstrap the cluster",
-                "missing=\"%s\"", buffer_string(&missing));
-    buffer_free(&missing);
-}
-
-/* Appends the names of the members that this recovering member still needs a message from. */
-static void append_awaited_members(const struct replog *replog, struct buffer *out)
-{
-    struct raft_peer_status peers[MEMBERS_MAX];
-    uint32_t count = replog_peers(replog, peers);
-    for (uint32_t i = 0; i < count; i++) {
-        if (!peers[i].awaited) continue;
-        const struct configured_member *member = configuration_find(replog_members(replog), peers[i].id);
-        buffer_append_format(out, "%s%s", out->size > 0 ? ", " : "", member->node_id);
-    }
-}
-
-void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now)
-{
-    struct replog_status status = replog_status(replog);
-    if (status.raft.recovering && now < membership->report_at) return;
-    membership->report_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
-    if (!status.raft.recovering) return;
-    struct buffer awaited = {0};
-    append_awaited_members(replog, &awaited);
-    if (awaited.size > 0) {
-        logger_warn(membership->ports->logger,
-                    "this member lost its data and can't vote; waiting for a response from every other member",
-                    "missing=\"%s\"", buffer_string(&awaited));
-    } else {
-        /* This member can't vote, so it waits for the others to elect a leader. That might take several elections: a
-           leader that needs this member's acknowledgments for a quorum soon steps down. */
-        logger_warn(membership->ports->logger,
-                    "this member lost data and can't vote; waiting for the other members to elect a leader",
-                    "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),
-                    membership->config->raft_state_file);
-    }
-    buffer_free(&awaited);
-}
-
-/* Warns if this member rejects its peers' public keys as unknown, or if they reject its key. This happens to a member
-   that was down while all the others were replaced, and to a new member whose join token expired before a leader had
-   pinned its key. */
-static void advise_on_unknown_keys(struct membership *membership, const struct replog *replog,
-                                   const struct peers *peers, time_ns now)
-{
-    time_ns seen_at = peers_unknown_key_seen_at(peers);
-    bool rejects = seen_at != 0 && now < seen_at + REJECTION_LIFETIME;
-    enum error reason = membership->rejected.reason;
-    bool is_rejected =
-        (reason == ERR_PEER_UNAUTHENTICATED || reason == ERR_JOIN_TOKEN_EXPIRED) && is_rejected_for(membership, 0);
-    if (now < membership->advise_at || !(rejects || is_rejected)) return;
-
-    membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
-    if (rejects && membership->stale && replog_members(replog)->policy != ADMISSION_CREDENTIALS) {
-        logger_warn(membership->ports->logger,
-                    "not admitting new keys by address: this member can't reach all other members to confirm the "
-                    "admission policy",
-                    "advice=\"start the members that are down; if they are permanently lost, restart this one with "
-                    "--force-start\"");
-    }
-    char advice[ERROR_TEXT_BYTES];
-    format_join_token_advice(membership, advice, sizeof advice);
-    logger_warn(membership->ports->logger,
-                rejects ? "this member has no leader, and is rejecting peers with unknown keys"
-                        : "this member has no leader, and its peers reject its key as unknown",
-                "advice=\"if the other members have a leader, %s. Otherwise restart all members with the same "
-                "--cluster-secret-file\"",
-                advice);
-}
-
-void membership_log_leader_status(struct membership *membership, const struct replog *replog, const struct peers *peers,
-                                  time_ns now)
-{
-    struct logger *logger = membership->ports->logger;
-    bool has_leader = replog_current(replog)->leader != 0;
-    if (has_leader && membership->leaderless_logged) logger_info(logger, "the cluster has a leader again", "");
-    if (has_leader || membership->leader_seen == 0) {
-        membership->leaderless_logged = false;
-        membership->leader_seen = now;
-    }
-    if (now < membership->leader_seen + MEMBERSHIP_LEADERLESS_LOG_DELAY) return;
-    advise_on_unknown_keys(membership, replog, peers, now);
-    if (membership->leaderless_logged) return;
-    membership->leaderless_logged = true;
-    struct peer_stats stats[MEMBERS_MAX];
-    struct buffer unreachable = {0};
-    for (uint32_t i = 0, count = peers_get_stats(peers, stats); i < count; i++) {
-        const struct configured_member *other = configuration_find(replog_members(replog), stats[i].id);
-        if (!stats[i].reachable && other != NULL)
-            buffer_append_format(&unreachable, "%s%s", unreachable.size > 0 ? "," : "", other->node_id);
-    }
-    logger_error(logger, "no leader; reads and writes are blocked until a majority of the members is available",
-                 "away=%.*s", (int)unreachable.size, (const char *)unreachable.data);
-    buffer_free(&unreachable);
 }

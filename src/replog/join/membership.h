@@ -66,10 +66,6 @@ struct membership {
            member has checked its disk against the peer's report. */
     } compared[RAFT_STATE_OTHERS_MAX];
     uint32_t compared_count;
-    time_ns report_at; /* the time of the next log message about what this node is waiting for */
-    time_ns leader_seen;
-    time_ns advise_at;      /* earliest time of the next warning about unknown keys */
-    bool leaderless_logged; /* the lack of a leader was already logged */
     time_ns distrusted_at; /* when this node last failed to authenticate a peer found at a listed address; 0 if never */
 };
 
@@ -148,24 +144,20 @@ void membership_contacts(const struct membership *membership, struct configurati
  * Bootstraps or joins the cluster if enough peers are known; otherwise does nothing. Once it has succeeded,
  * state->cluster_id is nonzero and saved to disk.
  *
- * Errors, described in `text`, are those of state_file_save_now. In addition, a new node that the members keep
- * rejecting eventually gets ERR_PEER_UNAUTHENTICATED (it has no credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_IN_USE,
- * ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE or ERR_TOO_MANY_WITNESSES.
+ * Errors, described in `text`, are those of state_file_save_now.
  */
 enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
 
-/* The membership_log_* functions periodically log what this node is waiting for. A node without a log waits for the
-   members that it hasn't connected to. A recovering member waits for the members that haven't responded yet, or for a
-   leader to be elected without its vote. */
-#define MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL (5 * TIME_NS_PER_S)
-#define MEMBERSHIP_RECOVERING_REPORT_INTERVAL (30 * TIME_NS_PER_S)
-/* How long the cluster may lack a leader before an error is logged. This is longer than an election takes. */
-#define MEMBERSHIP_LEADERLESS_LOG_DELAY (10 * TIME_NS_PER_S)
-void membership_log_bootstrap_status(struct membership *membership, time_ns now);
-void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now);
-/* Logs an error after MEMBERSHIP_LEADERLESS_LOG_DELAY without a leader, and logs when there is a leader again. If this
-   member and its peers reject each other's keys meanwhile, also logs how to rejoin. */
-void membership_log_leader_status(struct membership *membership, const struct replog *replog, const struct peers *peers,
-                                  time_ns now);
+/* ---- for host/obstacle.h ---- */
+
+/* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
+   reconnects, so repeated rejections form an unbroken run. */
+#define MEMBERSHIP_REJECTION_LIFETIME (5 * TIME_NS_PER_S)
+/* Returns true if members have been rejecting this node for at least `duration`, and still do. */
+bool membership_is_rejected_for(const struct membership *membership, time_ns duration);
+/* Returns true if a peer that is in a cluster is connected. */
+bool membership_has_contact(const struct membership *membership);
+/* Returns true if the cluster was bootstrapped without this node, and the node isn't configured to join it. */
+bool membership_is_excluded(const struct membership *membership);
 
 #endif

@@ -38,8 +38,8 @@ struct startup_verification {
     struct voter_report *reports[MEMBERS_MAX]; /* those that are newer than this node's configuration; others NULL */
     bool disputed;                             /* voters contradict each other, so that CHECKING can't end */
     enum verification_phase phase;
-    time_ns deadline;        /* when the COLLECTING phase times out */
-    bool has_logged_dispute; /* not used by this module; lets the caller log a dispute only once */
+    time_ns deadline;      /* when the COLLECTING phase times out */
+    bool has_blocked_long; /* not used by this module; the caller notes that a peer stayed blocked after the deadline */
 };
 
 /* Returns true if this peer must be cross-checked against the other peers before it is trusted. If this node has no

@@ -149,6 +149,7 @@ void wal_expect_gap(struct wal *wal);
 /* Tells the WAL that this member has finished recovering lost entries from its peers. If the WAL was marked uncertain
    (possibly missing entries), the next append starts a new segment whose header doesn't have that mark. */
 void wal_clear_uncertainty(struct wal *wal);
+bool wal_is_uncertain(const struct wal *wal);
 
 /* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An
    append larger than WAL_BATCH_RECORD_BYTES_TARGET is written as several batches in sequence. If it needs a new segment

@@ -224,6 +224,11 @@ void wal_append(struct wal *wal, struct raft_write *from)
     wal_submit_batch(wal);
 }
 
+bool wal_is_uncertain(const struct wal *wal)
+{
+    return wal->uncertain;
+}
+
 void wal_clear_uncertainty(struct wal *wal)
 {
     if (!wal->uncertain) return;

@@ -155,6 +155,7 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
         message.authenticate.proofs[purpose] = proof_sign(peers->ports->keys, pair, purpose, &binding);
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
+    message.authenticate.has_log = with_credentials && !peers->assumed;
     handshake_encode(&message, &connection->out);
 }
 
@@ -191,6 +192,7 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
 
     const char *name = net_common_name(peers->ports->net, connection->stream);
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
+    evidence->has_log = verified->has_log;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);
@@ -710,6 +712,7 @@ static bool receive_handshake_update(struct peer_connection *connection, const s
         return true;
     case HANDSHAKE_STATUS:
         if (peer_connection_is_up(connection)) connection->peer->status = message->status;
+        connection->identity.log = message->status.log;
         return true;
     default:
         return message->kind == HANDSHAKE_UNKNOWN;

@@ -73,6 +73,7 @@ static void encode_authenticate(const struct peer_authenticate *from, struct buf
     Coracle__Peer__Proof member_key, cluster_secret, join_token;
     to.version_min = from->version_min;
     to.version_max = from->version_max;
+    to.has_log = from->has_log;
     to.member_key = pack_proof(&from->proofs[PROOF_OF_MEMBER_KEY], &member_key);
     to.cluster_secret = pack_proof(&from->proofs[PROOF_OF_CLUSTER_SECRET], &cluster_secret);
     to.join_token = pack_proof(&from->proofs[PROOF_OF_JOIN_TOKEN], &join_token);
@@ -164,6 +165,13 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
 {
     Coracle__Peer__Status to = CORACLE__PEER__STATUS__INIT;
     to.report = handshake_binary(from->report, from->report_bytes);
+    to.has_log = from->log.is_known;
+    to.last_term = from->log.last_term;
+    to.last_index = from->log.last_index;
+    to.is_recovering = from->log.is_recovering;
+    to.is_corrupt = from->log.is_corrupt;
+    to.is_removed = from->log.is_removed;
+    to.has_recover_request = from->log.has_recover_request;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
 
@@ -237,6 +245,7 @@ static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct 
 {
     out->version_min = from->version_min;
     out->version_max = from->version_max;
+    out->has_log = from->has_log;
     return decode_peer_vouchers(from, &out->vouchers) &&
            decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
            decode_proof(from->cluster_secret, &out->proofs[PROOF_OF_CLUSTER_SECRET]) &&
@@ -310,6 +319,13 @@ static struct peer_history decode_history(const Coracle__Peer__History *from)
 static bool decode_status(const Coracle__Peer__Status *from, struct peer_status *out)
 {
     if (from->report.len > PEER_REPORT_BYTES_MAX) return false;
+    out->log = (struct peer_log){.is_known = from->has_log,
+                                 .last_term = from->last_term,
+                                 .last_index = from->last_index,
+                                 .is_recovering = from->is_recovering,
+                                 .is_corrupt = from->is_corrupt,
+                                 .is_removed = from->is_removed,
+                                 .has_recover_request = from->has_recover_request};
     out->report_bytes = (uint32_t)from->report.len;
     if (from->report.len > 0) memcpy(out->report, from->report.data, from->report.len);
     return true;

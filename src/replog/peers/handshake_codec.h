@@ -61,6 +61,7 @@ struct peer_authenticate {
     uint32_t version_min, version_max; /* the supported protocol versions */
     struct proof proofs[PROOF_PURPOSE_COUNT];
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
+    bool has_log;             /* the sender is in a cluster; set only along with the credentials */
 };
 
 enum peer_cluster_state {
@@ -114,8 +115,20 @@ struct peer_history {
     uint64_t compared;
 };
 
+/* The end of the sender's log, from which a cluster without a leader finds its newest data (host/presence.c). */
+struct peer_log {
+    bool is_known; /* false if the sender has no log, or runs release 0.5 */
+    raft_term last_term;
+    raft_index last_index;
+    bool is_recovering;
+    bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
+    bool has_recover_request;
+    bool is_removed; /* it believes that it was removed, and so doesn't vote */
+};
+
 /* The sender's status report (member_handler.report). It also serves as a keep-alive. */
 struct peer_status {
+    struct peer_log log;
     uint8_t report[PEER_REPORT_BYTES_MAX];
     uint32_t report_bytes;
 };

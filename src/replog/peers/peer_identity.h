@@ -28,6 +28,7 @@ struct peer_identity {
     struct peer_hello hello;            /* the last Hello received; all zero before the first */
     bool has_history;                   /* a History was received after that Hello */
     struct peer_history history;
+    struct peer_log log;                 /* from the last Status */
     const struct configuration *members; /* the last configuration that the peer sent; may be NULL */
     /* The keys and credentials that the handshake has verified. Startup verification rechecks them against the
        configurations that other peers report. */

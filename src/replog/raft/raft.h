@@ -180,6 +180,10 @@ enum raft_event_type {
     RAFT_STEP_DOWN,
     /* suspected: the disk lacks state that peers have seen, so the member is treated as wiped, or else as suspected */
     RAFT_STALE_DISK,
+    /* entry: a configuration in which this member is the only voter. It is appended in a new term, without a leader or
+       a quorum, and the member leads once it is durable. This breaks Raft's guarantees, unless the caller has checked
+       what host/quorum_recovery.c does. The member must not be installing a snapshot. */
+    RAFT_FORCE_MEMBERS,
     /* This process was paused or busy, so the lack of messages doesn't mean that its peers are down. Raft restarts the
        election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since
        the first. The caller must send this event before any events that queued up during the pause. */

@@ -236,6 +236,7 @@ struct raft {
     bool recovery_read_requested;       /* the read index that ends recovery was requested */
     time_ns recovery_read_requested_at; /* for the retry, in case the request or its reply is lost */
     raft_index recovery_read_index;     /* 0 if none is confirmed yet */
+    raft_index forced_index;            /* the entry of RAFT_FORCE_MEMBERS until it is durable; otherwise 0 */
 
     /* Elections. */
     time_ns election_deadline;

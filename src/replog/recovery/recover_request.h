@@ -2,7 +2,7 @@
  * recover_request.h - the two files through which `coracle recover --run` talks to a node. host/quorum_recovery.c acts
  * on them.
  *
- * A node without a leader knows only outdated passwords, so write access to its files is the authority. Both files lie
+ * A node without a leader knows only outdated passwords, so write access to its files authorizes a request. Both files lie
  * beside the Raft state file, and are replaced atomically.
  *
  *      STATE.recover      the request. The command creates it. The node removes it before it acts, so it acts once.

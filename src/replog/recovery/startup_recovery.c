@@ -6,6 +6,7 @@
 #include "replog/configuration/incarnation.h"
 #include "replog/files/disk_tools.h"
 #include "replog/join/membership.h"
+#include "replog/recovery/recover_request.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -256,7 +257,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
-    if (state->removed) {
+    if (state->removed && !config->outlives_removal &&
+        !recover_request_exists(startup->ports->disk, config->raft_state_file)) {
         return error_format(
             text, ERR_REMOVED,
             "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
@@ -422,7 +424,7 @@ static bool lost_with_snapshot(const struct startup *startup, const struct raft_
 }
 
 /* Puts this member into recovery if it may have lost entries, and persists that before any append can overwrite the
-   evidence. Fails for a sole voter, which has no peer to recover from. */
+   evidence. Fails for a sole voter with a corrupt WAL, which has no peer to recover from. */
 static enum error enter_recovery_if_needed(const struct startup *startup, struct raft_state *state,
                                            struct replog *replog, const struct wal_scan_result *scan,
                                            char text[static ERROR_TEXT_BYTES])
@@ -431,14 +433,7 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     const struct snapshot_lost *lost = snapshot_store_lost(startup->snapshots);
     bool corrupt = scan->outcome == WAL_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
     if (!corrupt && !shorter && !state->recovering) return ERR_OK;
-    if (is_sole_voter(startup, state) && !corrupt) {
-        return error_format(
-            text, ERR_CORRUPT_FILE,
-            "%s shows that this member must catch up, but there is no other voter: to continue with the existing "
-            "data, start it with --force-start",
-            startup->config->raft_state_file);
-    }
-    if (is_sole_voter(startup, state)) {
+    if (is_sole_voter(startup, state) && corrupt) {
         return error_format(text, ERR_CORRUPT_FILE,
                             "the WAL is corrupt (%s): entry %" PRIu64
                             " can't be read, and there is no other member to recover it from",

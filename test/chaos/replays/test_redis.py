@@ -11,7 +11,7 @@ import random
 from replay import (
     HASTY, PATIENT, Replay, call, configure, drop_log, e2e, encoded, fill, get, kill, lose_power, put, send, status,
 )  # fmt: skip
-from test_members import Clients, Machines, wait_for_members
+from test_members import Clients, Machines, stop_once_it_says, wait_for_members
 
 LARGE_VALUES = (0, 2000, 20000)  # so that snapshots come often
 
@@ -218,10 +218,9 @@ class Redis(Replay):
                 served(majority)
                 paused = rng.choice(majority)
                 paused.pause()
-                leaving.exit_expected = True
                 self.heal()
                 served([node for node in (leader, *majority) if node is not paused])
-                self.assertEqual(leaving.wait(), 0)
+                stop_once_it_says(leaving, "removed")
                 # The host returns with an empty disk, and another member crashes while it joins.
                 leaving.wipe()
                 machines.join(leaving, f"node-{6 + number}", majority)

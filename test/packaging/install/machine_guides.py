@@ -344,9 +344,8 @@ class Operator:
         at_once((one, two), "rm -r /var/lib/coracle/member; mv copy /var/lib/coracle/member; systemctl start --no-block coracle")
         for node in one, two:
             node.wait_for_log("stale disk")
-            self.test.assertRegex(node.paste(page.block("WAL recovery finished")), "last_index=.*last_term=|last_term=.*last_index=")
-        one.paste(page.block("FORCE_START"))
-        two.paste("systemctl start coracle")
+        three.paste_until("curl -s http://localhost:7778/readyz", "reason: data_lost")
+        three.paste("coracle recover --run")
         self.wait_until_ready()
         self.assert_color("orange")  # node-3 has kept it
 
@@ -365,21 +364,13 @@ class Operator:
         page = Page(self.test, "guides/lost-quorum")
         at_once(self.nodes[1:], "systemctl stop coracle; rm -r /var/lib/coracle/member")
         self.computer.paste_until("! coracle status")
-        self.computer.paste_until("! " + page.block("recover\n"), "list them: --gone=node-2,node-3")
         command = page.block("--gone")
-        self.computer.paste_until(command, "systemctl")
-        plan = json.loads(self.computer.paste_until(f"{command.strip()} --json"))["steps"]
-        steps = [(step["machine"], "\n".join(step["commands"])) for step in plan]
-        self.test.assertEqual([machine for machine, _ in steps[:3]], ["node-1"] * 3)
-        with self.nodes[0].short_timeouts():
-            for _, commands in steps[:3]:
-                self.nodes[0].paste(commands)
+        self.nodes[0].paste_until(page.block("readyz"), f"command: {command.strip()}")
+        self.test.assertIn("May be lost", self.nodes[0].paste(command))
         self.nodes[0].paste_until(READY)
-        for node, (_, add), (machine, start) in zip(self.nodes[1:], steps[3:-1:2], steps[4:-1:2], strict=True):
-            self.test.assertEqual(machine, node.name)
-            token = re.search(r"--join-token=(\S+)", self.computer.paste(add))[1]
-            node.paste(start.replace("=TOKEN", f"={token}"))
-        self.computer.paste_until(steps[-1][1])
+        for node in self.nodes[1:]:
+            token = re.search(r"--join-token=(\S+)", self.computer.paste_until(f"coracle member add {node.address}:6666 --force"))[1]
+            node.paste(f"systemctl set-environment CORACLE_JOIN_TOKEN={token}; systemctl start coracle; systemctl unset-environment CORACLE_JOIN_TOKEN")
         self.wait_until_ready()
         self.computer.paste_until(page.block("recovered.snap"))
         self.assert_color("orange")

@@ -184,8 +184,7 @@ static void test_a_node_that_stands_by_defers_no_request(void **state)
     struct api without_log = {.host = &fixture.host};
     assert_true(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
 
-    static const struct member_config config = {.stands_by = true};
-    fixture.host.member_config = &config;
+    fixture.host.is_dormant = true;
     assert_false(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
     assert_int_equal(api_check_state(&without_log, API_NEEDS_CATCH_UP), ERR_NOT_READY);
 }

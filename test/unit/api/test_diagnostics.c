@@ -45,6 +45,17 @@ static void lose(struct scene *scene, uint32_t member)
     scene->cluster.members[member].entries_behind = UINT64_MAX;
 }
 
+#define NO_QUORUM "No leader; reads and writes are blocked until a majority of the members is available"
+
+/* The second member has the newest data. */
+static void lose_quorum(struct scene *scene)
+{
+    static const struct obstacle obstacle = {OBSTACLE_NO_QUORUM, REMEDY_RECOVER, .runs_on = 2,
+                                             .command = "coracle recover --run"};
+    scene->members[1].id = 2;
+    scene->cluster.obstacle = &obstacle;
+}
+
 static void assert_diagnostic(struct scene *scene, const char *sentence, enum diagnostic_level level, const char *first)
 {
     diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
@@ -62,14 +73,14 @@ static void test_a_witness(void **state)
     scene->reports[2].exposed_ports = scene->reports[2].unguarded_ports = 1;
     assert_diagnostic(scene, "Both data members serve, and the witness votes.", DIAGNOSTIC_NOTE, "");
     lose(scene, 1);
+    lose_quorum(scene);
     scene->reports[0].is_recovering = 1;
-    assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for node-2.", DIAGNOSTIC_BAD,
-                      "The quorum is lost");
+    assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for node-2.", DIAGNOSTIC_BAD, NO_QUORUM);
     assert_string_equal(scene->diagnostics.items[1].what, "node-2 is unreachable");
     assert_string_equal(scene->diagnostics.items[2].what, "node-1 is recovering and doesn't vote");
     lose(scene, 0);
     assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for 1 of these: node-1, node-2.",
-                      DIAGNOSTIC_BAD, "The quorum is lost");
+                      DIAGNOSTIC_BAD, NO_QUORUM);
     assert_string_equal(scene->diagnostics.items[1].what, "node-1 and node-2 are unreachable");
 }
 
@@ -93,9 +104,10 @@ static void test_messages(void **state)
     assert_diagnostic(scene, "2 of 3 members serve. The cluster can't lose another one.", DIAGNOSTIC_WARNING,
                       "node-3 is unreachable");
     lose(scene, 1);
+    lose_quorum(scene);
     assert_diagnostic(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
-                      "The quorum is lost");
-    assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
+                      NO_QUORUM);
+    assert_string_equal(scene->diagnostics.items[0].command, "coracle recover --run");
     assert_string_equal(scene->diagnostics.items[1].what, "node-2 and node-3 are unreachable");
     scene = scene_new(5);
     lose(scene, 0);
@@ -249,8 +261,9 @@ static void test_order(void **state)
 
     scene->reports[0].is_disk_full = 1;
     for (uint32_t i = 4; i < MEMBERS_MAX; i++) lose(scene, i);
+    lose_quorum(scene);
     diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
-    assert_string_equal(items[0].what, "The quorum is lost");
+    assert_string_equal(items[0].what, NO_QUORUM);
     assert_string_equal(items[1].what, "The disk of node-1 is full");
     assert_string_equal(items[2].what, "node-5, node-6, node-7, node-8, node-9 and node-10 are unreachable");
 }
@@ -274,17 +287,20 @@ static void test_commands_fit_the_platform(void **state)
         struct platform platform;
         const char *one_is_down, *two_are_down, *quorum_is_lost;
     } cases[] = {
-        {{PLATFORM_UNKNOWN, ""}, "coracle status", "coracle status", "coracle recover"},
-        {{PLATFORM_SYSTEMD, ""}, "systemctl status coracle", "systemctl status coracle", "coracle recover"},
-        {{PLATFORM_LOCAL_CLUSTER, ""}, "coracle cluster start node-3", "coracle cluster start", "coracle recover"},
+        {{PLATFORM_UNKNOWN, ""}, "coracle status", "coracle status", "coracle recover --run"},
+        {{PLATFORM_SYSTEMD, ""}, "systemctl status coracle", "systemctl status coracle", "coracle recover --run"},
+        {{PLATFORM_LOCAL_CLUSTER, ""},
+         "coracle cluster start node-3",
+         "coracle cluster start",
+         "coracle recover --run"},
         {{PLATFORM_KUBERNETES, ""},
          "kubectl describe pod node-3",
          "kubectl describe pod node-2",
-         "kubectl get pods,pvc"},
+         "kubectl exec node-2 -- coracle recover --run"},
         {{PLATFORM_KUBERNETES, "shop"},
          "kubectl -n shop describe pod node-3",
          "kubectl -n shop describe pod node-2",
-         "kubectl -n shop get pods,pvc"},
+         "kubectl -n shop exec node-2 -- coracle recover --run"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct scene *scene = scene_new(3);
@@ -293,6 +309,7 @@ static void test_commands_fit_the_platform(void **state)
         diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
         assert_string_equal(scene->diagnostics.items[0].command, cases[i].one_is_down);
         lose(scene, 1);
+        lose_quorum(scene);
         diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
         assert_string_equal(scene->diagnostics.items[0].command, cases[i].quorum_is_lost);
         assert_string_equal(scene->diagnostics.items[1].command, cases[i].two_are_down);

@@ -183,6 +183,19 @@ static void test_readyz_failures(void **state)
                     "[-]serializable_read failed: not ready: waiting for the other members\n");
 }
 
+static void test_readyz_names_the_obstacle(void **state)
+{
+    (void)state;
+    fixture.host.log.raft.leader = 0;
+    fixture.host.member.obstacle = (struct obstacle){OBSTACLE_DATA_LOST, .member_count = 1, .names = "node-3",
+                                                     .advice = "Do this.", .command = "coracle recover"};
+    assert_response("GET /readyz/linearizable_read", API_DONE, 503,
+                    "[-]linearizable_read failed: no leader is known; retry later\n"
+                    "reason: data_lost: no leader; a majority of the members may have lost data, and can't vote\n"
+                    "missing: node-3\nadvice: Do this.\ncommand: coracle recover\n");
+    assert_response("GET /livez", API_DONE, 200, "ok\n");
+}
+
 static void test_headers(void **state)
 {
     (void)state;
@@ -205,6 +218,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_livez_needs_no_cluster, setup, teardown),
         cmocka_unit_test_setup_teardown(test_readyz, setup, teardown),
         cmocka_unit_test_setup_teardown(test_readyz_failures, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_readyz_names_the_obstacle, setup, teardown),
         cmocka_unit_test_setup_teardown(test_headers, setup, teardown),
     };
     return cmocka_run_group_tests_name("health", tests, NULL, NULL);

@@ -50,6 +50,7 @@ FACE = {
         "replog/files/disk_tools.h",
         "replog/files/raft_state.h",
         "replog/peers/peer_probe.h",
+        "replog/recovery/recover_request.h",
     },
 }
 

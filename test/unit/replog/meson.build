@@ -33,6 +33,7 @@ replog_tests = [
     'raft_state',
     'raft_state_file',
     'random',
+    'recover_request',
     'rejection_reasons',
     'round_trip',
     'scripts',

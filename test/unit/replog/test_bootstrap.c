@@ -58,7 +58,10 @@ static void assert_decides(uint64_t cluster_id, bool wiped)
 static void assert_missing(const char *expected)
 {
     struct buffer missing = {0};
-    bootstrap_append_missing(&bootstrap, &members, &state, &missing);
+    member_set set = bootstrap_missing(&bootstrap, &members, &state);
+    for (uint32_t i = 0; i < members.count; i++) {
+        if (set >> i & 1) buffer_append_format(&missing, "%s%s", missing.size > 0 ? "," : "", members.items[i].node_id);
+    }
     buffer_append_byte(&missing, 0);
     assert_string_equal((const char *)missing.data, expected);
     buffer_free(&missing);
@@ -156,7 +159,7 @@ static void test_nothing_is_known(void **unused)
     meet(2, 0, 0);
     meet(3, 3, 0);
     assert_decides(0, false);
-    assert_missing("node-2 (lost its Raft state)");
+    assert_missing("node-2");
 }
 
 static void test_two_clusters(void **unused)

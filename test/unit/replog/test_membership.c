@@ -349,29 +349,21 @@ static void test_a_new_node_finds_itself_by_its_address(void **unused)
     }
 }
 
-static void test_a_rejected_joiner_retries_and_then_says_why(void **unused)
+static void test_a_rejected_joiner_keeps_trying(void **unused)
 {
     (void)unused;
-    static const struct {
-        enum error reason;
-        const char *text;
-    } cases[] = {{ERR_NAME_IN_USE, "give this one a different name"},
-                 {ERR_JOIN_TOKEN_EXPIRED, "run `coracle member add 10.0.0.1:6666`"},
-                 {ERR_PEER_UNAUTHENTICATED, "it has neither a join token nor the cluster secret"}};
-    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        struct configuration members;
-        char text[ERROR_TEXT_BYTES] = "";
-        begin_joining(&members);
-        config.members.items[1].node_id[0] = '\0'; /* only its address is known */
-        struct peer_identity peer = peer_of(2, CLUSTER);
-        for (unsigned second = 0; second <= 5; second++, now_s++) {
-            membership_receive_rejection(&membership, &peer, &(struct peer_reject){.reason = cases[i].reason}, NULL);
-            assert_int_equal(membership_bootstrap_or_join(&membership, text), second < 5 ? ERR_OK : cases[i].reason);
-        }
-        assert_non_null(strstr(text, "node-1 can't join the cluster: "));
-        assert_non_null(strstr(text, cases[i].text));
-        end();
+    struct configuration members;
+    char text[ERROR_TEXT_BYTES] = "";
+    begin_joining(&members);
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    for (unsigned second = 0; second <= 60; second++, now_s++) {
+        membership_receive_rejection(&membership, &peer, &(struct peer_reject){.reason = ERR_NAME_IN_USE}, NULL);
+        assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
+        assert_int_equal(membership_is_rejected_for(&membership, 3 * TIME_NS_PER_S), second >= 3);
     }
+    now_s += MEMBERSHIP_REJECTION_LIFETIME / TIME_NS_PER_S;
+    assert_false(membership_is_rejected_for(&membership, 0));
+    end();
 }
 
 /* An initial member was removed, and its disk is empty. The node may only return as another member. */
@@ -391,26 +383,9 @@ static void test_no_id_is_used_again(void **unused)
         assert_int_equal(state.cluster_id, 0);
         assert_int_equal(state.member == name_hash("node-1"), may_join == 0);
         assert_int_equal(membership.joins, may_join == 1);
-        membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
-        assert_int_equal(disk_fixture_logged(&fixture, "run `coracle member add`, and start"), may_join == 0);
+        assert_int_equal(membership_is_excluded(&membership), may_join == 0);
         end();
     }
-}
-
-/* The report is a warning, because the member has lost its raft state, and can't bootstrap a cluster. */
-static void test_reports_the_members_it_waits_for(void **unused)
-{
-    (void)unused;
-    begin();
-    state.bootstrap_nonce = 0;
-    meet(2, CLUSTER);
-    membership.report_at = MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
-    membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL - 1);
-    assert_false(disk_fixture_logged(&fixture, "missing="));
-    membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
-    assert_true(disk_fixture_logged(&fixture, "missing=\"node-3\""));
-    assert_int_equal(membership.report_at, 2 * MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
-    end();
 }
 
 /* ---- a member with a log ---- */
@@ -537,9 +512,8 @@ int main(void)
         cmocka_unit_test(test_a_wiped_member_joins),
         cmocka_unit_test(test_a_new_node_asks_and_waits),
         cmocka_unit_test(test_a_new_node_finds_itself_by_its_address),
-        cmocka_unit_test(test_a_rejected_joiner_retries_and_then_says_why),
+        cmocka_unit_test(test_a_rejected_joiner_keeps_trying),
         cmocka_unit_test(test_no_id_is_used_again),
-        cmocka_unit_test(test_reports_the_members_it_waits_for),
         cmocka_unit_test(test_a_member_validates_its_peers),
         cmocka_unit_test(test_a_joiner_is_proposed_according_to_its_credential),
         cmocka_unit_test(test_who_may_announce_a_removal),

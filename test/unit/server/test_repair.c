@@ -523,8 +523,7 @@ static void test_all_lost_their_raft_states(void **state)
     for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
     run_for(70 * TIME_NS_PER_S);
     assert_false(has_leader());
-    assert_true(count_logged("this member lost data and can't vote; waiting for the other members to elect a leader") >=
-                6);
+    assert_true(count_logged(obstacle_sentence(OBSTACLE_DATA_LOST)) >= 6);
     for (unsigned i = 0; i < 3; i++) take_down(i);
     scene->cluster.config.member.force_start = true;
     for (unsigned i = 0; i < 3; i++) {

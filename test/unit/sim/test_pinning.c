@@ -74,9 +74,9 @@ static bool knows_no_secret(unsigned node)
     return sim_cluster_status(cluster, node, &status) && public_key_is_none(&status.members->secret_key);
 }
 
-static bool advises_a_secret(unsigned node)
+static bool advises_recovery(unsigned node)
 {
-    static const char advice[] = "restart all members with the same --cluster-secret-file";
+    static const char advice[] = "coracle recover";
     const struct buffer *said = &script.said[node];
     for (size_t at = 0; at + strlen(advice) <= said->size; at++) {
         if (memcmp(said->data + at, advice, strlen(advice)) == 0) return true;
@@ -141,12 +141,12 @@ static void force_start(unsigned node)
     sim_cluster_start(cluster, node);
 }
 
-/* A join token can't be issued without a leader. So a cluster without a secret needs one now, and must log that
-   advice. */
-static void follow_advice_without_leader(unsigned intact_node)
+/* A join token can't be issued without a leader. So a forced start needs a secret if the cluster has none. The node
+   advises `coracle recover` instead, which doesn't. */
+static void give_all_a_secret(unsigned intact_node)
 {
     if (admission != TOKENS) return;
-    await(advises_a_secret, intact_node, "no advice");
+    await(advises_recovery, intact_node, "no advice");
     cluster->config.member.secret = &new_secret;
     cluster->without_secret = 0;
     restart_all();
@@ -247,7 +247,7 @@ static void lose_two_raft_states(void)
     sim_checker_corrupt(&cluster->checker, 2, 1, true);
     force_start(1);
     sim_cluster_start(cluster, 2); /* with two forced members, node 1 could be outvoted in its own term */
-    follow_advice_without_leader(0);
+    give_all_a_secret(0);
     for (unsigned node = 1; node < INITIAL_MEMBERS; node++) await(has_new_key, node, "a new key isn't pinned");
     expect_service();
 }
@@ -264,7 +264,7 @@ static void wipe_one_and_lose_another(void)
     stop(2);
     sim_disk_wipe(&cluster->nodes[2].disk);
     force_start(2);
-    follow_advice_without_leader(0);
+    give_all_a_secret(0);
     await(has_new_key, 2, "the wiped member's key isn't pinned");
     expect_service();
 }

@@ -1,0 +1,177 @@
+/*
+ * presence.c - what a member without a leader knows about each other member: whether it runs, and which data it has.
+ * The advice of obstacle.c and the checks of quorum_recovery.c both follow from this, so they agree.
+ */
+#include <inttypes.h>
+
+#include "replog/host/running_member_internal.h"
+
+/* A longer name is replaced by the ID, so that the names of all members fit into one command. */
+#define COMMAND_NAME_BYTES_MAX 63u
+
+static bool is_key_of_any_member(const struct configuration *members, const struct public_key *key)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (public_key_equal(&members->items[i].key, key)) return true;
+    }
+    return false;
+}
+
+/* Returns the member's sighting. If it has none, takes over the slot of a former member. */
+static struct sighting *sighting_slot(struct member *member, member_id id)
+{
+    struct sighting *unused = NULL;
+    for (struct sighting *slot = member->sightings; slot < member->sightings + MEMBERS_MAX; slot++) {
+        if (slot->id == id) return slot;
+        if (configuration_find(replog_members(member->replog), slot->id) == NULL) unused = slot;
+    }
+    *unused = (struct sighting){.id = id};
+    return unused;
+}
+
+void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission)
+{
+    if (member->replog == NULL) return;
+    if (admission == ERR_PEER_UNAUTHENTICATED && evidence->has_log) member->unknown_member_seen_at = member_now(member);
+
+    const struct configuration *members = replog_members(member->replog);
+    bool is_unknown = !is_key_of_any_member(members, &evidence->key);
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *other = &members->items[i];
+        bool is_in_its_place = is_unknown && member_urls_find_common(&other->peer_urls, &evidence->found_at) != NULL;
+        if (!is_in_its_place && !public_key_equal(&other->key, &evidence->key)) continue;
+
+        struct sighting *sighting = sighting_slot(member, other->id);
+        sighting->at = member_now(member);
+        sighting->presence = !is_unknown ? PRESENCE_KEPT_OUT : evidence->has_log ? PRESENCE_REPLACED : PRESENCE_EMPTY;
+    }
+}
+
+/* Returns true if a connected node without data has this member's name, or its successor has its address. */
+static bool has_empty_namesake(const struct configuration *members, const struct configured_member *other,
+                               const struct peer_survey *survey)
+{
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct peer_identity *peer = survey->items[i].identity;
+        if (peer != NULL && peer->hello.cluster_state != PEER_IN_CLUSTER &&
+            strcmp(peer->hello.node_id, other->node_id) == 0)
+            return true;
+    }
+    const struct configured_member *successor = configuration_successor(members, other->id);
+    return successor != NULL && configured_member_has_started(successor) &&
+           member_urls_find_common(&successor->peer_urls, &other->peer_urls) != NULL;
+}
+
+static enum presence presence_of(const struct member *member, const struct configured_member *other,
+                                 const struct peer_survey *survey, time_ns since, struct peer_log *log)
+{
+    if (other->id == member->state.member) {
+        *log = member_own_log(member);
+        return PRESENCE_CONNECTED;
+    }
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct peer_identity *peer = survey->items[i].identity;
+        if (peer == NULL || survey->items[i].id != other->id) continue;
+        if (peer->hello.cluster_state != PEER_IN_CLUSTER) return PRESENCE_EMPTY;
+        if (!peer->log.is_known) return PRESENCE_CONNECTING;
+        *log = peer->log;
+        return log->last_index == 0 && !log->is_corrupt ? PRESENCE_EMPTY : PRESENCE_CONNECTED;
+    }
+
+    /* A disk stays wiped, so that sighting doesn't expire. */
+    for (const struct sighting *seen = member->sightings; seen < member->sightings + MEMBERS_MAX; seen++) {
+        if (seen->id == other->id && (seen->at >= since || seen->presence == PRESENCE_EMPTY)) return seen->presence;
+    }
+    bool is_empty =
+        !configured_member_has_started(other) || has_empty_namesake(replog_members(member->replog), other, survey);
+    return is_empty ? PRESENCE_EMPTY : PRESENCE_SILENT;
+}
+
+struct peer_log member_own_log(const struct member *member)
+{
+    if (member->replog == NULL) return (struct peer_log){0};
+    struct raft_status status = replog_consensus(member->replog);
+    bool lost_entries = wal_is_uncertain(member->wal) || snapshot_store_lost(member->snapshots)->any;
+    return (struct peer_log){.is_known = true,
+                             .last_term = status.last_term,
+                             .last_index = status.last_index,
+                             .is_recovering = status.recovering,
+                             .is_removed = member->removed,
+                             .is_corrupt =
+                                 (status.recovering && lost_entries) || replog_current(member->replog)->diverged,
+                             .has_recover_request = quorum_recovery_is_requested(&member->recovery)};
+}
+
+/* Returns true if `a` has the newer log (Raft dissertation §3.6.1). */
+static bool peer_log_is_newer(const struct peer_log *a, const struct peer_log *b)
+{
+    return incarnation_log_is_newer(a->last_term, a->last_index, b->last_term, b->last_index);
+}
+
+void presence_survey(const struct member *member, time_ns since, struct presences *out)
+{
+    const struct configuration *members = replog_members(member->replog);
+    struct peer_survey survey;
+    peers_survey(member->peers, &survey);
+
+    *out = (struct presences){.newest = member->state.member, .newest_log = member_own_log(member)};
+    out->newest_can_lead = !member->is_witness && !out->newest_log.is_corrupt && out->newest_log.last_index > 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *other = &members->items[i];
+        struct peer_log *log = &out->logs[i];
+        enum presence presence = presence_of(member, other, &survey, since, log);
+        out->sets[presence] |= 1u << i;
+        if (presence != PRESENCE_CONNECTED) continue;
+
+        if (!log->is_recovering) out->intact |= 1u << i;
+        if (log->is_removed) out->removed |= 1u << i;
+        bool can_lead = !other->witness && !log->is_corrupt && log->last_index > 0;
+        bool is_better = can_lead && !out->newest_can_lead && !peer_log_is_newer(&out->newest_log, log);
+        if (!is_better && !peer_log_is_newer(log, &out->newest_log)) continue;
+        out->newest = other->id;
+        out->newest_log = *log;
+        out->newest_can_lead = can_lead;
+    }
+}
+
+bool member_has_working_leader(const struct member *member)
+{
+    struct raft_status status = replog_consensus(member->replog);
+    if (status.leader == 0 || replog_current(member->replog)->applied_term == status.term) return status.leader != 0;
+
+    /* Recovering members can elect a leader, but it commits nothing with them. */
+    struct presences presences;
+    presence_survey(member, member_now(member), &presences);
+    return presences.intact == presences.sets[PRESENCE_CONNECTED] ||
+           configuration_is_quorum(replog_members(member->replog),
+                                   presences.intact | presences.sets[PRESENCE_CONNECTING]);
+}
+
+/* Returns true if the name identifies the member, and needs no quotes in a shell. */
+static bool has_usable_name(const struct configuration *members, const struct configured_member *one)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (&members->items[i] != one && strcmp(members->items[i].node_id, one->node_id) == 0) return false;
+    }
+    return node_id_is_valid(bytes_of_string(one->node_id)) && strlen(one->node_id) <= COMMAND_NAME_BYTES_MAX;
+}
+
+void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES])
+{
+    struct buffer names = {0};
+    for (int uses_ids = 0; uses_ids <= 1 && (uses_ids == 0 || names.size >= OBSTACLE_NAMES_BYTES); uses_ids++) {
+        buffer_clear(&names);
+        for (uint32_t i = 0; i < members->count; i++) {
+            const struct configured_member *one = &members->items[i];
+            if (!(set >> i & 1)) continue;
+            if (names.size > 0) buffer_append_byte(&names, ',');
+            if (!uses_ids && has_usable_name(members, one)) {
+                buffer_append_string(&names, one->node_id);
+            } else {
+                buffer_append_format(&names, "%016" PRIx64, one->id);
+            }
+        }
+    }
+    text_format(out, OBSTACLE_NAMES_BYTES, "%s", buffer_string(&names));
+    buffer_free(&names);
+}

@@ -1,0 +1,360 @@
+"""Tests that a node which can't take part names its reason and one command, and that `coracle recover --run` gets out of a lost quorum."""
+
+import json
+import os
+import shlex
+import shutil
+import struct
+import subprocess
+import unittest
+
+import cluster as e2e
+import peer
+from test_k8s import NAMESPACE, Release
+from test_members import Machines, is_ready, peer_address, readyz_fields, wait_for_members, wait_for_obstacle, wait_until_durable
+
+JUMP = 10**12
+
+
+def follow(command, **options):
+    program, *arguments = shlex.split(command)
+    assert program == "coracle", command
+    return e2e.coracle(*arguments, **options)
+
+
+def put(node, key, value="value"):
+    e2e.wait_until_writable(node)
+    e2e.wait_until(lambda: node.request("POST", "/v1/data", {"k": key, "v": value}).status == 200, "a write is acknowledged")
+
+
+def has(node, key):
+    return e2e.wait_until(lambda: (status := node.request("GET", f"/v1/data/{key}").status) in (200, 404) and status, "a read") == 200
+
+
+class EtcdNode(e2e.Node):
+    def command(self):
+        return [self.binary, "etcd", f"--name={self.name}", f"--data-dir={self.data_dir}", *self.flags]
+
+
+class ObstacleTest(e2e.TestCase):
+    def begin(self, size=3, **options):
+        self.machines = Machines(self, size + 1, **options)
+        nodes = self.machines.bootstrap(size)
+        e2e.wait_until(lambda: all(map(is_ready, nodes)), "all vote")
+        put(nodes[0], "first")
+        e2e.wait_until_equal(nodes)
+        for node in nodes:
+            wait_until_durable(node)
+        return nodes
+
+    def recover(self, node, gone, code=0):
+        """Returns the verdict and the text."""
+        done = e2e.coracle("recover", "--run", "--json", f"--gone={','.join(one.name for one in gone)}", f"--data-dir={node.data_dir}")
+        self.assertEqual(done.returncode, code, done)
+        result = json.loads(done.stdout)
+        return result["verdict"], " ".join(result["sentences"])
+
+    def assert_said_everywhere(self, node, command):
+        e2e.wait_until(lambda: f'command="{command}"' in node.log(), "the log names the command")
+        doctor = e2e.coracle("doctor", f"--endpoints={node.endpoint()}")
+        self.assertEqual(doctor.returncode, 1, doctor)
+        self.assertIn(f"$ {command}\n", doctor.stdout)
+        self.assertEqual(node.request("GET", "/v1/findings").json()["obstacle"]["command"], command)
+
+
+class LostQuorumTest(ObstacleTest):
+    def test_the_survivor_names_a_command_that_works_once(self):
+        survivor, *lost = self.begin()
+        survivor.kill()
+        put(lost[0], "lost")
+        seen = lost[0].cluster()["revision"]
+        for node in lost:
+            node.kill()
+        survivor.start()
+        command = wait_for_obstacle(survivor, "no_quorum")
+        self.assertEqual(command, f"coracle recover --run --gone=node-2,node-3 --data-dir={survivor.data_dir}")
+        self.assert_said_everywhere(survivor, command)
+
+        done = follow(command)
+        self.assertEqual(done.returncode, 0, done)
+        self.assertIn("May be lost", done.stdout)
+        self.assertEqual((has(survivor, "first"), has(survivor, "lost")), (True, False))
+
+        # A client that saw the lost write must not take later revisions for ones that it knows.
+        put(survivor, "later")
+        self.assertGreater(survivor.cluster()["revision"], JUMP)
+        watch = e2e.coracle("watch", "--prefix", "", f"--rev={seen + 1}", f"--endpoints={survivor.endpoint()}")
+        self.assertIn("compacted", watch.stderr)
+
+        # The old files are a data directory of their own.
+        (kept,) = survivor.data.glob("before-recovery-*")
+        self.assertIn(str(kept), done.stdout)
+        backup = e2e.coracle("backup", self.directory() / "old.snap", f"--data-dir={kept}")
+        self.assertEqual(backup.returncode, 0, backup)
+
+        # The state after the jump can be saved and replayed, and the request isn't repeated.
+        self.assertEqual(e2e.coracle("backup", self.directory() / "new.snap", f"--endpoints={survivor.endpoint()}").returncode, 0)
+        survivor.kill()
+        survivor.start()
+        put(survivor, "after-restart")
+        self.assertLess(survivor.cluster()["revision"], 2 * JUMP)
+
+        # A lost member that returns learns that it is out, and can't start a second cluster while it reaches the first.
+        lost[0].start()
+        self.assertEqual(wait_for_obstacle(lost[0], "removed"), f"coracle member add {peer_address(lost[0])}")
+        self.assertEqual(self.recover(lost[0], [survivor, lost[1]], code=1)[0], "recovered_elsewhere")
+        self.assertFalse(has(survivor, "lost"))
+
+    def test_every_other_member_must_be_accounted_for(self):
+        behind, newest, *lost = self.begin(5)
+        behind.kill()
+        put(newest, "missed")
+        wait_until_durable(newest)
+        for node in lost:
+            node.kill()
+        wait_for_obstacle(newest, "no_quorum")
+        behind.start()
+        e2e.wait_until(lambda: "where node-2 runs" in readyz_fields(behind).get("advice", ""), "it names the newest member")
+
+        self.assertEqual(self.recover(behind, lost, code=1)[0], "newer_data")
+        self.assertEqual(self.recover(newest, [behind, *lost], code=1)[0], "can_come_back")
+        verdict, text = self.recover(newest, lost[:2], code=1)
+        self.assertEqual((verdict, "node-5" in text), ("not_all_seen", True))
+        self.assertIn("no other member named", self.recover(newest, [self.machines.nodes[-1]], code=1)[1])
+        self.assertEqual(list(newest.data.glob("before-recovery-*")), [])
+
+        self.assertEqual(follow(wait_for_obstacle(newest, "no_quorum", "node-3,node-4,node-5")).returncode, 0)
+        wait_for_members([behind, newest])
+        self.assertTrue(has(behind, "missed"))
+        e2e.wait_until_equal([behind, newest])
+
+    def test_of_two_simultaneous_requests_at_most_one_acts(self):
+        first, second, *lost = self.begin(5)
+        for node in lost:
+            node.kill()
+        commands = [wait_for_obstacle(node, "no_quorum", "node-3,node-4,node-5") for node in (first, second)]
+        runs = [
+            subprocess.Popen([e2e.BINARY, "recover", "--run", "--gone=node-3,node-4,node-5", f"--data-dir={node.data_dir}"], stdout=subprocess.DEVNULL)
+            for node in (first, second)
+        ]
+        codes = sorted(run.wait(e2e.WAIT_S) for run in runs)
+        self.assertIn(codes, ([0, 1], [1, 1]), commands)
+        self.assertEqual(sum("continuing as the only voter" in node.log() for node in (first, second)), codes.count(0))
+
+    def test_a_stopped_survivor_recovers_at_its_next_start_only(self):
+        survivor, *others = self.begin()
+        survivor.stop()
+        self.assertIn("isn't running", self.recover(survivor, others)[1])
+        request = survivor.data / "state.recover"
+        old = request.read_bytes()
+        survivor.start()
+        e2e.wait_until(lambda: "there is nothing to recover" in survivor.log(), "the request is rejected")
+
+        for node in (survivor, *others):
+            node.kill()
+        request.write_bytes(old)
+        survivor.start()
+        e2e.wait_until(lambda: "is from an earlier start" in survivor.log(), "the old request is rejected")
+
+        survivor.stop()
+        self.recover(survivor, others)
+        survivor.start()
+        self.assertTrue(e2e.wait_until_writable(survivor) or has(survivor, "first"))
+
+    def test_a_member_that_was_added_but_never_started_loses_nothing(self):
+        survivor, lost, removed = self.begin()
+        for arguments in (("remove", "node-3"), ("add", peer_address(self.machines.nodes[3]))):
+            e2e.wait_until(lambda: e2e.coracle("member", *arguments, "--force", f"--endpoints={survivor.endpoint()}").returncode == 0, arguments)
+        lost.kill()
+        done = follow(wait_for_obstacle(survivor, "no_quorum", "node-2"))
+        self.assertIn("No acknowledged write is lost", done.stdout)
+        put(survivor, "later")
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can run a node as another user")
+    def test_root_recovers_a_node_of_another_user(self):
+        survivor, *lost = self.begin()
+        for node in (survivor, *lost):
+            node.stop()
+        program = shutil.copy(e2e.BINARY, self.machines.directory)
+        e2e.run("chown", "-R", "65534:65534", self.machines.directory)
+        survivor.binary, survivor.prefix = program, ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+        survivor.start()
+        self.assertEqual(follow(wait_for_obstacle(survivor, "no_quorum")).returncode, 0)
+        self.assertEqual({path.stat().st_uid for path in survivor.data.rglob("*")}, {65534})
+
+
+class AddressTest(ObstacleTest):
+    def move(self, node, others):
+        (node.rpc_port,) = e2e.free_ports(1)
+        path = self.machines.write_configuration({one.name: one for one in (node, *others)})
+        self.machines.start(node, node.name, f"--cluster-config-path={path}")
+
+    def test_a_moved_member_names_the_update_and_the_others_warn(self):
+        moved, *others = nodes = self.begin()
+        moved.stop()
+        self.move(moved, others)
+        command = wait_for_obstacle(moved, "wrong_address")
+        self.assertEqual(command, f"coracle member update node-1 {peer_address(moved)}")
+        self.assert_said_everywhere(moved, command)
+        self.assertIn("A copy of node-1 was kept out; it connects from 127.0.0.1", e2e.coracle("doctor", f"--endpoints={others[0].endpoint()}").stdout)
+
+        self.assertEqual(follow(command, environment={"CORACLE_ENDPOINTS": others[0].endpoint()}).returncode, 0)
+        e2e.wait_until_writable(moved)
+        wait_for_members(nodes)
+
+    def test_a_recovered_copy_never_disturbs_the_original(self):
+        original, *others = nodes = self.begin()
+        copy = self.machines.nodes[3]
+        original.stop()
+        shutil.copytree(original.data_dir, copy.data_dir)
+        copy.name = original.name
+        self.move(copy, others)
+        wait_for_obstacle(copy, "wrong_address")
+        self.assertEqual(self.recover(copy, others, code=1)[0], "can_come_back")
+
+        for node in others:
+            node.stop()
+        self.recover(copy, others)
+        put(copy, "only-in-the-copy")
+        self.assertEqual([row["rpc_address"] for row in copy.cluster()["members"]], [peer_address(copy)])
+        for node in nodes:
+            node.start()
+        copy.kill()
+        copy.start()
+        put(copy, "only-in-the-copy")
+        put(original, "later")
+        wait_for_members(nodes)
+        self.assertFalse(has(original, "only-in-the-copy"))
+
+
+class RemovalTest(ObstacleTest):
+    def test_a_removed_member_stays_up_and_serves_no_data(self):
+        first, second, removed = self.begin()
+        e2e.wait_until(lambda: e2e.coracle("member", "remove", "node-3", "--force", f"--endpoints={first.endpoint()}").returncode == 0, "the removal")
+        for restarts in (True, False):
+            command = wait_for_obstacle(removed, "removed")
+            self.assertEqual(command, f"coracle member add {peer_address(removed)}")
+            self.assert_said_everywhere(removed, command)
+            self.assertEqual(removed.request("GET", "/livez").status, 200)
+            self.assertEqual(removed.request("GET", "/health?serializable=true").status, 503)
+            self.assertIn("was removed", self.assert_json_error(removed.request("GET", "/v1/data/first?serializable=true"), 503))
+            self.assertEqual(removed.stop(), 0)
+            if restarts:
+                removed.start()
+        wait_for_members([first, second])
+
+    def test_recover_undoes_a_false_removal(self):
+        """Release 0.5 believed anyone's notice. It left all voters with the mark, and with their configuration unchanged."""
+        nodes = self.begin()
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            mark_as_removed(node.data / "state")
+            node.start()
+        for node in nodes:
+            wait_for_obstacle(node, "removed")
+        newest = max(nodes, key=lambda node: (node.cluster()["last_term"], node.cluster()["last_index"]))
+        self.assertIn("No acknowledged write is lost", self.recover(newest, [])[1])
+        wait_for_members(nodes)
+        for node in nodes:
+            node.kill()
+            node.start()
+            self.assertTrue(e2e.wait_until_writable(node) or has(node, "first"))
+
+
+def mark_as_removed(path):
+    """Sets the flag in both slots of a Raft state file (src/replog/files/slots.h and raft_state.h)."""
+    content = bytearray(path.read_bytes())
+    for slot in (0, 8192):
+        content[slot + 24 + 66] = 1
+        struct.pack_into("<I", content, slot, peer.crc32c(content[slot + 4 : slot + 8192]))
+    path.write_bytes(content)
+
+
+class JoiningTest(ObstacleTest):
+    def test_a_node_without_a_credential_stays_up_and_its_command_admits_it(self):
+        (member,) = self.begin(1)
+        new = self.machines.join(self.machines.nodes[1], "node-2", [member])
+        command = wait_for_obstacle(new, "no_credential")
+        self.assert_said_everywhere(new, command)
+
+        added = follow(command, environment={"CORACLE_ENDPOINTS": member.endpoint()})
+        token = next(word for word in added.stdout.split() if word.startswith("--join-token="))
+        new.stop()
+        new.wipe()
+        self.machines.join(new, "node-2", [member], token)
+        wait_for_members([member, new])
+
+
+class EtcdTest(ObstacleTest):
+    def test_one_is_dead_one_is_wiped_and_one_is_intact(self):
+        ports, directory = e2e.free_ports(6), self.directory()
+        nodes = [EtcdNode(f"m{i}", directory / f"m{i}", ("127.0.0.1", ports[i]), ("127.0.0.1", ports[3 + i])) for i in range(3)]
+        for node in nodes:
+            node.flags = [f"--{flag}-client-urls=http://{node.endpoint()}" for flag in ("listen", "advertise")]
+            node.flags += [f"--{flag}-peer-urls=http://{peer_address(node)}" for flag in ("listen", "initial-advertise")]
+            node.flags.append("--initial-cluster=" + ",".join(f"{one.name}=http://{peer_address(one)}" for one in nodes))
+            self.addCleanup(node.end)
+            node.start()
+        intact, wiped, dead = nodes
+        e2e.wait_until(lambda: all(map(is_ready, nodes)), "all vote")
+        put(intact, "first")
+        wait_until_durable(intact)
+        for node in nodes:
+            node.kill()
+        wiped.wipe()
+        intact.start()
+        wiped.flags.append("--force-start=false")  # the flag is known
+        wiped.start()
+
+        self.assertEqual(follow(wait_for_obstacle(intact, "no_quorum", "m2")).returncode, 0)
+        wait_for_members([intact, wiped])
+        self.assertTrue(has(wiped, "first"))
+
+        dead.exit_expected = dead.start() or True
+        self.assertEqual(dead.wait(), 0)  # as a removed etcd does
+
+
+@unittest.skipUnless(e2e.namespaces_work(), "there are no network namespaces")
+class PodTest(ObstacleTest):
+    def test_two_of_three_volumes_are_lost(self):
+        release = Release(self, 3, 3)
+        release.publish(0, 1, 2)
+        release.create(0, 1, 2)
+        cluster_id = release.check(3)
+        survivor = release.nodes[2]
+        wait_until_durable(survivor)
+        release.delete(0, 1, volumes=True)
+        release.create(0, 1)
+
+        command = wait_for_obstacle(survivor, "data_lost", "")
+        wait_for_obstacle(release.nodes[1], "waiting_to_be_added")
+        in_pod = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "CORACLE_ENDPOINTS": survivor.endpoint(), "CORACLE_USER": survivor.user}
+        doctor = e2e.coracle("doctor", environment=in_pod).stdout
+        self.assertIn(f"$ kubectl -n {NAMESPACE} exec coracle-2 -- {command}\n", doctor)
+        plan = e2e.coracle("recover", "--gone=coracle-0,coracle-1", environment=in_pod).stdout
+        self.assertIn("kubectl exec coracle-2 -- coracle recover --run --gone=coracle-0,coracle-1\n", plan)
+
+        done = follow(command, prefix=release.network.prefix(2))
+        self.assertEqual(done.returncode, 0, done)
+        self.assertEqual(release.check(3), cluster_id)
+        self.assertNotIn("systemctl", doctor + plan + done.stdout + "".join(node.log() for node in release.nodes))
+
+    def test_recover_undoes_a_false_removal(self):
+        release = Release(self, 3, 3)
+        release.publish(0, 1, 2)
+        release.create(0, 1, 2)
+        cluster_id = release.check(3)
+        wait_until_durable(release.nodes[1])
+        release.delete(0, 1, 2)
+        for node in release.nodes:
+            mark_as_removed(node.data / "state")
+        release.create(0, 1, 2)
+        wait_for_obstacle(release.nodes[1], "standing_by")
+
+        self.recover(release.nodes[1], [release.nodes[0], release.nodes[2]])
+        self.assertEqual(release.check(3), cluster_id)
+
+
+if __name__ == "__main__":
+    e2e.main()

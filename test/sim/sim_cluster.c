@@ -26,11 +26,6 @@ void sim_log_counts_add(struct sim_log_counts *log_counts, const char *event, ui
     entry->count = count;
 }
 
-static bool is_copy(const struct sim_node *node)
-{
-    return node->number == node->cluster->node_count;
-}
-
 static bool names_a_file(const char *text)
 {
     return strstr(text, "/data/") != NULL || strstr(text, ".seg at ") != NULL;
@@ -50,7 +45,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         sim_world_fold_bytes(world, fields, strlen(fields));
         sim_log_counts_add(node->cluster->log_counts, event, 1);
         const struct sim_cluster_hooks *hooks = node->cluster->hooks;
-        if (hooks != NULL && hooks->logged != NULL && !is_copy(node)) {
+        if (hooks != NULL && hooks->logged != NULL && !sim_node_is_clone(node)) {
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
         }
     }
@@ -76,7 +71,7 @@ static void node_take_down(struct sim_node *node)
     sim_world_cancel(cluster->world, &node->end);
     const struct replog *replog = node->server != NULL ? server_replog(node->server) : NULL;
     if (replog != NULL && replog_current(replog)->released) PROBE(CRASH_WITHOUT_STATE);
-    if (!is_copy(node)) sim_checker_stopped(&cluster->checker, node->number);
+    if (!sim_node_is_clone(node)) sim_checker_stopped(&cluster->checker, node->number);
     /* Stops everything around the server first, so that its destructor can't send or save anything. */
     sim_net_host_down(cluster->network, node->number, power_lost);
     sim_disk_kill(&node->disk);
@@ -91,7 +86,8 @@ static void node_take_down(struct sim_node *node)
     node->state = SIM_NODE_DOWN;
     node->power_lost = false;
     node->stopping = false;
-    if (!is_copy(node)) sim_world_schedule(cluster->world, &node->start, cluster->world->now + node->down_for);
+    if (!sim_node_is_clone(node))
+        sim_world_schedule(cluster->world, &node->start, cluster->world->now + node->down_for);
 }
 
 static void on_exit_event(struct sim_event *event)
@@ -123,7 +119,7 @@ static void disk_crashed(void *user, unsigned number)
 static void report_exit(const struct sim_node *node, int exit_code, const char *text)
 {
     const struct sim_cluster_hooks *hooks = node->cluster->hooks;
-    if (hooks == NULL || hooks->ended == NULL || (node->stopping && exit_code == 0) || is_copy(node)) return;
+    if (hooks == NULL || hooks->ended == NULL || (node->stopping && exit_code == 0) || sim_node_is_clone(node)) return;
     hooks->ended(node->cluster->hooks_user, node->number, exit_code, text);
 }
 
@@ -131,8 +127,8 @@ static void report_exit(const struct sim_node *node, int exit_code, const char *
 static bool was_removed(struct sim_node *node, const char *text)
 {
     const struct configuration *members = sim_cluster_members(node->cluster);
-    member_id id = node->cluster->checker.nodes[node->number].self;
-    if (strstr(text, "removed from") == NULL || members == NULL || configuration_find(members, id) != NULL)
+    if (strstr(text, "removed from") == NULL || members == NULL ||
+        sim_cluster_entry(node->cluster, node->member) != NULL)
         return false;
     node->absent = node->stay_down = true;
     return true;
@@ -159,11 +155,11 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
     bool may_fail = node->may_fail || load_was_corrupted(node, text);
-    if (exit_code != 0 && !may_fail && !node->disk.dead && !is_copy(node) && !joined_too_early(text)) {
+    if (exit_code != 0 && !may_fail && !node->disk.dead && !sim_node_is_clone(node) && !joined_too_early(text)) {
         sim_checker_violated(&cluster->checker, "node-%u exited unexpectedly with code %d: %s", node->number + 1,
                              exit_code, text);
     }
-    if (exit_code == 0 && !node->stopping && !removed && !is_copy(node)) {
+    if (exit_code == 0 && !node->stopping && !removed && !sim_node_is_clone(node)) {
         sim_checker_violated(&cluster->checker, "node-%u shut down without a stop request", node->number + 1);
     }
     time_ns down_for =
@@ -175,25 +171,15 @@ static const struct server_handler server_handler = {.ended = sim_cluster_server
 
 /* ---- process start ---- */
 
-/* Lists the initial members or, for a joining node, all nodes that may exist. */
-static void list_members(const struct sim_cluster *cluster, struct configuration *out, unsigned count, bool joins)
+/* Lists the first `count` nodes, as they are installed. */
+static void list_members(struct configuration *out, unsigned count)
 {
-    *out = (struct configuration){.count = count, .joins = joins, .release = release_of(version_string())};
+    *out = (struct configuration){.count = count, .release = release_of(version_string())};
     for (unsigned i = 0; i < count; i++) {
-        char name[16];
-        snprintf(name, sizeof name, "node-%u", i + 1);
-        configured_member_set_name(&out->items[i], name);
-        out->items[i].peer_urls = member_urls_of(name, cluster->nodes[i].rpc_port);
-        out->items[i].client_urls = member_urls_of(name, SIM_API_PORT);
-    }
-}
-
-/* Initial members all get the same, fixed witness flags. A joining node knows only its own. */
-static void set_witness_flags(const struct sim_cluster *cluster, struct configuration *out, unsigned member)
-{
-    for (unsigned i = 0; i < out->count; i++) {
-        out->items[i].witness =
-            out->joins ? i == member && cluster->nodes[i].witness : cluster->config.member.members.items[i].witness;
+        struct sim_settings settings = sim_settings_initial(i);
+        configured_member_set_name(&out->items[i], settings.name);
+        out->items[i].peer_urls = member_urls_of(settings.peer_host, SIM_RPC_PORT);
+        out->items[i].client_urls = member_urls_of(settings.name, SIM_API_PORT);
     }
 }
 
@@ -231,20 +217,17 @@ static void node_start(struct sim_node *node)
     if (disk->fail_at == 0 && disk->fail_read_at == 0 && disk->capacity_bytes == 0) node->may_fail = false;
     if (node->memory_limit_bytes > 0) node->may_fail = true;
     struct server_config config = cluster->config;
-    snprintf(config.member.node_id, sizeof config.member.node_id, "node-%u", node->member + 1);
-    bool joins = cluster->nodes[node->member].joins;
-    list_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
+    snprintf(config.member.node_id, sizeof config.member.node_id, "%s", node->settings.name);
+    sim_settings_list(node, &config.member.members);
     config.member.priority = node->priority;
     /* Members differ in whether they compress, and may change that at each restart. */
     config.member.compresses =
         random_mix(cluster->world->seed ^ (uint64_t)node->starts << 40 ^ (uint64_t)node->number << 56) % 2;
     config.member.force_start |= node->force_start;
     set_credentials(node, &config.member);
-    config.member.learns = joins && config.serves_as_learner;
-    const char *host = cluster->network->hosts[node->number].name;
-    set_witness_flags(cluster, &config.member.members, node->member);
-    config.listen = member_urls_of(host, SIM_API_PORT);
-    config.member.listen = member_urls_of(host, node->rpc_port);
+    config.member.learns = node->joins && config.serves_as_learner;
+    config.listen = member_urls_of(cluster->network->hosts[node->number].name, SIM_API_PORT);
+    config.member.listen = member_urls_of(node->settings.peer_host, SIM_RPC_PORT);
     struct server_ports ports = {
         .disk = &node->disk.disk,
         .disk_queue = &node->queue.queue,
@@ -262,7 +245,7 @@ static void node_start(struct sim_node *node)
     sim_world_fold(cluster->world, (uint64_t)error);
     if (error == ERR_OK && !node->disk.dead) {
         node->state = SIM_NODE_UP;
-        if (!is_copy(node)) sim_checker_started(&cluster->checker, node->number);
+        if (!sim_node_is_clone(node)) sim_checker_started(&cluster->checker, node->number);
         return;
     }
     cluster->failed_starts++;
@@ -275,7 +258,7 @@ static void node_start(struct sim_node *node)
         save_log_line(node->corruption_log, "failed to start", text);
     } else if (error == ERR_REMOVED && was_removed(node, text)) {
         sim_world_note(cluster->world, node->number, "is no longer a member");
-    } else if (!node->may_fail && !is_copy(node)) {
+    } else if (!node->may_fail && !sim_node_is_clone(node)) {
         sim_checker_violated(&cluster->checker, "node-%u failed to start: %s: %s", node->number + 1, error_code(error),
                              text);
     }
@@ -300,7 +283,7 @@ static const struct replog *replog_of(void *user, unsigned number)
 static void iteration_ended(void *user, unsigned number)
 {
     struct sim_cluster *cluster = user;
-    if (number == cluster->node_count) return;
+    if (number >= SIM_FIRST_CLONE) return;
     /* Also check an iteration in which the node exited, because it may have acknowledged something first. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
@@ -342,14 +325,17 @@ static const struct sim_disk *disk_of(void *user, unsigned number)
     return &((struct sim_cluster *)user)->nodes[number].disk;
 }
 
-static void init_node(struct sim_cluster *cluster, unsigned number, const char *host)
+static void init_node(struct sim_cluster *cluster, struct sim_node *node, unsigned number, unsigned member)
 {
     struct sim_world *world = cluster->world;
-    struct sim_node *node = &cluster->nodes[number];
     node->logger.level = world->trace != NULL ? LOGGER_LEVEL_DEBUG : LOGGER_LEVEL_INFO;
     node->logger.write = node_log;
     node->cluster = cluster;
-    node->number = node->member = number;
+    node->number = number;
+    node->member = member;
+    node->settings = sim_settings_initial(member);
+    if (sim_node_is_clone(node))
+        text_format(node->settings.peer_host, sizeof node->settings.peer_host, "clone-%u", member + 1);
     sim_loop_init(&node->loop, world, number);
     node->loop.iteration_ended = iteration_ended;
     node->loop.iteration_ended_user = cluster;
@@ -358,15 +344,9 @@ static void init_node(struct sim_cluster *cluster, unsigned number, const char *
     node->disk.crashed_user = cluster;
     sim_disk_queue_init(&node->queue, &node->disk);
     sim_passwords_init(&node->passwords, world, node->number);
-    node->net = sim_net_host(cluster->network, number, host);
+    node->net = sim_net_host(cluster->network, number, node->settings.peer_host);
     node->end = (struct sim_event){.run = on_exit_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
     node->start = (struct sim_event){.run = start_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
-}
-
-static void copy_end_event(struct sim_event *event)
-{
-    struct sim_cluster *cluster = CONTAINER_OF(event, struct sim_cluster, copy_end);
-    sim_cluster_crash(cluster, cluster->node_count, false, 0);
 }
 
 void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
@@ -395,11 +375,11 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
     shared->member.snapshot_directory = "/data/snapshot";
     shared->member.lock_file = "/data/lock";
     shared->member.version = version_string();
-    for (unsigned i = 0; i <= node_count; i++) cluster->nodes[i].rpc_port = SIM_RPC_PORT;
-    list_members(cluster, &shared->member.members, node_count, false);
-    for (unsigned i = 0; i < node_count; i++) init_node(cluster, i, shared->member.members.items[i].node_id);
-    init_node(cluster, node_count, "copy");
-    cluster->copy_end = (struct sim_event){.run = copy_end_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
+    list_members(&shared->member.members, node_count);
+    for (unsigned i = 0; i < node_count; i++) {
+        init_node(cluster, &cluster->nodes[i], i, i);
+        init_node(cluster, &cluster->clones[i], SIM_FIRST_CLONE + i, i);
+    }
 }
 
 void sim_cluster_set_initial_members(struct sim_cluster *cluster, unsigned count)
@@ -417,7 +397,7 @@ void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node)
 
 void sim_cluster_expect_all(struct sim_cluster *cluster)
 {
-    list_members(cluster, &cluster->expected_nodes, cluster->node_count, false);
+    list_members(&cluster->expected_nodes, cluster->node_count);
     cluster->config.member.expected_nodes = &cluster->expected_nodes;
 }
 
@@ -446,11 +426,13 @@ bool sim_cluster_had_witness(const struct sim_cluster *cluster)
 
 void sim_cluster_free(struct sim_cluster *cluster)
 {
-    for (unsigned i = 0; i <= cluster->node_count; i++) {
+    sim_cluster_kill_clones(cluster);
+    for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
         if (node->state != SIM_NODE_DOWN) node_take_down(node);
         sim_world_cancel(cluster->world, &node->start);
         sim_disk_free(&node->disk);
+        sim_disk_free(&cluster->clones[i].disk);
     }
     sim_checker_free(&cluster->checker);
 }
@@ -488,51 +470,109 @@ void sim_cluster_stop(struct sim_cluster *cluster, unsigned number, time_ns down
     if (node->loop.handler != NULL) cluster->world->touched[number](cluster->world->touched_user[number]);
 }
 
-void sim_cluster_move(struct sim_cluster *cluster, unsigned number, time_ns down_for)
+void sim_cluster_move(struct sim_cluster *cluster, unsigned number, const char *host, enum sim_list list)
 {
     struct sim_node *node = &cluster->nodes[number];
-    node->rpc_port = node->rpc_port == SIM_RPC_PORT ? SIM_RPC_PORT + 1 : SIM_RPC_PORT;
-    sim_world_note(cluster->world, number, "moves to port %u", node->rpc_port);
-    sim_cluster_stop(cluster, number, down_for);
+    struct sim_host *machine = &cluster->network->hosts[number];
+    CHECK(node->state == SIM_NODE_DOWN);
+    text_format(node->settings.peer_host, sizeof node->settings.peer_host, "%s", host);
+    text_format(machine->peer_name, sizeof machine->peer_name, "%s", host);
+    node->settings.list = list;
+    sim_world_note(cluster->world, number, "moves to %s%s", host,
+                   list == SIM_LIST_PARTIAL ? ", with a partial list" : "");
 }
 
-bool sim_cluster_run_copy(struct sim_cluster *cluster, unsigned number, time_ns duration)
+void sim_cluster_start_clones(struct sim_cluster *cluster, uint32_t nodes, enum sim_list list)
 {
-    struct sim_node *copy = &cluster->nodes[cluster->node_count];
-    copy->member = number;
-    node_start(copy);
-    sim_world_schedule(cluster->world, &cluster->copy_end, cluster->world->now + duration);
-    return copy->state == SIM_NODE_UP;
+    cluster->cloned = nodes;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        const struct sim_node *original = &cluster->nodes[i];
+        struct sim_node *clone = &cluster->clones[i];
+        memcpy(clone->settings.name, original->settings.name, sizeof clone->settings.name);
+        clone->settings.list = list;
+        clone->joins = original->joins;
+        clone->witness = original->witness;
+        clone->has_token = original->has_token;
+        clone->token = original->token;
+    }
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (nodes >> i & 1) node_start(&cluster->clones[i]);
+    }
 }
 
-bool sim_cluster_is_copied(const struct sim_cluster *cluster, unsigned number)
+void sim_cluster_kill_clones(struct sim_cluster *cluster)
 {
-    const struct sim_node *copy = &cluster->nodes[cluster->node_count];
-    return copy->state != SIM_NODE_DOWN && copy->member == number;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->clones[i].state != SIM_NODE_DOWN) node_take_down(&cluster->clones[i]);
+    }
 }
 
-static const struct replog *replog_if_up(const struct sim_cluster *cluster, unsigned number)
+void sim_cluster_exempt(struct sim_cluster *cluster, enum sim_exemption exemption)
 {
-    const struct sim_node *node = &cluster->nodes[number];
+    cluster->exemptions[exemption]++;
+}
+
+/* ---- observations ---- */
+
+const struct replog *sim_node_replog(const struct sim_node *node)
+{
     return node->state == SIM_NODE_UP && node->server != NULL ? server_replog(node->server) : NULL;
+}
+
+const struct store *sim_node_store(const struct sim_node *node)
+{
+    return sim_node_replog(node) != NULL ? kv_store(server_kv(node->server)) : NULL;
+}
+
+struct client_endpoint sim_node_endpoint(const struct sim_node *node)
+{
+    struct client_endpoint endpoint = {.port = SIM_API_PORT};
+    text_format(endpoint.host, sizeof endpoint.host, "%s", node->cluster->network->hosts[node->number].name);
+    return endpoint;
 }
 
 bool sim_cluster_status(const struct sim_cluster *cluster, unsigned number, struct replog_status *out)
 {
-    const struct replog *replog = replog_if_up(cluster, number);
+    const struct replog *replog = sim_node_replog(&cluster->nodes[number]);
     if (replog != NULL) *out = replog_status(replog);
     return replog != NULL;
 }
 
 uint32_t sim_cluster_peers(const struct sim_cluster *cluster, unsigned number, struct raft_peer_status *out)
 {
-    const struct replog *replog = replog_if_up(cluster, number);
+    const struct replog *replog = sim_node_replog(&cluster->nodes[number]);
     return replog == NULL ? 0 : replog_peers(replog, out);
 }
 
 const struct configuration *sim_cluster_members(const struct sim_cluster *cluster)
 {
     return cluster->checker.newest_members.count > 0 ? &cluster->checker.newest_members : NULL;
+}
+
+const struct configured_member *sim_cluster_entry(const struct sim_cluster *cluster, unsigned node)
+{
+    return configuration_find(&cluster->checker.newest_members, cluster->checker.nodes[node].self);
+}
+
+bool sim_cluster_lists_address(const struct sim_cluster *cluster, unsigned node)
+{
+    return sim_settings_match_address(&cluster->nodes[node].settings, sim_cluster_entry(cluster, node));
+}
+
+bool sim_cluster_missed_replacement(const struct sim_cluster *cluster, unsigned node)
+{
+    const struct replog *replog = sim_node_replog(&cluster->nodes[node]);
+    const struct configuration *newest = &cluster->checker.newest_members;
+    if (replog == NULL || replog_members(replog)->index >= newest->index) return false;
+
+    const struct configuration *known = replog_members(replog);
+    for (uint32_t i = 0; i < known->count; i++) {
+        const struct configured_member *then = &known->items[i], *now = configuration_find(newest, then->id);
+        bool is_other_voter = then->id != cluster->checker.nodes[node].self && then->role == MEMBER_VOTER;
+        if (is_other_voter && now != NULL && public_key_equal(&then->key, &now->key)) return false;
+    }
+    return configuration_count_voters(known, MEMBERS_ALL) >
+           configuration_is_voter(known, cluster->checker.nodes[node].self);
 }
 
 unsigned sim_cluster_leader(const struct sim_cluster *cluster)

@@ -7,16 +7,16 @@
 #ifndef CORACLE_SIM_CLUSTER_H
 #define CORACLE_SIM_CLUSTER_H
 
+#include "client/endpoints.h"
 #include "server/server.h"
 #include "test/sim/checks/sim_changes.h"
 #include "test/sim/checks/sim_checker.h"
+#include "test/sim/checks/sim_exemptions.h"
 #include "test/sim/ports/sim_disk.h"
 #include "test/sim/ports/sim_loop.h"
 #include "test/sim/ports/sim_net.h"
 #include "test/sim/ports/sim_passwords.h"
-
-#define SIM_API_PORT 7777
-#define SIM_RPC_PORT 6666 /* a node that has moved may use the next port: see sim_cluster_move */
+#include "test/sim/sim_settings.h"
 
 enum sim_node_state { SIM_NODE_DOWN, SIM_NODE_UP, SIM_NODE_EXITING };
 
@@ -25,7 +25,7 @@ struct sim_cluster;
 struct sim_node {
     struct logger logger;
     struct sim_cluster *cluster;
-    unsigned number;
+    unsigned number; /* of its process */
     unsigned member; /* the node whose identity it uses: itself, unless it is a clone */
     enum sim_node_state state;
     bool was_corrupted;       /* corruption was injected into its files or reads */
@@ -47,7 +47,7 @@ struct sim_node {
     struct sim_disk_queue queue;
     struct sim_passwords passwords;
     struct net *net;
-    uint16_t rpc_port; /* its peer port; see sim_cluster_move */
+    struct sim_settings settings;
     struct server *server;
     struct sim_event end, start;
     time_ns down_for; /* how long it stays down after the pending exit */
@@ -97,11 +97,15 @@ struct sim_cluster {
     uint32_t without_secret;             /* the nodes that are started without config.member.secret, one bit each */
     struct configuration expected_nodes; /* see sim_cluster_expect_all */
     bool guards_memory;
+    bool has_etcd_flags;       /* the nodes run as `coracle etcd`, not as `coracle serve` */
+    const char *root_password; /* for clients that act as root; NULL if there are no users */
+    bool operators_wait;       /* no simulated operator may act */
     unsigned node_count;
     unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
-    /* The node at index node_count, if running, is a clone of another node. It is exempt from all checks. */
     struct sim_node nodes[SIM_NODES_MAX];
-    struct sim_event copy_end;
+    struct sim_node clones[SIM_NODES_MAX]; /* clones[N] runs on a copy of the files of nodes[N] (sim_clones.h) */
+    uint32_t cloned;                       /* the clones that were started, one bit each */
+    uint64_t exemptions[SIM_EXEMPTION_COUNT];
     struct random random;
     struct sim_log_counts *log_counts; /* owned by the caller; NULL if events aren't counted */
     struct sim_changes *changes;       /* owned by the caller; collects the applied changes; may be NULL */
@@ -135,20 +139,37 @@ void sim_cluster_crash(struct sim_cluster *cluster, unsigned node, bool power_lo
 /* Shuts the node down gracefully. It restarts after `down_for`. */
 void sim_cluster_stop(struct sim_cluster *cluster, unsigned node, time_ns down_for);
 
-/* Shuts the node down gracefully and restarts it on another peer port, without notifying the other members. Only one
-   node of a cluster may move: if two did, they might never find each other again. */
-void sim_cluster_move(struct sim_cluster *cluster, unsigned node, time_ns down_for);
+/* Gives the node, which must be down, another peer address and member list, without notifying the other members. */
+void sim_cluster_move(struct sim_cluster *cluster, unsigned node, const char *host, enum sim_list list);
 
-/* Runs a clone of `node` on a separate host for `duration`. The disk at index node_count must hold a copy of the node's
-   files. Returns false if the clone fails to start. */
-bool sim_cluster_run_copy(struct sim_cluster *cluster, unsigned node, time_ns duration);
-bool sim_cluster_is_copied(const struct sim_cluster *cluster, unsigned node);
+/* Starts clones of these nodes (one bit each) on separate hosts. Their disks must hold copies of the nodes' files. A
+   clone may fail to start, and isn't restarted. */
+void sim_cluster_start_clones(struct sim_cluster *cluster, uint32_t nodes, enum sim_list list);
+void sim_cluster_kill_clones(struct sim_cluster *cluster);
+
+/* Counts one use of an exemption. */
+void sim_cluster_exempt(struct sim_cluster *cluster, enum sim_exemption exemption);
+
+static inline bool sim_node_is_clone(const struct sim_node *node)
+{
+    return node->number >= SIM_FIRST_CLONE;
+}
+/* Both return NULL unless the node runs and has a log. */
+const struct replog *sim_node_replog(const struct sim_node *node);
+const struct store *sim_node_store(const struct sim_node *node);
+struct client_endpoint sim_node_endpoint(const struct sim_node *node);
 
 bool sim_cluster_status(const struct sim_cluster *cluster, unsigned node, struct replog_status *out);
 /* Like replog_peers. Returns 0 if the node has no log. */
 uint32_t sim_cluster_peers(const struct sim_cluster *cluster, unsigned node, struct raft_peer_status *out);
 /* Returns the newest configuration that any running node knows to be committed, or NULL if no node has a log. */
 const struct configuration *sim_cluster_members(const struct sim_cluster *cluster);
+/* Returns the node's entry in that configuration, or NULL. */
+const struct configured_member *sim_cluster_entry(const struct sim_cluster *cluster, unsigned node);
+/* Returns true if that entry has the node's current peer address. */
+bool sim_cluster_lists_address(const struct sim_cluster *cluster, unsigned node);
+/* Returns true if the node runs, and none of the other voters that it knows is still a member with the same key. */
+bool sim_cluster_missed_replacement(const struct sim_cluster *cluster, unsigned node);
 /* Returns the node that may serve as leader, or UINT_MAX if there is none. */
 unsigned sim_cluster_leader(const struct sim_cluster *cluster);
 

@@ -3,27 +3,30 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "test/sim/checks/sim_contents.h"
+#include "test/sim/checks/sim_liveness.h"
 #include "test/sim/clients/sim_holders.h"
 #include "test/sim/clients/sim_intruder.h"
 #include "test/sim/clients/sim_join_tokens.h"
 #include "test/sim/clients/sim_members.h"
+#include "test/sim/clients/sim_operator.h"
 #include "test/sim/clients/sim_tenant.h"
 #include "test/sim/clients/sim_users.h"
 #include "test/sim/clients/sim_watchers.h"
 #include "test/sim/faults/sim_attacker.h"
+#include "test/sim/faults/sim_insider.h"
 #include "test/sim/mutant.h"
 
 /* Liveness deadlines for a healed cluster, in simulated time: to elect a leader, to serve every read, and to converge.
    They are far longer than necessary. A cluster that misses one is reported as stuck. */
-#define LEADER_WITHIN_S 60
-#define QUIET_WITHIN_S 30
-#define READ_WITHIN_S 300
-#define WRITE_WITHIN_S 60
-#define AGREE_WITHIN_S 60
-#define WATCHED_WITHIN_S 60
-#define DROPPED_WITHIN_S 60
+#define LEADER_WITHIN (60 * TIME_NS_PER_S)
+#define QUIET_WITHIN (30 * TIME_NS_PER_S)
+#define READ_WITHIN (300 * TIME_NS_PER_S)
+#define WRITE_WITHIN (60 * TIME_NS_PER_S)
+#define AGREE_WITHIN (60 * TIME_NS_PER_S)
+#define WATCHED_WITHIN (60 * TIME_NS_PER_S)
+#define DROPPED_WITHIN (60 * TIME_NS_PER_S)
 /* A lease may outlive its TTL by the duration of a few leader changes. */
-#define EXPIRED_WITHIN_S (SIM_HOLDERS_TTL_MAX_S + 60)
+#define EXPIRED_WITHIN ((SIM_HOLDERS_TTL_MAX_S + 60) * TIME_NS_PER_S)
 /* A blocked member logs the reason every 30 s. Clients send requests only during the first part of the wait. */
 #define ALL_CORRUPT_RUN_S 75
 #define ALL_CORRUPT_LOAD_S 15
@@ -36,6 +39,8 @@ struct run {
     struct sim_cluster cluster;
     struct sim_workload workload;
     struct sim_nemesis nemesis;
+    struct sim_liveness liveness;
+    struct sim_operator op;
     /* Additional clients, which only some seeds have. */
     struct sim_changes changes;
     struct sim_holders holders;
@@ -44,6 +49,7 @@ struct run {
     struct sim_users users;
     struct sim_join_tokens tokens;
     struct sim_attacker attacker;
+    struct sim_insider insider;
     struct sim_intruder intruder;
     struct sim_tenant tenant;
     /* A scheduled change to the set of nodes that lack the cluster secret. */
@@ -172,6 +178,7 @@ static unsigned draw_members(const struct sim_world *world, const struct sim_run
     sim_world_random(world, "members", 0, &random);
     bool any = random_chance(&random, MEMBERS_PER_MILLE) && sim_faults_have(options->faults, SIM_FAULT_MEMBERS);
     unsigned free_slots = VOTERS_MAX - options->node_count;
+    if (free_slots > 2 && random_chance(&random, 500)) free_slots = 2; /* each member of a small cluster matters more */
     return any && free_slots > 0 ? (unsigned)random_between(&random, 1, free_slots) : 0;
 }
 
@@ -205,8 +212,13 @@ static void draw_priorities(struct sim_cluster *cluster)
 /* Share of the seeds without the etcd interface that have a tenant with a quota (sim_tenant.h). */
 #define TENANT_PER_MILLE 100u
 
+/* Share of seeds whose nodes run as `coracle etcd`. */
+#define ETCD_FLAGS_PER_MILLE 300u
+
 /* Share of seeds with an attacker. */
 #define ATTACKED_PER_MILLE 600u
+/* Share of the seeds with membership changes that have an insider. */
+#define INSIDER_PER_MILLE 400u
 
 static const struct private_key secret = {"the simulated cluster's secret"};
 
@@ -258,20 +270,12 @@ static void change_secrets(struct run *run)
     }
 }
 
-static const struct store *store_of(const struct sim_node *node)
-{
-    bool running = node->state == SIM_NODE_UP && node->server != NULL && server_replog(node->server) != NULL;
-    return running ? kv_store(server_kv(node->server)) : NULL;
-}
-
 /* Share of the seeds without users in which memory is short. */
 #define MEMORY_PER_MILLE 120u
-/* With this stream of random numbers, the seeds that were recorded earlier (test/sim/seeds) aren't among them. */
-#define MEMORY_STREAM 112u
 
 static void draw_memory(struct run *run, const struct sim_run_options *options, bool has_users)
 {
-    sim_world_random(&run->world, "memory", MEMORY_STREAM, &run->memory_random);
+    sim_world_random(&run->world, "memory", 0, &run->memory_random);
     bool may_stop_nodes = sim_faults_have(options->faults, SIM_FAULT_KILL_ONE) && options->writes_max == 0;
     run->cluster.guards_memory = may_stop_nodes && !has_users && random_chance(&run->memory_random, MEMORY_PER_MILLE);
     run->memory_change_at = run->cluster.guards_memory ? 0 : TIME_NS_NEVER;
@@ -284,7 +288,7 @@ static void change_memory_limits(struct run *run)
     struct random *random = &run->memory_random;
     uint64_t store_bytes = 0;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        const struct store *store = store_of(&run->cluster.nodes[i]);
+        const struct store *store = sim_node_store(&run->cluster.nodes[i]);
         if (store != NULL && store_memory_bytes(store) > store_bytes) store_bytes = store_memory_bytes(store);
     }
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
@@ -308,7 +312,7 @@ static void begin_holders_and_watchers(struct run *run, const struct client_endp
 {
     struct random random;
     sim_world_random(&run->world, "holders and watchers", 0, &random);
-    unsigned process = SIM_NODES_MAX + run->workload.options.client_count, free = SIM_PROCESSES_MAX - process;
+    unsigned process = SIM_NODES_MAX + run->workload.options.client_count, free = SIM_CLIENTS_END - process;
     bool any = run->workload.options.etcd_per_mille > 0;
     unsigned holders = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_HOLDERS_MAX) : 0;
     unsigned watchers = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_WATCHERS_MAX) : 0;
@@ -373,7 +377,10 @@ static uint32_t serving_nodes(const struct run *run)
         member_id self = run->cluster.checker.nodes[i].self;
         /* A removed node may not have exited yet. */
         bool removed = self != 0 && configuration_find(&run->cluster.checker.newest_members, self) == NULL;
-        if (!run->cluster.nodes[i].stay_down && !removed && !run->cluster.nodes[i].witness) nodes |= 1u << i;
+        bool stays_learner = run->members.distrusts_learners && !run->cluster.config.serves_as_learner &&
+                             configuration_is_learner(&run->cluster.checker.newest_members, self);
+        if (!run->cluster.nodes[i].stay_down && !removed && !stays_learner && !run->cluster.nodes[i].witness)
+            nodes |= 1u << i;
     }
     return nodes;
 }
@@ -391,10 +398,10 @@ static bool has_read_all(struct run *run)
 
 static bool leases_are_gone(struct run *run)
 {
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+    for (unsigned i = 0; i < run->cluster.node_count && run->holders.count > 0; i++) {
         const struct sim_node *node = &run->cluster.nodes[i];
         if (node->stay_down || node->witness) continue;
-        const struct store *store = store_of(node);
+        const struct store *store = sim_node_store(node);
         if (store == NULL || sim_contents_leases(store) > 0) return false;
     }
     return true;
@@ -402,7 +409,7 @@ static bool leases_are_gone(struct run *run)
 
 static bool watchers_are_current(struct run *run)
 {
-    return sim_watchers_are_current(&run->watchers, NULL);
+    return sim_watchers_are_current(&run->watchers);
 }
 
 /* Returns true if all nodes that should be up are running and have applied the same entries. */
@@ -523,6 +530,24 @@ static bool violated(struct run *run, struct sim_run_report *report)
     return true;
 }
 
+/* Runs until the condition holds. Returns false, with a report, if a check is violated or the time limit is reached. */
+__attribute__((format(printf, 5, 6))) static bool await(struct run *run, struct sim_run_report *report, time_ns limit,
+                                                        bool (*condition)(struct run *run), const char *format, ...)
+{
+    bool holds = run_until(run, limit, condition);
+    if (violated(run, report)) return false;
+    if (holds) return true;
+
+    char problem[256];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(problem, sizeof problem, format, arguments);
+    va_end(arguments);
+    report_stuck(report, "%s (waited %lld s)", problem, (long long)(limit / TIME_NS_PER_S));
+    describe_nodes(run, report);
+    return false;
+}
+
 static bool begins_with(struct bytes key, const char *text)
 {
     struct bytes prefix = bytes_of_string(text);
@@ -533,7 +558,7 @@ static bool begins_with(struct bytes key, const char *text)
 static bool is_foreign_key(struct bytes key)
 {
     return begins_with(key, SIM_HOLDERS_PREFIX) || begins_with(key, SIM_USERS_PREFIX) ||
-           begins_with(key, SIM_TENANT_PREFIX);
+           begins_with(key, SIM_TENANT_PREFIX) || begins_with(key, SIM_WRITER_PREFIX);
 }
 
 /* Compares all stores with one another and with the history. This completes the history. */
@@ -601,22 +626,24 @@ static void draw_witness(struct sim_cluster *cluster, const struct sim_run_optio
     config->witness_log_bytes_max = config->segment_bytes * PICK(&random, 0, 0, 1, 2, 1000);
 }
 
-static void describe_drawn(const struct sim_run_options *options, const struct server_config *config,
+static void describe_drawn(const struct sim_run_options *options, const struct sim_cluster *cluster,
                            const char *admission, char *out, size_t size)
 {
-    snprintf(out, size,
-             "%u node%s%s, %s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of "
-             "%llu KiB, "
-             "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
-             options->node_count, options->node_count == 1 ? "" : "s",
-             options->witness == SIM_WITNESS_YES ? " with a witness" : "", admission, options->load,
-             (long long)(options->duration / TIME_NS_PER_S),
-             (long long)(config->member.election_timeout / TIME_NS_PER_MS),
-             (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
-             (unsigned long long)config->member.segment_bytes / 1024,
-             (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
-             (unsigned long long)config->member.cache_bytes_max / 1024,
-             (unsigned long long)config->member.log_tail_bytes / 1024);
+    const struct server_config *config = &cluster->config;
+    snprintf(
+        out, size,
+        "%u node%s%s, %s, %s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of "
+        "%llu KiB, "
+        "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
+        options->node_count, options->node_count == 1 ? "" : "s",
+        options->witness == SIM_WITNESS_YES ? " with a witness" : "",
+        cluster->has_etcd_flags ? "coracle etcd" : "coracle serve", admission, options->load,
+        (long long)(options->duration / TIME_NS_PER_S), (long long)(config->member.election_timeout / TIME_NS_PER_MS),
+        (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
+        (unsigned long long)config->member.segment_bytes / 1024,
+        (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
+        (unsigned long long)config->member.cache_bytes_max / 1024,
+        (unsigned long long)config->member.log_tail_bytes / 1024);
 }
 
 static void check_history(struct run *run, struct sim_run_report *report)
@@ -638,7 +665,7 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
     run_until(run, ALL_CORRUPT_LOAD_S * TIME_NS_PER_S, never);
     sim_workload_quiet(&run->workload);
     run_until(run, (ALL_CORRUPT_RUN_S - ALL_CORRUPT_LOAD_S) * TIME_NS_PER_S, never);
-    run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
+    run_until(run, QUIET_WITHIN, is_quiet);
     if (violated(run, report)) return;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         struct replog_status status;
@@ -651,36 +678,74 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
     }
 }
 
-/* Returns true if other members are reachable, and this one has none of their keys: they joined while it was away. */
-static bool knows_no_member(const struct sim_cluster *cluster, unsigned node)
+static bool liveness_is_satisfied(struct run *run)
 {
-    struct replog_status own, other;
-    if (cluster->nodes[node].stay_down || !sim_cluster_status(cluster, node, &own)) return false;
-    unsigned unknown = 0;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (i == node || cluster->nodes[i].stay_down || !sim_cluster_status(cluster, i, &other)) continue;
-        const struct configured_member *known = configuration_find(own.members, other.self);
-        const struct configured_member *actual = configuration_find(other.members, other.self);
-        if (known != NULL && (actual == NULL || public_key_equal(&known->key, &actual->key))) return false;
-        unknown++;
-    }
-    return unknown > 0;
+    return sim_liveness_is_satisfied(&run->liveness);
 }
 
-/* If a quorum needs a member that knows no other, only a shared secret can admit them. The members' logs advise that,
-   and the operator follows. Returns false if that isn't the case. */
-static bool restart_with_secret(struct run *run)
+/* Runs one check of sim_liveness.h, while the workload waits. Returns false if the cluster is stuck. */
+static bool check_liveness(struct run *run, struct sim_run_report *report)
 {
-    struct sim_cluster *cluster = &run->cluster;
-    bool needed = false;
-    for (unsigned i = 0; i < cluster->node_count; i++) needed |= knows_no_member(cluster, i);
-    if (!needed || (cluster->config.member.secret != NULL && cluster->without_secret == 0)) return false;
+    struct sim_liveness *liveness = &run->liveness;
+    if (!sim_liveness_begin(liveness)) return true;
+    sim_workload_quiet(&run->workload);
+    run->attacker.intercepts_running = false;
+    if (!await(run, report, liveness->bound, liveness_is_satisfied,
+               "an intact majority (bit mask 0x%x) accepts no write; a sync takes %lld ms", liveness->majority,
+               (long long)(liveness->sync_time / TIME_NS_PER_MS)))
+        return false;
 
-    sim_world_note(&run->world, SIM_NO_PROCESS, "all nodes restart with the secret");
-    cluster->config.member.secret = &secret;
-    cluster->without_secret = 0;
-    for (unsigned i = 0; i < cluster->node_count; i++) sim_cluster_crash(cluster, i, false, 0);
+    sim_liveness_end(liveness);
+    run->attacker.intercepts_running = true;
+    sim_workload_run(&run->workload);
     return true;
+}
+
+/* Returns false if a check has failed. */
+static bool run_faults(struct run *run, const struct sim_run_options *options, struct sim_run_report *report)
+{
+    struct sim_world *world = &run->world;
+    time_ns end = world->now + options->duration;
+    while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
+           (options->writes_max == 0 || writes_of(run) < options->writes_max)) {
+        sim_world_step(world, end);
+        /* Initial members must agree on the secret until they have bootstrapped. */
+        if (world->now >= run->secret_change_at && run->cluster.checker.commit > 0) change_secrets(run);
+        if (world->now >= run->memory_change_at) change_memory_limits(run);
+        if (!sim_liveness_is_due(&run->liveness)) continue;
+
+        time_ns began = world->now;
+        if (!check_liveness(run, report)) return false;
+        end += world->now - began;
+    }
+    return !violated(run, report);
+}
+
+static bool clones_have_served(struct run *run)
+{
+    return sim_clones_have_served(&run->nemesis.clones);
+}
+
+/* Checks that the healed cluster serves through every node, and converges. Returns false if it doesn't. */
+static bool await_convergence(struct run *run, struct sim_run_report *report)
+{
+    sim_workload_quiet(&run->workload);
+    if (!await(run, report, QUIET_WITHIN, is_quiet, "clients are still waiting for responses after the faults") ||
+        !await(run, report, LEADER_WITHIN, has_leader, "no leader after the faults"))
+        return false;
+
+    sim_workload_read_all(&run->workload);
+    if (!await(run, report, READ_WITHIN, has_read_all, "some keys can't be read after the faults")) return false;
+
+    sim_workload_quiet(&run->workload);
+    sim_workload_write_through(&run->workload, serving_nodes(run));
+    return await(run, report, WRITE_WITHIN, has_written_through, "some nodes accept no write after the last read") &&
+           await(run, report, EXPIRED_WITHIN, leases_are_gone, "leases still exist after the last renewal") &&
+           await(run, report, WATCHED_WITHIN, watchers_are_current, "a watch still lacks the last write") &&
+           await(run, report, WRITE_WITHIN, clones_have_served, "clones of all members accept no write") &&
+           await(run, report, AGREE_WITHIN, has_converged, "the applied indexes still differ after the last write") &&
+           await(run, report, DROPPED_WITHIN, has_settled,
+                 "the witness still retains entries that all data members have");
 }
 
 static void run_phases(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
@@ -699,16 +764,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     sim_members_run(&run->members);
     sim_users_run(&run->users);
     sim_intruder_run(&run->intruder);
-    time_ns end = world->now + options->duration;
-    while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
-           (options->writes_max == 0 || writes_of(run) < options->writes_max)) {
-        sim_world_step(world, end);
-        /* Initial members must agree on the secret until they have bootstrapped. */
-        if (world->now >= run->secret_change_at && run->cluster.checker.commit > 0) change_secrets(run);
-        if (world->now >= run->memory_change_at) change_memory_limits(run);
-    }
-    for (unsigned i = 0; i < run->cluster.node_count; i++) run->cluster.nodes[i].memory_limit_bytes = 0;
-    if (violated(run, report)) return;
+    if (!run_faults(run, options, report)) return;
 
     CHECK(!MUTANT(ABORT));
     static uint64_t runs; /* must not influence a run */
@@ -727,73 +783,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
         if (report->outcome == SIM_RUN_CLEAN) check_history(run, report);
         return;
     }
-    sim_workload_quiet(&run->workload);
-    bool quiet = run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
-    if (violated(run, report)) return;
-    if (!quiet) {
-        report_stuck(report, "clients are still waiting for responses %d s after the faults ended", QUIET_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
-    bool led = run_until(run, LEADER_WITHIN_S * TIME_NS_PER_S, has_leader);
-    if (!led && restart_with_secret(run)) led = run_until(run, LEADER_WITHIN_S * TIME_NS_PER_S, has_leader);
-    if (violated(run, report)) return;
-    if (!led) {
-        report_stuck(report, "no leader %d s after the faults ended", LEADER_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
-    sim_workload_read_all(&run->workload);
-    bool read = run_until(run, READ_WITHIN_S * TIME_NS_PER_S, has_read_all);
-    if (violated(run, report)) return;
-    if (!read) {
-        report_stuck(report, "%u of %u keys could not be read within %d s after the faults ended",
-                     run->workload.read_left, run->workload.key_count, READ_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
-    sim_workload_quiet(&run->workload);
-    sim_workload_write_through(&run->workload, serving_nodes(run));
-    bool written = run_until(run, WRITE_WITHIN_S * TIME_NS_PER_S, has_written_through);
-    if (violated(run, report)) return;
-    if (!written) {
-        report_stuck(report, "some nodes accept no write %d s after the last read (bit mask 0x%x)", WRITE_WITHIN_S,
-                     run->workload.write_through & ~run->workload.written_through);
-        describe_nodes(run, report);
-        return;
-    }
-    bool expired = run->holders.count == 0 || run_until(run, EXPIRED_WITHIN_S * TIME_NS_PER_S, leases_are_gone);
-    if (violated(run, report)) return;
-    if (!expired) {
-        report_stuck(report, "leases still exist %d s after the last renewal", EXPIRED_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
-    bool watched = run_until(run, WATCHED_WITHIN_S * TIME_NS_PER_S, watchers_are_current);
-    if (violated(run, report)) return;
-    if (!watched) {
-        const struct sim_watcher *behind = NULL;
-        sim_watchers_are_current(&run->watchers, &behind);
-        report_stuck(report, "client-%u's watch is still waiting for revision %lld, %d s after the last write",
-                     behind->caller.process - SIM_NODES_MAX + 1, (long long)behind->next, WATCHED_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
-    bool agreed = run_until(run, AGREE_WITHIN_S * TIME_NS_PER_S, has_converged);
-    if (violated(run, report)) return;
-    if (!agreed) {
-        report_stuck(report, "the applied indexes still differ %d s after the last write", AGREE_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
-    bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, has_settled);
-    if (violated(run, report)) return;
-    if (!dropped) {
-        report_stuck(report, "the witness still retains entries that all data members have, %d s after the last write",
-                     DROPPED_WITHIN_S);
-        describe_nodes(run, report);
-        return;
-    }
+    if (!await_convergence(run, report)) return;
     sim_workload_quiet(&run->workload);
     if (!check_contents(run, report)) return;
     check_history(run, report);
@@ -844,6 +834,8 @@ void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report 
     sum->stops += one->stops;
     sum->failed_starts += one->failed_starts;
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) sum->faults[i] += one->faults[i];
+    for (unsigned i = 0; i < SIM_EXEMPTION_COUNT; i++) sum->exemptions[i] += one->exemptions[i];
+    sum->majorities_served += one->majorities_served;
     add_disk(&sum->disks, &one->disks);
 }
 
@@ -885,18 +877,21 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     draw_priorities(&run->cluster);
     draw_memory(run, &options, has_users);
     if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
-    for (unsigned i = 0; i < node_count; i++) {
-        snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
-        endpoints[i].port = SIM_API_PORT;
-    }
+    sim_world_random(&run->world, "etcd's flags", 0, &own);
+    run->cluster.has_etcd_flags = random_chance(&own, ETCD_FLAGS_PER_MILLE);
+    run->cluster.root_password = load.root_password;
+    for (unsigned i = 0; i < node_count; i++) endpoints[i] = sim_node_endpoint(&run->cluster.nodes[i]);
     sim_workload_init(&run->workload, &run->world, &run->network, &load, endpoints, node_count);
     begin_holders_and_watchers(run, endpoints, node_count);
     sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
-    unsigned last = SIM_PROCESSES_MAX - 1;
+    sim_liveness_init(&run->liveness, &run->nemesis);
+    sim_operator_init(&run->op, &run->nemesis.budget, endpoints, node_count);
+    unsigned last = SIM_CLIENTS_END - 1;
     bool has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     if (extra_nodes > 0 && has_process) {
         sim_members_init(&run->members, &run->cluster, &run->network, &run->nemesis.budget, last, endpoints,
                          node_count);
+        run->members.has_absences = sim_faults_have(options.faults, SIM_FAULT_ABSENCE);
     }
     last -= 2;
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
@@ -913,12 +908,17 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_random(&run->world, "attacked", 0, &own);
     if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
         sim_attacker_init(&run->attacker, &run->cluster, last);
+    if (extra_nodes > 0 && sim_faults_have(options.faults, SIM_FAULT_INSIDER) &&
+        random_chance(&own, INSIDER_PER_MILLE)) {
+        sim_insider_init(&run->insider, &run->cluster);
+        run->members.distrusts_learners = true;
+    }
     sim_world_random(&run->world, "tenant", 0, &own);
     if (has_process && load.etcd_per_mille == 0 && random_chance(&own, TENANT_PER_MILLE))
         sim_tenant_init(&run->tenant, &run->cluster, last + 2, endpoints,
                         node_count); /* the intruder's unused process */
     if (has_users) log_in_as_root(run);
-    describe_drawn(&options, &run->cluster.config, admission, report->drawn, sizeof report->drawn);
+    describe_drawn(&options, &run->cluster, admission, report->drawn, sizeof report->drawn);
     /* A run that must reach a number of writes can't afford to lose its quorum to corruption. */
     if (options.writes_max != 0) run->nemesis.budget.rule = SIM_BUDGET_MINORITY;
 
@@ -939,7 +939,10 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     report->stops = run->cluster.stops;
     report->failed_starts = run->cluster.failed_starts;
     memcpy(report->faults, run->nemesis.counts, sizeof report->faults);
+    memcpy(report->exemptions, run->cluster.exemptions, sizeof report->exemptions);
+    report->majorities_served = run->liveness.passed;
     report->faults[SIM_FAULT_MEMBERS] = run->members.joined + run->members.removed;
+    report->faults[SIM_FAULT_INSIDER] = run->insider.forgeries;
     report->faults[SIM_FAULT_ATTACKER] = run->attacker.connections;
     for (unsigned i = 0; i < node_count; i++) add_disk(&report->disks, &run->cluster.nodes[i].disk.counters);
 
@@ -949,7 +952,10 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_users_free(&run->users);
     sim_join_tokens_free(&run->tokens);
     sim_attacker_free(&run->attacker);
-    sim_budget_free(&run->nemesis.budget);
+    sim_insider_free(&run->insider);
+    sim_operator_free(&run->op);
+    sim_liveness_free(&run->liveness);
+    sim_nemesis_free(&run->nemesis);
     sim_cluster_free(&run->cluster);
     sim_holders_free(&run->holders);
     sim_watchers_free(&run->watchers);

@@ -4,7 +4,7 @@
  * The seed determines everything that the options leave open: the nodes' timeouts and limits, the load, and the faults.
  * A run has four phases:
  * 1. Faults. Nodes start on empty disks, and clients run while faults are injected, until the write or time limit is
- *    reached.
+ *    reached. Now and then the faults pause, and an intact majority must serve by itself (sim_liveness.h).
  * 2. Healing. Faults stop, though a minority may stay down. A data member must become leader within a deadline.
  * 3. Convergence. Every key is read, and all nodes must reach the same applied index and apply hash. A witness must
  *    compact its log, unless a data member stays down.
@@ -51,6 +51,8 @@ struct sim_run_report {
     uint64_t contents_compared; /* number of keys and changes compared between stores */
     uint64_t elections, checks, crashes, power_losses, stops, failed_starts;
     uint64_t faults[SIM_FAULT_COUNT];
+    uint64_t exemptions[SIM_EXEMPTION_COUNT];
+    uint64_t majorities_served;     /* checks of sim_liveness.h in which a write succeeded */
     struct sim_disk_counters disks; /* sums over all nodes */
 };
 

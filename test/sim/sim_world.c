@@ -136,8 +136,10 @@ void sim_world_note(struct sim_world *world, unsigned process, const char *forma
     char name[16] = "-", line[4096];
     if (process < SIM_NODES_MAX) {
         snprintf(name, sizeof name, "node-%u", process + 1);
-    } else if (process < SIM_PROCESSES_MAX) {
+    } else if (process < SIM_FIRST_CLONE) {
         snprintf(name, sizeof name, "client-%u", process - SIM_NODES_MAX + 1);
+    } else if (process < SIM_PROCESSES_MAX) {
+        snprintf(name, sizeof name, "clone-%u", process - SIM_FIRST_CLONE + 1);
     }
     int indent = process < SIM_NODES_MAX ? (int)process * 4 : 0;
     int size = snprintf(line, sizeof line, "%4lld.%06lld %-9s %*s", us / 1000000, us % 1000000, name, indent, "");

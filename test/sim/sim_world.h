@@ -9,8 +9,8 @@
  * Events are embedded in the structs that they belong to (a stream's direction, a node's timer, a disk's queue). So
  * scheduling allocates nothing, and a canceled event never runs.
  *
- * A process is a number below SIM_PROCESSES_MAX: first the nodes, then the clients, from SIM_NODES_MAX on. While a
- * process is paused, as by SIGSTOP, its events wait, in order.
+ * A process is a number below SIM_PROCESSES_MAX: first the nodes, then the clients, from SIM_NODES_MAX on, and last the
+ * clones of the nodes. While a process is paused, as by SIGSTOP, its events wait, in order.
  */
 #ifndef CORACLE_SIM_WORLD_H
 #define CORACLE_SIM_WORLD_H
@@ -21,7 +21,14 @@
 #include "test/sim/sim_trace.h"
 
 #define SIM_NODES_MAX 8u
-#define SIM_PROCESSES_MAX 40u
+#define SIM_CLIENTS_END 40u /* a run divides the numbers up to here among its clients; later ones have fixed roles */
+#define SIM_PROCESS_OPERATOR 40u
+#define SIM_PROCESS_LIVENESS 41u
+#define SIM_PROCESS_ORIGINALS_WRITER 42u
+#define SIM_PROCESS_CLONES_WRITER 43u
+#define SIM_PROCESS_INSIDER 44u
+#define SIM_FIRST_CLONE 45u
+#define SIM_PROCESSES_MAX (SIM_FIRST_CLONE + SIM_NODES_MAX)
 #define SIM_NO_PROCESS 0xffffu
 
 /* Kinds of events. The trace hash covers them. */

@@ -22,6 +22,17 @@ def stats(outcome):
     return {name: report[name] for name in STATS}
 
 
+class Exemptions(unittest.TestCase):
+    def test_each_is_counted_and_has_a_row_in_the_manual(self):
+        report = sim("--seeds=1", "--seconds=1").out.split("exemptions from checks:\n")[1]
+        counted = re.findall(r"^ +\d+  [a-z-]+ +(.+)$", report, re.MULTILINE)
+        manual = (simulator.ROOT / "docs/reference/limits.md").read_text()
+        table = manual.split("## Limits of fault tolerance")[1].split("\n## ")[0]
+        rows = re.findall(r"^\| (.+?) \| .+\. \| .+\. \|$", table, re.MULTILINE)
+        self.assertTrue(counted)
+        self.assertEqual(counted, rows)
+
+
 class ExitCodes(unittest.TestCase):
     def test_clean(self):
         outcome = sim("--seeds=4", "--seconds=5")

@@ -152,7 +152,7 @@ static void check_votes(struct sim_checker *checker, unsigned leader, const stru
         raft_term term;
         member_id vote;
         /* A node that lost a write has less on its disk than it saved. */
-        bool excused = checker->nodes[node].state_corrupt || checker->nodes[node].copied;
+        bool excused = checker->nodes[node].state_corrupt;
         if (excused || !read_saved(checker, node, &term, &vote)) {
             votes |= (unsigned)excused << node;
             at += (size_t)snprintf(where + at, sizeof where - at, " none");
@@ -312,7 +312,7 @@ static void check_quorum(struct sim_checker *checker, unsigned by)
         /* The node acknowledged this entry before its disk was corrupted, and the leader rightly counted it. */
         bool taken = checked->corrupt && checked->first_corrupt != 0 && checker->commit >= checked->first_corrupt &&
                      checker->commit <= checked->had_before_corruption;
-        durable |= (unsigned)(has || taken || checked->copied) << node;
+        durable |= (unsigned)(has || taken) << node;
         at += (size_t)snprintf(where + at, sizeof where - at, " %s%llu", has ? "" : "not ",
                                number(checked->durable_last));
     }
@@ -431,7 +431,7 @@ static bool has_had(const struct sim_checker *checker, member_id id, raft_index 
 {
     for (*node = 0; *node < checker->node_count; ++*node) {
         const struct sim_checked_node *checked = &checker->nodes[*node];
-        if (checked->self == id) return checked->copied || checked->ever_durable >= index;
+        if (checked->self == id) return checked->ever_durable >= index;
     }
     return true;
 }
@@ -743,7 +743,7 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
         check_monotone(checker, node, &checked->last, raft);
     }
     bool restarted = checked->restarted;
-    bool has_reason = checked->corrupt || checked->copied || checked->self == checked->wiped_self;
+    bool has_reason = checked->corrupt || checked->self == checked->wiped_self;
     if (!restarted && raft->recovering && !checked->last.recovering && !has_reason) {
         sim_checker_violated(checker, "node-%u entered recovery although its disk is intact", node + 1);
     }
@@ -808,11 +808,6 @@ void sim_checker_new_node(struct sim_checker *checker, unsigned node)
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node)
 {
     checker->nodes[node].stale_undetected = true;
-}
-
-void sim_checker_copied(struct sim_checker *checker, unsigned node, bool copied)
-{
-    checker->nodes[node].copied = copied;
 }
 
 void sim_checker_corrupt(struct sim_checker *checker, unsigned node, raft_index first_lost, bool state)

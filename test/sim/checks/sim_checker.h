@@ -55,7 +55,6 @@ struct sim_checked_node {
     raft_index first_corrupt;
     raft_index
         had_before_corruption; /* how far its log was durable before the corruption, and may have been acknowledged */
-    bool copied;               /* a clone acknowledges entries in its name, or has done so */
     bool stale_undetected;     /* its disk is stale, and no peer has revealed that yet */
     bool must_catch_up;        /* it must have the entries up to catch_up_index before it leaves recovery */
     raft_index catch_up_index;
@@ -157,9 +156,6 @@ void sim_checker_new_node(struct sim_checker *checker, unsigned node);
 
 /* Records that the node's disk was rolled back in a way that only a peer can detect. */
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node);
-
-/* While `copied` is set, entries that a clone of the node acknowledges count as durable on the node. */
-void sim_checker_copied(struct sim_checker *checker, unsigned node, bool copied);
 
 /* Records a violation. Only the first one counts, because the others are its consequences. */
 void sim_checker_violated(struct sim_checker *checker, const char *format, ...) __attribute__((format(printf, 2, 3)));

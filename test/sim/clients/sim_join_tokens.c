@@ -8,13 +8,13 @@
 #define TIMEOUT (2 * TIME_NS_PER_S)
 #define TOKEN_LIFETIME_S 3600
 
-/* Returns the newest member entry with the node's host name, or NULL. */
+/* Returns the newest member entry with the node's peer address, or NULL. */
 static const struct configured_member *entry_of(const struct sim_cluster *cluster, unsigned node)
 {
     const struct configuration *members = sim_cluster_members(cluster);
     for (uint32_t i = members->count; i > 0; i--) {
         const struct configured_member *entry = &members->items[i - 1];
-        if (strcmp(entry->peer_urls.items[0].host, cluster->network->hosts[node].name) == 0) return entry;
+        if (sim_settings_match_address(&cluster->nodes[node].settings, entry)) return entry;
     }
     return NULL;
 }
@@ -37,9 +37,7 @@ static bool must_join_unaided(const struct sim_cluster *cluster, unsigned number
     if (node->has_token || has_missed_the_leader(cluster, number, leader)) return false;
 
     bool trusts_addresses = sim_cluster_members(cluster)->policy == ADMISSION_ADDRESSES && !node->has_secret;
-    bool is_expected = cluster->config.member.expected_nodes != NULL && node->rpc_port == SIM_RPC_PORT;
-    if (entry == NULL) return trusts_addresses && is_expected;
-    if (entry->peer_urls.items[0].port != node->rpc_port) return false;
+    if (entry == NULL) return trusts_addresses && cluster->config.member.expected_nodes != NULL;
     return trusts_addresses || (public_key_is_none(&entry->key) && !node->has_secret);
 }
 
@@ -86,8 +84,8 @@ static void request_entry(struct sim_join_tokens *tokens, const struct public_ke
     const struct sim_node *node = &cluster->nodes[tokens->node];
     bool is_learner = replaced != NULL ? replaced->role == MEMBER_LEARNER : cluster->config.serves_as_learner;
     struct buffer body = {0};
-    buffer_append_format(&body, "{\"peer_urls\":[\"http://node-%u:%u\"],\"force\":true", tokens->node + 1,
-                         node->rpc_port);
+    buffer_append_format(&body, "{\"peer_urls\":[\"http://%s:%u\"],\"force\":true", node->settings.peer_host,
+                         SIM_RPC_PORT);
     if (replaced != NULL) buffer_append_format(&body, ",\"replaces\":\"%016llx\"", (unsigned long long)replaced->id);
     if (node->witness || is_learner) buffer_append_format(&body, ",\"%s\":true", node->witness ? "witness" : "learner");
     buffer_append_format(&body, ",\"token_ends\":%lld,\"token_key\":\"",
@@ -105,6 +103,7 @@ static void poll_locked_out_nodes(struct sim_event *event)
     struct sim_join_tokens *tokens = CONTAINER_OF(event, struct sim_join_tokens, poll);
     struct sim_cluster *cluster = tokens->cluster;
     sim_world_schedule(cluster->world, event, cluster->world->now + POLL_INTERVAL);
+    if (cluster->operators_wait) return;
     if (tokens->node == SIM_NODES_MAX) choose_node(tokens);
     if (tokens->node == SIM_NODES_MAX || tokens->rest.done != NULL) return;
 

@@ -8,18 +8,13 @@
 /* Much faster than a real orchestrator, to catch the short windows in which a node reports ready too early. */
 #define READY_POLL_INTERVAL (1 * TIME_NS_PER_MS)
 #define DOWN_NS_MAX (500 * TIME_NS_PER_MS)
+#define EXCHANGE_ABSENCE (10 * TIME_NS_PER_S)
 
 /* ---- observations ---- */
 
-static const struct configured_member *member_at(const struct sim_members *members, unsigned node)
-{
-    const struct configuration *newest = sim_cluster_members(members->cluster);
-    return newest == NULL ? NULL : configuration_find(newest, members->cluster->checker.nodes[node].self);
-}
-
 static bool is_voter(const struct sim_members *members, unsigned node)
 {
-    const struct configured_member *member = member_at(members, node);
+    const struct configured_member *member = sim_cluster_entry(members->cluster, node);
     return member != NULL && member->role == MEMBER_VOTER && member->replaces == 0;
 }
 
@@ -32,7 +27,7 @@ static bool has_other_witness(const struct sim_members *members, unsigned node)
         if (i != node && cluster->nodes[i].witness && !cluster->nodes[i].absent) return true;
     }
     for (uint32_t i = 0; i < newest->count; i++) {
-        if (newest->items[i].witness && &newest->items[i] != member_at(members, node)) return true;
+        if (newest->items[i].witness && &newest->items[i] != sim_cluster_entry(members->cluster, node)) return true;
     }
     return false;
 }
@@ -106,7 +101,7 @@ static void send_request(struct sim_members *members, enum client_method method,
 static void request_add(struct sim_members *members, unsigned node)
 {
     char url[48], *urls[] = {url};
-    snprintf(url, sizeof url, "http://node-%u:%u", node + 1, members->cluster->nodes[node].rpc_port);
+    snprintf(url, sizeof url, "http://%s:%u", members->cluster->nodes[node].settings.peer_host, SIM_RPC_PORT);
     Etcdserverpb__MemberAddRequest request = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
     request.n_peerurls = 1;
     request.peerurls = urls;
@@ -147,6 +142,8 @@ static void begin_to_remove(struct sim_members *members)
     const struct configuration *newest = sim_cluster_members(cluster);
     unsigned node = (unsigned)random_below(&members->caller.random, cluster->node_count);
     if (newest == NULL || !is_voter(members, node) || configuration_count_voters(newest, UINT32_MAX) < 2) return;
+    bool is_newest = sim_cluster_entry(cluster, node) == &newest->items[newest->count - 1];
+    if (members->removes_next && (is_newest || cluster->nodes[node].state != SIM_NODE_UP)) return;
     if (sim_cluster_had_witness(cluster) && !has_other_data_member(members, node)) return;
     if (!sim_budget_can_spare(members->budget, node, configuration_count_voters(newest, UINT32_MAX) - 1)) return;
     members->leaving = node;
@@ -185,10 +182,27 @@ static void continue_rolling_replacement(struct sim_members *members)
         replace_node(members, (node + i) % count);
 }
 
+static void begin_exchange(struct sim_members *members)
+{
+    struct sim_cluster *cluster = members->cluster;
+    unsigned away = (unsigned)random_below(&members->caller.random, cluster->node_count);
+    if (cluster->voters < 3 || !is_voter(members, away) ||
+        sim_budget_condition(members->budget, away) != SIM_MEMBER_INTACT)
+        return;
+    sim_cluster_crash(cluster, away, true, EXCHANGE_ABSENCE);
+    begin_to_add(members);
+    members->removes_next = true;
+}
+
 static void begin_change(struct sim_members *members)
 {
     if (members->cluster->config.serves_as_learner) {
         begin_to_add(members);
+    } else if (members->removes_next) {
+        begin_to_remove(members);
+        members->removes_next = members->leaving == SIM_NODES_MAX && members->cluster->voters > 3;
+    } else if (members->has_absences && random_chance(&members->caller.random, 200)) {
+        begin_exchange(members);
     } else if (random_chance(&members->caller.random, 200)) {
         begin_rolling_replacement(members);
     } else if (random_chance(&members->caller.random, 550)) {
@@ -198,21 +212,19 @@ static void begin_change(struct sim_members *members)
     }
 }
 
-/* Sometimes moves `mover`, if there is one, to its other address. Returns true if it did. */
-static bool maybe_move_node(struct sim_members *members)
+/* Promotes the learner or, after some seconds, begins to remove it. */
+static void settle_learner(struct sim_members *members)
 {
-    if (members->mover == SIM_NODES_MAX || !random_chance(&members->moves, 300)) return false;
-    if (members->cluster->nodes[members->mover].state != SIM_NODE_UP) return false;
-    time_ns down_for = (time_ns)random_below(&members->moves, 2 * (uint64_t)TIME_NS_PER_S);
-    sim_cluster_move(members->cluster, members->mover, down_for);
-    return true;
-}
-
-/* Only the operator promotes a learner. */
-static void request_promotion(struct sim_members *members)
-{
-    const struct configured_member *member = member_at(members, members->joining);
+    const struct configured_member *member = sim_cluster_entry(members->cluster, members->joining);
     if (member == NULL || member->role != MEMBER_LEARNER) return;
+    if (members->distrusts_learners) {
+        if (!members->active || !random_chance(&members->caller.random, 20)) return;
+        members->leaving = members->joining;
+        members->leaving_id = member->id;
+        members->joining = SIM_NODES_MAX;
+        return;
+    }
+
     Etcdserverpb__MemberPromoteRequest request = ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
     request.id = member->id;
     send_request(members, ETCD_MEMBER_PROMOTE, &request.base);
@@ -222,6 +234,11 @@ static void sim_members_due(struct sim_caller *caller)
 {
     struct sim_members *members = CONTAINER_OF(caller, struct sim_members, caller);
     observe_membership(members);
+    if (members->cluster->operators_wait) {
+        sim_caller_schedule(caller, POLL_INTERVAL);
+        return;
+    }
+
     time_ns next = POLL_INTERVAL;
     bool idle =
         members->joining == SIM_NODES_MAX && members->leaving == SIM_NODES_MAX && members->replaced == SIM_NODES_MAX;
@@ -231,9 +248,9 @@ static void sim_members_due(struct sim_caller *caller)
     } else if (!members->in_flight && members->leaving < SIM_NODES_MAX) {
         if (members->active) remove_member(members);
     } else if (!members->in_flight && members->joining < SIM_NODES_MAX && members->learns) {
-        if (!members->active || !members->cluster->config.serves_as_learner) request_promotion(members);
+        if (!members->active || !members->cluster->config.serves_as_learner) settle_learner(members);
     } else if (!members->in_flight && idle && members->active && members->cluster->checker.commit > 0) {
-        if (!maybe_move_node(members)) begin_change(members);
+        begin_change(members);
         next = (time_ns)random_below(&caller->random, 2 * (uint64_t)members->pause);
     }
     if (members->active || !idle || members->in_flight) sim_caller_schedule(caller, next);
@@ -253,9 +270,6 @@ void sim_members_init(struct sim_members *members, struct sim_cluster *cluster, 
     sim_caller_init(&members->caller, cluster->world, network, process, endpoints, endpoint_count, sim_members_due);
     static const time_ns pauses[] = {200, 1000, 3000};
     members->pause = pauses[random_below(&members->caller.random, 3)] * TIME_NS_PER_MS;
-    sim_world_random(cluster->world, "moves", 0, &members->moves);
-    bool moves = random_chance(&members->moves, 300);
-    members->mover = moves ? (unsigned)random_below(&members->moves, cluster->node_count) : SIM_NODES_MAX;
 }
 
 void sim_members_free(struct sim_members *members)

@@ -9,12 +9,13 @@
  * Sometimes it performs a rolling replacement, like an orchestrator: a host is lost with its disk, a new node joins
  * under the same name, and the next host goes as soon as the new node reports ready.
  *
+ * Sometimes it exchanges a member, by an addition and a removal, while another one is down and misses both.
+ *
  * If the cluster was bootstrapped with a witness, a new node may be a witness, provided that there is no other. So
  * witnesses and data members replace each other in every combination.
  *
  * As docs/guides/members.md requires, a member is removed only if the remaining cluster can tolerate its corrupt members
- * (sim_fault_budget.h). A removed node may keep running or return later, and must not disrupt the others. In some
- * clusters, the operator also moves one node back and forth between two addresses.
+ * (sim_fault_budget.h). A removed node may keep running or return later, and must not disrupt the others.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_MEMBERS_H
 #define CORACLE_SIM_CLIENTS_SIM_MEMBERS_H
@@ -32,9 +33,10 @@ struct sim_members {
     bool learns;                /* the joining node is a learner until it is promoted */
     unsigned replaced;          /* the replaced node that isn't ready yet; SIM_NODES_MAX if there is none */
     unsigned replacements_left; /* nodes left in the rolling replacement */
+    bool has_absences;          /* a member may be down during an exchange; set by the caller */
+    bool removes_next;          /* the second half of an exchange is due */
+    bool distrusts_learners;    /* removes learners instead of promoting them (sim_insider.h); set by the caller */
     time_ns pause;              /* mean time between two changes */
-    unsigned mover;             /* the node that sometimes gets another address; SIM_NODES_MAX if there is none */
-    struct random moves;
     uint64_t joined, removed;
 };
 

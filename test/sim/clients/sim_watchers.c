@@ -406,14 +406,12 @@ void sim_watchers_end(struct sim_watchers *watchers)
     }
 }
 
-bool sim_watchers_are_current(const struct sim_watchers *watchers, const struct sim_watcher **behind)
+bool sim_watchers_are_current(const struct sim_watchers *watchers)
 {
     for (unsigned i = 0; i < watchers->count; i++) {
         const struct sim_watcher *watcher = &watchers->watchers[i];
         uint32_t at = watcher->at;
-        if (watcher->stream != NULL && watcher->created && wanted_from(watcher, &at) == NULL) continue;
-        if (behind != NULL) *behind = watcher;
-        return false;
+        if (watcher->stream == NULL || !watcher->created || wanted_from(watcher, &at) != NULL) return false;
     }
     return true;
 }

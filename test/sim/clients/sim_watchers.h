@@ -68,8 +68,7 @@ void sim_watchers_run(struct sim_watchers *watchers);
 void sim_watchers_quiet(struct sim_watchers *watchers);
 /* Ends all watches. */
 void sim_watchers_end(struct sim_watchers *watchers);
-/* Returns true if each watcher has received everything. Otherwise sets *behind, which may be NULL, to the first one
-   that hasn't. */
-bool sim_watchers_are_current(const struct sim_watchers *watchers, const struct sim_watcher **behind);
+/* Returns true if each watcher has received everything. */
+bool sim_watchers_are_current(const struct sim_watchers *watchers);
 
 #endif

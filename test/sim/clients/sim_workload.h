@@ -13,7 +13,7 @@
 #include "test/sim/ports/sim_loop.h"
 #include "test/sim/ports/sim_net.h"
 
-#define SIM_CLIENTS_MAX (SIM_PROCESSES_MAX - SIM_NODES_MAX)
+#define SIM_CLIENTS_MAX (SIM_CLIENTS_END - SIM_NODES_MAX)
 
 struct sim_workload_options {
     unsigned client_count;

@@ -346,8 +346,8 @@ static struct sim_attack *attack_dial(struct sim_attacker *attacker, unsigned vi
     const struct sim_cluster *cluster = attacker->cluster;
     struct sim_attack *attack = attack_new(attacker, victim);
     attack->is_client = true;
-    attack->stream = net_connect(attacker->net, cluster->network->hosts[victim].name, cluster->nodes[victim].rpc_port,
-                                 &stream_handler, attack);
+    attack->stream =
+        net_connect(attacker->net, cluster->nodes[victim].settings.peer_host, SIM_RPC_PORT, &stream_handler, attack);
     return attack;
 }
 
@@ -547,10 +547,8 @@ void sim_attacker_init(struct sim_attacker *attacker, struct sim_cluster *cluste
     attacker->interval = intervals_ms[below(attacker, ARRAY_COUNT(intervals_ms))] * TIME_NS_PER_MS;
 
     attacker->net = sim_net_host(cluster->network, process, NAME);
-    for (uint16_t port = SIM_RPC_PORT; port <= SIM_RPC_PORT + 1; port++) {
-        struct net_listener *listener; /* freed with the network */
-        CHECK(net_listen(attacker->net, NAME, port, &listener_handler, attacker, &listener) == ERR_OK);
-    }
+    struct net_listener *listener; /* freed with the network */
+    CHECK(net_listen(attacker->net, NAME, SIM_RPC_PORT, &listener_handler, attacker, &listener) == ERR_OK);
     cluster->network->route = sim_attacker_route;
     cluster->network->route_user = attacker;
 

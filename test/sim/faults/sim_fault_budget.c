@@ -2,10 +2,10 @@
 
 #include "api/api.h"
 #include "base/check.h"
-#include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
-#include "replog/snapshot/snapshot_format.h"
+#include "test/sim/faults/sim_files.h"
 #include "test/sim/ports/sim_corruption.h"
+#include "test/sim/ports/sim_keys.h"
 
 #define POLL_INTERVAL (200 * TIME_NS_PER_MS)
 #define OPERATOR_NS_MAX (2 * TIME_NS_PER_S)
@@ -13,20 +13,6 @@
 /* The maximum number of read-only operations before the injected failure. Most of them happen at startup. */
 #define READS_AHEAD_MAX 60
 #define FILES_MAX 256
-#define LOG_DIRECTORY "/data/log/"
-#define LOG_METADATA_FILE "/data/log/metadata"
-#define STATE_FILE "/data/state"
-#define SNAPSHOT_DIRECTORY "/data/snapshot/"
-#define SNAPSHOT_METADATA_FILE "/data/snapshot/metadata"
-#define SLOT_SECTORS (SLOT_BYTES / SIM_SECTOR_BYTES)
-
-struct location {
-    char path[SIM_BUDGET_PATH_BYTES];
-    uint64_t sector;
-};
-
-enum file_kind { FILE_OTHER, FILE_LOG, FILE_SLOTS, FILE_SNAPSHOT };
-
 const char *sim_corruption_text(enum sim_corruption kind)
 {
 #define TEXT(name, text) text,
@@ -35,110 +21,9 @@ const char *sim_corruption_text(enum sim_corruption kind)
     return texts[kind];
 }
 
-static const char *name_of(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    return slash == NULL ? path : slash + 1;
-}
-
-static enum file_kind kind_of(const char *path)
-{
-    struct wal_file file;
-    if (strcmp(path, STATE_FILE) == 0 || strcmp(path, LOG_METADATA_FILE) == 0 ||
-        strcmp(path, SNAPSHOT_METADATA_FILE) == 0) {
-        return FILE_SLOTS;
-    }
-    if (strstr(path, ".damaged-") != NULL) return FILE_OTHER;
-    if (strncmp(path, LOG_DIRECTORY, strlen(LOG_DIRECTORY)) == 0) {
-        return wal_segment_name_parse(name_of(path), &file) ? FILE_LOG : FILE_OTHER;
-    }
-    return strncmp(path, SNAPSHOT_DIRECTORY, strlen(SNAPSHOT_DIRECTORY)) == 0 ? FILE_SNAPSHOT : FILE_OTHER;
-}
-
 static struct sim_disk *disk_of(struct sim_fault_budget *budget, unsigned node)
 {
     return &budget->cluster->nodes[node].disk;
-}
-
-/* ---- reading the device ---- */
-
-static bool device_state(const struct sim_disk *disk, struct raft_state *out)
-{
-    uint8_t file[SLOT_COUNT * SLOT_BYTES];
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
-        if (!sim_corruption_read(disk, STATE_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return false;
-    }
-    return raft_state_decode(bytes_of(file, sizeof file), out, &generation, corruption) == ERR_OK;
-}
-
-/* Returns the generation of a slot, or 0 if the slot is corrupt. */
-static uint64_t slot_generation(const struct sim_disk *disk, const char *path, unsigned slot)
-{
-    static const uint32_t kinds[][2] = {{RAFT_STATE_MAGIC, RAFT_STATE_VERSION},
-                                        {WAL_METADATA_MAGIC, WAL_METADATA_VERSION},
-                                        {SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION}};
-    uint8_t bytes[SLOT_BYTES];
-    for (uint64_t i = 0; i < SLOT_SECTORS; i++) {
-        if (!sim_corruption_read(disk, path, slot * SLOT_SECTORS + i, bytes + i * SIM_SECTOR_BYTES)) return 0;
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
-        struct slot_content content;
-        char corruption[SLOT_CORRUPTION_BYTES];
-        if (slot_choose(kinds[i][0], kinds[i][1], bytes_of(bytes, sizeof bytes), &content, corruption) == ERR_OK) {
-            return content.generation;
-        }
-    }
-    return 0;
-}
-
-/* A search for a durable batch that begins after the given sector. */
-struct later_search {
-    const struct sim_disk *disk;
-    uint64_t log_id;
-    struct wal_file file;
-    uint64_t sector;
-    bool found;
-};
-
-static void find_later_batch(void *user, const char *path)
-{
-    struct later_search *search = user;
-    struct wal_file file;
-    if (search->found || !wal_segment_name_parse(name_of(path), &file) || file.number < search->file.number) return;
-    uint64_t sectors = sim_corruption_used_sectors(search->disk, path);
-    uint64_t first =
-        file.number == search->file.number ? search->sector + 1 : WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES;
-    for (uint64_t sector = first; sector < sectors && !search->found; sector++) {
-        uint8_t block[WAL_BLOCK_BYTES];
-        struct wal_block_header header;
-        sim_corruption_read(search->disk, path, sector, block);
-        if (block[0] == 0 && wal_block_is_zero(block)) continue;
-        enum wal_block_state state = wal_block_verify(search->log_id, file, (uint32_t)sector, block, &header);
-        search->found = state == WAL_BLOCK_GOOD && header.number == 0;
-    }
-}
-
-/* Returns true if a later segment contains a durable batch. */
-static bool has_later_segment_batch(const struct sim_disk *disk, const struct location *location)
-{
-    struct raft_state state;
-    struct later_search search = {.disk = disk, .sector = UINT64_MAX - 1};
-    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(location->path), &search.file)) return false;
-    search.log_id = state.log_id;
-    sim_disk_each_file(disk, LOG_DIRECTORY, find_later_batch, &search);
-    return search.found;
-}
-
-static bool has_later_batch(const struct sim_disk *disk, const struct location *location)
-{
-    struct raft_state state;
-    struct later_search search = {.disk = disk, .sector = location->sector};
-    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(location->path), &search.file)) return false;
-    search.log_id = state.log_id;
-    sim_disk_each_file(disk, LOG_DIRECTORY, find_later_batch, &search);
-    return search.found;
 }
 
 /* ---- the rules ---- */
@@ -155,6 +40,18 @@ static unsigned suspects(const struct sim_fault_budget *budget)
     return count;
 }
 
+static bool is_unavailable(const struct sim_budget_node *tracked)
+{
+    return tracked->suspect || tracked->was_copied || tracked->moved_alone;
+}
+
+static unsigned unavailable(const struct sim_fault_budget *budget)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) count += is_unavailable(&budget->nodes[i]);
+    return count;
+}
+
 /* Returns how many members may be lost. */
 static unsigned limit_of(const struct sim_fault_budget *budget)
 {
@@ -164,7 +61,7 @@ static unsigned limit_of(const struct sim_fault_budget *budget)
 static bool is_healthy(const struct sim_fault_budget *budget, unsigned number)
 {
     struct replog_status status;
-    return !budget->nodes[number].suspect && sim_cluster_status(budget->cluster, number, &status) &&
+    return !is_unavailable(&budget->nodes[number]) && sim_cluster_status(budget->cluster, number, &status) &&
            !status.raft.recovering;
 }
 
@@ -196,96 +93,52 @@ static bool all_have_joined(struct sim_fault_budget *budget)
 static bool is_listed_once(const struct sim_fault_budget *budget, unsigned number)
 {
     const struct configuration *members = sim_cluster_members(budget->cluster);
-    const char *host = budget->cluster->network->hosts[number].name; /* a join token's entry has no name yet */
+    const char *host = budget->cluster->nodes[number].settings.peer_host; /* a join token's entry has no name yet */
     unsigned count = 0;
     for (uint32_t i = 0; members != NULL && i < members->count; i++)
         count += strcmp(members->items[i].peer_urls.items[0].host, host) == 0;
     return count <= 1;
 }
 
+/* Returns true if the configuration doesn't have the node's new name or address yet. If the node lost its identity now,
+   its successor couldn't say which member it replaces. */
+static bool is_being_relocated(const struct sim_fault_budget *budget, unsigned number)
+{
+    const struct sim_settings *settings = &budget->cluster->nodes[number].settings;
+    const struct configured_member *entry = sim_cluster_entry(budget->cluster, number);
+    if (entry == NULL || !configured_member_has_started(entry)) return false;
+    return !sim_settings_match_address(settings, entry) || strcmp(entry->node_id, settings->name) != 0;
+}
+
+enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned number)
+{
+    if (budget->nodes[number].suspect) return SIM_MEMBER_SUSPECT;
+    if (budget->nodes[number].was_copied || !has_joined(budget, number)) return SIM_MEMBER_UNSURE;
+    return budget->nodes[number].moved_alone ? SIM_MEMBER_MOVED_ALONE : SIM_MEMBER_INTACT;
+}
+
+bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count)
+{
+    return unavailable(budget) + count <= limit_of(budget);
+}
+
 /* Rule 1. */
 static bool may_be_suspect(struct sim_fault_budget *budget, unsigned node)
 {
     if (!all_have_joined(budget) || is_absent(budget, node) || !is_listed_once(budget, node)) return false;
-    if (budget->rule == SIM_BUDGET_UNLIMITED && budget->cluster->voters > 1) return true;
-    return budget->nodes[node].suspect || suspects(budget) < limit_of(budget);
-}
-
-/* Returns the last index that is covered by the valid snapshot on the device, or 0 if there is no snapshot. */
-static raft_index snapshot_index(const struct sim_disk *disk)
-{
-    uint8_t file[SLOT_COUNT * SLOT_BYTES];
-    struct snapshot_metadata metadata;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES], path[SIM_BUDGET_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
-    for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
-        if (!sim_corruption_read(disk, SNAPSHOT_METADATA_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return 0;
-    }
-    if (memcmp(file, file + SLOT_BYTES, SLOT_BYTES) != 0) return 0; /* a save is in flight */
-    struct bytes bytes = bytes_of(file, sizeof file);
-    if (snapshot_metadata_decode(bytes, &metadata, &generation, corruption) != ERR_OK) return 0;
-    snapshot_name(metadata.epoch, name);
-    snprintf(path, sizeof path, "%s%s", SNAPSHOT_DIRECTORY, name);
-    return sim_disk_file_is_durable(disk, path) && sim_corruption_sectors(disk, path) > 0 ? metadata.index : 0;
-}
-
-/* Returns the last index that recovery skips: the snapshot's index, or a witness's base. */
-static raft_index covered_index(const struct sim_disk *disk)
-{
-    struct raft_state state;
-    raft_index index = snapshot_index(disk);
-    bool is_saved = slot_generation(disk, STATE_FILE, 0) == slot_generation(disk, STATE_FILE, 1);
-    return is_saved && device_state(disk, &state) && state.base.index > index ? state.base.index : index;
-}
-
-/* Returns true if the log no longer uses the file. The file may become a spare without being checked again. */
-static bool is_retired(const struct sim_disk *disk, struct wal_file file)
-{
-    uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-    struct wal_metadata metadata;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
-        if (!sim_corruption_read(disk, LOG_METADATA_FILE, sector, slots + sector * SIM_SECTOR_BYTES)) return true;
-    }
-    return wal_metadata_decode(bytes_of(slots, sizeof slots), &metadata, &generation, corruption) != ERR_OK ||
-           file.number < metadata.first_segment;
-}
-
-struct successor_search {
-    const struct sim_disk *disk;
-    uint64_t number; /* of the previous segment */
-    bool found;
-    raft_index first_index;
-};
-
-static void find_successor(void *user, const char *path)
-{
-    struct successor_search *search = user;
-    struct wal_segment_header header;
-    uint8_t block[WAL_BLOCK_BYTES];
-    struct wal_file file;
-    if (search->found || !wal_segment_name_parse(name_of(path), &file) || file.number <= search->number) return;
-    search->found = true;
-    if (!sim_corruption_read(search->disk, path, 0, block)) return;
-    if (wal_segment_header_decode(block, &header) != ERR_OK || header.file.number != file.number) return;
-    if (!header.uncertain) search->first_index = header.first_index;
+    if (is_being_relocated(budget, node)) return false;
+    if (budget->rule == SIM_BUDGET_UNLIMITED && budget->cluster->voters > 1)
+        return unavailable(budget) == suspects(budget);
+    return budget->nodes[node].suspect || sim_budget_can_lose(budget, 1);
 }
 
 /* Returns true if only lagging peers need this sector. */
-static bool is_harmless(const struct sim_fault_budget *budget, unsigned node, const struct location *location)
+static bool is_harmless(const struct sim_fault_budget *budget, unsigned node, const struct sim_location *location)
 {
     const struct sim_disk *disk = &budget->cluster->nodes[node].disk;
-    struct successor_search search = {.disk = disk};
-    if (budget->nodes[node].suspect || kind_of(location->path) != FILE_LOG) return false;
     /* A copy in progress may contain an older snapshot. It then needs the sector, and has no peer to fetch it from. */
     if (disk->copied && budget->cluster->node_count == 1) return false;
-    struct wal_file file;
-    if (!wal_segment_name_parse(name_of(location->path), &file) || is_retired(disk, file)) return false;
-    search.number = file.number;
-    sim_disk_each_file(disk, LOG_DIRECTORY, find_successor, &search);
-    return search.first_index != 0 && search.first_index <= covered_index(disk) + 1 &&
-           has_later_segment_batch(disk, location);
+    return !budget->nodes[node].suspect && sim_files_sector_is_covered(disk, location);
 }
 
 /* Returns true if the member has been part of the cluster. */
@@ -293,49 +146,23 @@ static bool has_been_member(struct sim_fault_budget *budget, unsigned node)
 {
     struct raft_state state;
     if (budget->nodes[node].suspect) return true; /* it has, but may have lost its state since */
-    return budget->cluster->checker.commit > 0 && device_state(disk_of(budget, node), &state) &&
+    return budget->cluster->checker.commit > 0 && sim_files_read_state(disk_of(budget, node), &state) &&
            state.cluster_id != 0 && state.term > 0;
 }
 
-/* Returns true if a log sector with this content looks as if it was never written, or as if its write was
-   interrupted. */
-static bool looks_unwritten(const struct sim_disk *disk, const struct location *location, const uint8_t *content)
+static bool is_content_allowed(struct sim_disk *disk, const struct sim_location *location, const uint8_t *content)
 {
-    struct raft_state state;
-    struct wal_file file;
-    struct wal_segment_header header;
-    struct wal_block_header block;
-    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(location->path), &file)) return true;
-    if (wal_block_is_zero(content) || wal_block_is_partial(file.number, content)) return true;
-    if (location->sector > 0) {
-        return wal_block_verify(state.log_id, file, (uint32_t)location->sector, content, &block) == WAL_BLOCK_UNWRITTEN;
-    }
-    return wal_segment_header_decode(content, &header) == ERR_OK &&
-           wal_segment_header_is_stale(&header, state.log_id, file);
+    struct sim_fault_budget *budget = disk->hooks_user;
+    if (sim_files_leaves_evidence(disk, location, content) && sim_files_other_slot_suffices(disk, location))
+        return true;
+    sim_cluster_exempt(budget->cluster, SIM_EXEMPT_HIDDEN_LOSS);
+    return false;
 }
 
-/* Rule 2, for a log sector that would have this content. */
-static bool leaves_evidence(const struct sim_disk *disk, const struct location *location, const uint8_t *content)
+static void schedule_poll(struct sim_fault_budget *budget)
 {
-    if (kind_of(location->path) != FILE_LOG) return true;
-    return !looks_unwritten(disk, location, content) || has_later_batch(disk, location);
-}
-
-/* Rule 3: returns true if this slot may be corrupted or replaced by an older one. */
-static bool other_slot_suffices(struct sim_disk *disk, const struct location *location)
-{
-    if (kind_of(location->path) != FILE_SLOTS) return true;
-    unsigned slot = (unsigned)(location->sector / SLOT_SECTORS);
-    for (uint64_t i = 0; i < SLOT_SECTORS; i++) {
-        if (sim_corruption_is_unreadable(disk, location->path, (1 - slot) * SLOT_SECTORS + i)) return false;
-    }
-    uint64_t other = slot_generation(disk, location->path, 1 - slot);
-    return other != 0 && other >= slot_generation(disk, location->path, slot);
-}
-
-static bool is_content_allowed(struct sim_disk *disk, const struct location *location, const uint8_t *content)
-{
-    return leaves_evidence(disk, location, content) && other_slot_suffices(disk, location);
+    struct sim_world *world = budget->cluster->world;
+    if (!sim_event_scheduled(&budget->poll)) sim_world_schedule(world, &budget->poll, world->now + POLL_INTERVAL);
 }
 
 static void set_suspect(struct sim_fault_budget *budget, unsigned number)
@@ -346,41 +173,36 @@ static void set_suspect(struct sim_fault_budget *budget, unsigned number)
     budget->nodes[number].starts = cluster->nodes[number].starts;
     cluster->nodes[number].corrupt = true;
     sim_checker_corrupt(&cluster->checker, number, 1, true);
-    if (!sim_event_scheduled(&budget->poll)) {
-        sim_world_schedule(cluster->world, &budget->poll, cluster->world->now + POLL_INTERVAL);
-    }
+    schedule_poll(budget);
 }
 
 /* ---- choosing a location ---- */
 
 struct file_list {
-    char paths[FILES_MAX][SIM_BUDGET_PATH_BYTES];
+    char paths[FILES_MAX][SIM_PATH_BYTES];
     unsigned count;
-    enum file_kind kind;
+    enum sim_file_kind kind;
 };
 
 static void list_file(void *user, const char *path)
 {
     struct file_list *list = user;
-    if (kind_of(path) != list->kind || list->count == FILES_MAX || strlen(path) >= SIM_BUDGET_PATH_BYTES) return;
+    if (sim_files_kind(path) != list->kind || list->count == FILES_MAX || strlen(path) >= SIM_PATH_BYTES) return;
     strcpy(list->paths[list->count++], path);
 }
 
 unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigned node)
 {
     const struct sim_disk *disk = &budget->cluster->nodes[node].disk;
-    struct file_list list = {.kind = FILE_LOG};
-    sim_disk_each_file(disk, LOG_DIRECTORY, list_file, &list);
+    struct file_list list = {.kind = SIM_FILE_LOG};
+    sim_disk_each_file(disk, SIM_LOG_DIRECTORY, list_file, &list);
     unsigned count = 0;
-    for (unsigned i = 0; i < list.count; i++) {
-        struct wal_file file;
-        count += wal_segment_name_parse(name_of(list.paths[i]), &file) && !is_retired(disk, file) &&
-                 sim_checker_segment_begun(disk, list.paths[i]);
-    }
+    for (unsigned i = 0; i < list.count; i++) count += sim_files_segment_is_in_use(disk, list.paths[i]);
     return count;
 }
 
-static bool pick_location_in(struct sim_fault_budget *budget, unsigned node, enum file_kind kind, struct location *out)
+static bool pick_location_in(struct sim_fault_budget *budget, unsigned node, enum sim_file_kind kind,
+                             struct sim_location *out)
 {
     struct random *random = &budget->random;
     const struct sim_disk *disk = disk_of(budget, node);
@@ -400,13 +222,14 @@ static bool pick_location_in(struct sim_fault_budget *budget, unsigned node, enu
         out->sector = random_below(random, used);
     }
     /* The slot's first sector holds the data. */
-    if (kind == FILE_SLOTS) out->sector = out->sector / SLOT_SECTORS * SLOT_SECTORS;
+    if (kind == SIM_FILE_SLOTS) out->sector = out->sector / SIM_SLOT_SECTORS * SIM_SLOT_SECTORS;
     return true;
 }
 
-static bool pick_location(struct sim_fault_budget *budget, unsigned node, struct location *out)
+static bool pick_location(struct sim_fault_budget *budget, unsigned node, struct sim_location *out)
 {
-    static const enum file_kind kinds[] = {FILE_LOG, FILE_LOG, FILE_LOG, FILE_SLOTS, FILE_SNAPSHOT};
+    static const enum sim_file_kind kinds[] = {SIM_FILE_LOG, SIM_FILE_LOG, SIM_FILE_LOG, SIM_FILE_SLOTS,
+                                               SIM_FILE_SNAPSHOT};
     return pick_location_in(budget, node, kinds[random_below(&budget->random, ARRAY_COUNT(kinds))], out);
 }
 
@@ -425,7 +248,7 @@ static void flip_bits(struct random *random, uint8_t *content)
 }
 
 /* Charges the budget for corrupting this location. Returns false, and changes nothing, if that isn't allowed. */
-static bool charge_budget(struct sim_fault_budget *budget, unsigned node, const struct location *location)
+static bool charge_budget(struct sim_fault_budget *budget, unsigned node, const struct sim_location *location)
 {
     if (is_harmless(budget, node, location)) {
         budget->harmless++;
@@ -433,11 +256,11 @@ static bool charge_budget(struct sim_fault_budget *budget, unsigned node, const 
     }
     if (!may_be_suspect(budget, node)) return false;
     set_suspect(budget, node);
-    if (strcmp(location->path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
+    if (strcmp(location->path, SIM_STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     return true;
 }
 
-static void corrupt_sector(struct sim_fault_budget *budget, unsigned node, const struct location *location,
+static void corrupt_sector(struct sim_fault_budget *budget, unsigned node, const struct sim_location *location,
                            const uint8_t *content)
 {
     struct sim_cluster *cluster = budget->cluster;
@@ -453,7 +276,7 @@ static bool corrupt_at_rest(struct sim_fault_budget *budget, unsigned node, enum
 {
     struct random *random = &budget->random;
     struct sim_disk *disk = disk_of(budget, node);
-    struct location location, source;
+    struct sim_location location, source;
     uint8_t content[SIM_SECTOR_BYTES];
     if (!pick_location(budget, node, &location)) return false;
     if (kind == SIM_CORRUPTION_MISPLACED && !pick_location(budget, node, &source)) return false;
@@ -488,9 +311,9 @@ static bool corrupt_at_rest(struct sim_fault_budget *budget, unsigned node, enum
 static bool corrupt_raft_state(struct sim_fault_budget *budget, unsigned node)
 {
     uint8_t content[SIM_SECTOR_BYTES];
-    struct location location = {.path = STATE_FILE};
+    struct sim_location location = {.path = SIM_STATE_FILE};
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
-        location.sector = slot * SLOT_SECTORS;
+        location.sector = slot * SIM_SLOT_SECTORS;
         if (!sim_corruption_read(disk_of(budget, node), location.path, location.sector, content)) return false;
         /* Changes a byte that the slot's checksum covers, and never restores the old content. */
         content[random_below(&budget->random, SLOT_HEADER_BYTES)] ^= 0xa5;
@@ -536,9 +359,9 @@ static void syncing(void *user, unsigned node, const char *path)
     struct sim_fault_budget *budget = user;
     struct random *random = &budget->random;
     struct sim_disk *disk = disk_of(budget, node);
-    struct location location, elsewhere;
-    enum file_kind kind = kind_of(path);
-    if (!budget->nodes[node].lose_armed || (kind != FILE_SLOTS && kind != FILE_SNAPSHOT)) return;
+    struct sim_location location, elsewhere;
+    enum sim_file_kind kind = sim_files_kind(path);
+    if (!budget->nodes[node].lose_armed || (kind != SIM_FILE_SLOTS && kind != SIM_FILE_SNAPSHOT)) return;
     if (!may_be_suspect(budget, node) || strlen(path) >= sizeof location.path) return;
     strcpy(location.path, path);
     uint64_t sectors = sim_corruption_sectors(disk, path);
@@ -549,14 +372,14 @@ static void syncing(void *user, unsigned node, const char *path)
     }
     if (chosen == UINT64_MAX) return;
     location.sector = chosen;
-    if (kind == FILE_SLOTS) {
+    if (kind == SIM_FILE_SLOTS) {
         /* The write of the second slot must not be lost: if a crash then interrupted the next save's first write, only
            an old save would be left. */
-        if (chosen >= SLOT_SECTORS || slot_generation(disk, path, 1) == 0) return;
+        if (chosen >= SIM_SLOT_SECTORS || sim_files_slot_generation(disk, path, 1) == 0) return;
     }
     set_suspect(budget, node);
     budget->nodes[node].lose_armed = false;
-    if (strcmp(path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
+    if (strcmp(path, SIM_STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     uint8_t content[SIM_SECTOR_BYTES];
     sim_corruption_read_cached(disk, path, chosen, content);
     sim_corruption_lose(disk, path, chosen);
@@ -573,9 +396,9 @@ static void reading(void *user, unsigned node, const char *path, uint64_t offset
 {
     struct sim_fault_budget *budget = user;
     struct sim_disk *disk = disk_of(budget, node);
-    struct location location, source;
+    struct sim_location location, source;
     uint8_t content[SIM_SECTOR_BYTES];
-    if (!budget->nodes[node].misread_armed || size < SIM_SECTOR_BYTES || kind_of(path) == FILE_OTHER) return;
+    if (!budget->nodes[node].misread_armed || size < SIM_SECTOR_BYTES || sim_files_kind(path) == SIM_FILE_OTHER) return;
     if (strlen(path) >= sizeof location.path || !may_be_suspect(budget, node)) return;
     if (!random_chance(&budget->random, 300) || !pick_location(budget, node, &source)) return;
     strcpy(location.path, path);
@@ -588,7 +411,7 @@ static void reading(void *user, unsigned node, const char *path, uint64_t offset
     if (budget->cluster->checker.nodes[node].corrupt && wal_block_is_zero(content)) return;
     set_suspect(budget, node);
     budget->nodes[node].misread_armed = false;
-    if (strcmp(path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
+    if (strcmp(path, SIM_STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     memcpy(data + within * SIM_SECTOR_BYTES, content, SIM_SECTOR_BYTES);
     sim_world_note(budget->cluster->world, node, "disk: reads %s, offset %llu, instead of %s, offset %llu", source.path,
                    (unsigned long long)source.sector * SIM_SECTOR_BYTES, path,
@@ -607,6 +430,10 @@ static void reset_disk(struct sim_fault_budget *budget, unsigned number)
     if (budget->saved_disk_node == number) budget->saved_disk_node = SIM_NODES_MAX;
     /* A sole initial member would bootstrap a second cluster, so the operator starts it with --join. */
     if (cluster->config.member.members.count == 1 && cluster->node_count > 1) node->joins = true;
+    /* The names of the initial members are their IDs, so a node with another name can only be a new member. */
+    if (strcmp(node->settings.name, sim_settings_initial(number).name) != 0) node->joins = true;
+    if (node->settings.list != SIM_LIST_INSTALLED) node->joins = true;
+    node->settings.list = SIM_LIST_INSTALLED;
     if (node->joins) sim_checker_new_node(&cluster->checker, number);
 }
 
@@ -622,7 +449,7 @@ void sim_budget_new_node(struct sim_fault_budget *budget, unsigned number)
 
 bool sim_budget_can_spare(const struct sim_fault_budget *budget, unsigned number, unsigned voters)
 {
-    return suspects(budget) - budget->nodes[number].suspect <= (voters - 1) / 2;
+    return unavailable(budget) - is_unavailable(&budget->nodes[number]) <= (voters - 1) / 2;
 }
 
 void sim_budget_forget(struct sim_fault_budget *budget, unsigned number)
@@ -674,15 +501,28 @@ bool sim_budget_replace(struct sim_fault_budget *budget, unsigned number, time_n
     return replaced;
 }
 
+/* Returns true if the configuration pins the key on the node's disk. */
+static bool has_key(struct sim_fault_budget *budget, unsigned number)
+{
+    const struct configured_member *entry = sim_cluster_entry(budget->cluster, number);
+    struct raft_state state;
+    if (entry == NULL || !sim_files_read_state(disk_of(budget, number), &state)) return false;
+    struct public_key key = sim_keys.public_of(&state.key);
+    return public_key_equal(&entry->key, &key);
+}
+
 bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_cluster *cluster = budget->cluster;
     bool is_new = !budget->nodes[number].suspect && !cluster->checker.nodes[number].known;
     bool is_lost = budget->nodes[number].votes_lost && suspects(budget) <= limit_of(budget);
-    if (budget->all_corrupt ||
-        !(is_new || is_lost || (budget->ended && suspects(budget) == budget->nodes[number].suspect)))
+    bool can_spare = budget->ended && suspects(budget) == budget->nodes[number].suspect;
+    bool missed_replacement = can_spare && sim_cluster_missed_replacement(cluster, number);
+    if (budget->all_corrupt || !(is_new || is_lost || missed_replacement || (can_spare && !has_key(budget, number))))
         return false;
 
+    if (!is_new)
+        sim_cluster_exempt(cluster, missed_replacement ? SIM_EXEMPT_MISSED_REPLACEMENT : SIM_EXEMPT_UNUSABLE_DIRECTORY);
     cluster->nodes[number].joins = true;
     if (is_new) {
         sim_cluster_crash(cluster, number, true, 0);
@@ -697,10 +537,10 @@ bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned number)
 static bool others_know_incarnation(struct sim_fault_budget *budget, unsigned number, uint64_t incarnation)
 {
     struct raft_state own, other;
-    if (!device_state(disk_of(budget, number), &own) || own.incarnation == incarnation) return false;
+    if (!sim_files_read_state(disk_of(budget, number), &own) || own.incarnation == incarnation) return false;
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         if (i == number || is_absent(budget, i)) continue;
-        if (!device_state(disk_of(budget, i), &other)) return false;
+        if (!sim_files_read_state(disk_of(budget, i), &other)) return false;
         const struct incarnation_record *known = raft_state_peer_record(&other, own.member);
         if (known == NULL || known->incarnation != own.incarnation) return false;
     }
@@ -733,9 +573,12 @@ bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned number,
         sim_disk_copy(&budget->saved_disk, &node->disk, true);
         return false;
     }
-    if (!device_state(&budget->saved_disk, &saved_disk) || saved_disk.cluster_id == 0) return false;
+    if (!sim_files_read_state(&budget->saved_disk, &saved_disk) || saved_disk.cluster_id == 0) return false;
     bool known = others_know_incarnation(budget, number, saved_disk.incarnation);
-    if (!known && saved_disk.stopped) return false; /* the node couldn't detect the rollback */
+    if (!known && saved_disk.stopped) {
+        sim_cluster_exempt(cluster, SIM_EXEMPT_HIDDEN_LOSS);
+        return false;
+    }
     bool same_files = known && random_chance(&budget->random, 500);
     sim_cluster_crash(cluster, number, true, down_for);
     sim_world_note(cluster->world, number, "disk rolled back%s", same_files ? "" : ", copied");
@@ -746,66 +589,39 @@ bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned number,
     return true;
 }
 
-/* A single-node cluster has no other replica, so the copy itself must be complete. */
-static void check_copy(struct sim_fault_budget *budget, bool started)
+void sim_budget_copy_all(struct sim_fault_budget *budget, bool power_loss, time_ns down_for)
 {
     struct sim_cluster *cluster = budget->cluster;
-    const struct sim_node *copy = &cluster->nodes[cluster->node_count];
-    if (!started) {
-        /* A copy that began before the bootstrap may pair a raft state without a cluster with a later log. */
-        if (!copy->disk.dead && budget->copied_index > 0)
-            sim_checker_violated(&cluster->checker, "a copy of the only node failed to start");
-        return;
+    if (unavailable(budget) > 0 || !all_have_joined(budget) || cluster->checker.commit == 0) return;
+    /* A copy of a sole voter doesn't start if its settings list other members. */
+    if (cluster->voters == 1 && cluster->node_count > 1) return;
+
+    budget->saved_disk_node = SIM_NODES_MAX;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        if (node->absent) continue;
+        sim_cluster_crash(cluster, i, power_loss, down_for);
+        sim_world_note(cluster->world, i, "directory copied to new storage");
+        sim_disk_copy(&budget->saved_disk, &node->disk, false);
+        sim_disk_copy(&node->disk, &budget->saved_disk, false);
+        sim_checker_corrupt(&cluster->checker, i, 0, false); /* it may enter recovery, but must have everything */
+        budget->nodes[i].was_copied = true;
+        budget->nodes[i].starts = node->starts;
     }
-    const struct replog *log = server_replog(copy->server);
-    raft_term term;
-    uint32_t chain;
-    struct replog_status status = replog_status(log);
-    bool has = replog_entry_at(log, budget->copied_index, &term, &chain) ? chain == budget->copied_chain
-                                                                         : status.raft.applied >= budget->copied_index;
-    if (!has) {
-        sim_checker_violated(&cluster->checker, "a copy of the only node lacks entry %llu",
-                             (unsigned long long)budget->copied_index);
-    }
+    schedule_poll(budget);
 }
 
-static void run_copy(struct sim_live_copy *live_copy)
+void sim_budget_moved_alone(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_fault_budget *budget = CONTAINER_OF(live_copy, struct sim_fault_budget, live_copy);
-    struct sim_cluster *cluster = budget->cluster;
-    unsigned number = live_copy->node;
-    struct raft_state state;
-    if (cluster->node_count == 1) {
-        check_copy(budget, sim_cluster_run_copy(cluster, number, budget->copy_duration));
-        return;
-    }
-    if (!may_lose_state(budget, number)) return;
-    if (!device_state(disk_of(budget, cluster->node_count), &state) || state.cluster_id == 0 || state.stopped) return;
-    sim_cluster_run_copy(cluster, number, budget->copy_duration);
-    /* The original restarts at once, or when the clone has exited. */
-    bool beside = random_chance(&budget->random, 500);
-    sim_cluster_crash(cluster, number, false, beside ? budget->copy_duration / 50 : budget->copy_duration);
-    set_state_lost(budget, number); /* it won't know what the clone sends in its name */
-    sim_checker_copied(&cluster->checker, number, true);
-}
-
-bool sim_budget_clone(struct sim_fault_budget *budget, unsigned number, time_ns duration)
-{
-    struct sim_cluster *cluster = budget->cluster;
-    struct replog_status status;
-    if (!sim_cluster_status(cluster, number, &status) || !sim_live_copy_begin(&budget->live_copy, number)) return false;
-    budget->copy_duration = duration;
-    budget->copied_index = status.raft.applied;
-    budget->copied_chain = replog_applied_chain(server_replog(cluster->nodes[number].server));
-    return true;
+    budget->nodes[number].moved_alone = true;
+    schedule_poll(budget);
 }
 
 static void set_healthy(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_budget_node *tracked = &budget->nodes[number];
-    if (!tracked->suspect) return;
-    tracked->incarnation_lost = tracked->suspect = tracked->votes_lost = false;
-    sim_checker_copied(&budget->cluster->checker, number, false);
+    if (!tracked->suspect && !tracked->was_copied) return;
+    tracked->incarnation_lost = tracked->suspect = tracked->votes_lost = tracked->was_copied = false;
     budget->cluster->nodes[number].corrupt = false;
     budget->repaired++;
     sim_world_note(budget->cluster->world, number, "is healthy again");
@@ -828,14 +644,15 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
     struct sim_node *node = &budget->cluster->nodes[number];
     struct replog_status status;
     if (node->beyond_repair && node->state == SIM_NODE_DOWN && !budget->all_corrupt && budget->cluster->voters >= 3 &&
-        others_are_healthy(budget, number)) {
+        others_are_healthy(budget, number) && !budget->cluster->operators_wait) {
+        sim_cluster_exempt(budget->cluster, SIM_EXEMPT_UNUSABLE_DIRECTORY);
         node->beyond_repair = false;
         wipe_node(budget, number, (time_ns)random_below(&budget->random, (uint64_t)OPERATOR_NS_MAX));
         return;
     }
-    if (sim_cluster_is_copied(budget->cluster, number)) return;
-    if (!tracked->suspect || node->starts == tracked->starts || !sim_cluster_status(budget->cluster, number, &status))
-        return;
+    if (sim_cluster_lists_address(budget->cluster, number)) tracked->moved_alone = false;
+    if (!tracked->suspect && !tracked->was_copied) return;
+    if (node->starts == tracked->starts || !sim_cluster_status(budget->cluster, number, &status)) return;
     if (status.raft.recovering || tracked->recovered_start != node->starts) {
         tracked->recovered_start = status.raft.recovering ? 0 : node->starts;
         tracked->recovered_index = status.raft.durable_index;
@@ -849,7 +666,7 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
     if (tracked->incarnation_lost && !others_know_incarnation(budget, number, 0)) return;
     const struct configuration *members = sim_cluster_members(budget->cluster);
     const struct configured_member *member = configuration_find(members, status.self);
-    if (member == NULL || member->role != MEMBER_VOTER || member->replaces != 0) return;
+    if (tracked->suspect && (member == NULL || member->role != MEMBER_VOTER || member->replaces != 0)) return;
     set_healthy(budget, number);
 }
 
@@ -860,8 +677,7 @@ static void on_poll(struct sim_event *event)
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         if (!is_absent(budget, i)) poll_node(budget, i);
     }
-    if (suspects(budget) == 0 && joined) return;
-    sim_world_schedule(budget->cluster->world, &budget->poll, budget->cluster->world->now + POLL_INTERVAL);
+    if (unavailable(budget) > 0 || !joined) schedule_poll(budget);
 }
 
 void sim_budget_init(struct sim_fault_budget *budget, struct sim_cluster *cluster)
@@ -872,7 +688,6 @@ void sim_budget_init(struct sim_fault_budget *budget, struct sim_cluster *cluste
     sim_world_random(cluster->world, "keeper", 0, &budget->random);
     sim_disk_init(&budget->saved_disk, cluster->world, SIM_NODES_MAX);
     budget->saved_disk_node = SIM_NODES_MAX;
-    sim_live_copy_init(&budget->live_copy, cluster, run_copy);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         cluster->nodes[i].disk.hooks = &hooks;
         cluster->nodes[i].disk.hooks_user = budget;
@@ -883,7 +698,6 @@ void sim_budget_init(struct sim_fault_budget *budget, struct sim_cluster *cluste
 void sim_budget_free(struct sim_fault_budget *budget)
 {
     sim_disk_free(&budget->saved_disk);
-    sim_live_copy_free(&budget->live_copy);
 }
 
 unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
@@ -896,9 +710,13 @@ unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
         struct replog_status status;
         bool recovering = sim_cluster_status(budget->cluster, i, &status) && status.raft.recovering;
         bool awaits_bootstrap = !budget->cluster->nodes[i].joins && !budget->cluster->checker.nodes[i].known;
-        used += budget->nodes[i].suspect;
+        used += is_unavailable(&budget->nodes[i]);
         /* A member that lost its vote must hear from every other member, and so must a late initial member. */
-        if (budget->nodes[i].votes_lost || awaits_bootstrap || (recovering && !budget->nodes[i].suspect)) return 0;
+        bool is_unsure = budget->nodes[i].was_copied || awaits_bootstrap || (recovering && !budget->nodes[i].suspect);
+        if (budget->nodes[i].votes_lost || is_unsure) {
+            sim_cluster_exempt(budget->cluster, SIM_EXEMPT_UNKNOWN_VOTES);
+            return 0;
+        }
     }
     return used < limit ? limit - used : 0;
 }
@@ -909,13 +727,14 @@ unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
 static bool is_in_no_cluster(const struct sim_disk *disk)
 {
     struct raft_state state;
-    if (sim_corruption_sectors(disk, STATE_FILE) == 0) return true;
-    return device_state(disk, &state) && state.cluster_id == 0;
+    if (sim_corruption_sectors(disk, SIM_STATE_FILE) == 0) return true;
+    return sim_files_read_state(disk, &state) && state.cluster_id == 0;
 }
 
 static void set_all_corrupt(struct sim_fault_budget *budget)
 {
     budget->all_corrupt = true;
+    sim_cluster_exempt(budget->cluster, SIM_EXEMPT_LOST_MAJORITY);
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         /* A joiner that is still waiting doesn't read its files, so it can't know that they are corrupt. */
         const struct sim_node *node = &budget->cluster->nodes[i];
@@ -938,8 +757,8 @@ static void corrupt_file(void *user, const char *path)
     struct corruption_plan *plan = user;
     struct random *random = &plan->budget->random;
     struct sim_disk *disk = disk_of(plan->budget, plan->node);
-    enum file_kind kind = kind_of(path);
-    if (kind == FILE_OTHER || (kind == FILE_SLOTS && !plan->slots_too)) return;
+    enum sim_file_kind kind = sim_files_kind(path);
+    if (kind == SIM_FILE_OTHER || (kind == SIM_FILE_SLOTS && !plan->slots_too)) return;
     uint64_t used = sim_corruption_used_sectors(disk, path);
     for (uint64_t sector = 0; sector < used; sector++) {
         uint8_t content[SIM_SECTOR_BYTES];
@@ -979,6 +798,11 @@ void sim_budget_end(struct sim_fault_budget *budget)
 {
     budget->ended = true;
     if (suspects(budget) > limit_of(budget) && !budget->all_corrupt) set_all_corrupt(budget);
+    sim_budget_disarm(budget);
+}
+
+void sim_budget_disarm(struct sim_fault_budget *budget)
+{
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         budget->nodes[i].lose_armed = false;
         budget->nodes[i].misread_armed = false;

@@ -31,6 +31,10 @@
  * that joined and is then wiped returns as a new member. It is suspect until the new member votes and the old one is
  * removed.
  *
+ * Two kinds of members have all their data, but can't be counted on for a quorum, so they use up the budget as well:
+ * one whose directory was copied after a crash, until it has left recovery; and one that has moved while others stayed,
+ * until the configuration has its new address.
+ *
  * Two modes exceed the budget on purpose. The cluster may then halt, but must never return a wrong result:
  * - SIM_BUDGET_UNLIMITED disables rule 1, so all members may be corrupted at different entries. The cluster must still
  *   not forget what it has acknowledged.
@@ -43,7 +47,7 @@
 #ifndef CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 #define CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 
-#include "test/sim/faults/sim_live_copy.h"
+#include "test/sim/sim_cluster.h"
 
 #define SIM_CORRUPTIONS(X)                                                                                             \
     X(FLIP, "bits flipped")                                                                                            \
@@ -59,17 +63,25 @@
 enum sim_corruption { SIM_CORRUPTIONS(SIM_CORRUPTION_ENUM) SIM_CORRUPTION_COUNT };
 #undef SIM_CORRUPTION_ENUM
 
-#define SIM_BUDGET_PATH_BYTES 128
-
 /* How many members may be suspect at a time. */
 enum sim_budget_rule {
     SIM_BUDGET_MINORITY,  /* rule 1 */
     SIM_BUDGET_UNLIMITED, /* all members: the cluster may halt, but must not forget anything */
 };
 
+/* What the simulator knows about a member. Only intact members count for a majority that must serve. */
+enum sim_member_condition {
+    SIM_MEMBER_INTACT,
+    SIM_MEMBER_SUSPECT, /* rule 1 */
+    SIM_MEMBER_UNSURE,  /* it has lost nothing, but can't know that: it is new, or its directory was copied */
+    SIM_MEMBER_MOVED_ALONE,
+};
+
 struct sim_budget_node {
     bool suspect;
     bool votes_lost; /* it may have lost its term and vote */
+    bool was_copied; /* after a crash, and it hasn't left recovery since */
+    bool moved_alone;
     bool only_wiped; /* nothing was corrupted since its disk was wiped */
     /* Its files may lack an incarnation; lasts until all others have persisted its current one. */
     bool incarnation_lost;
@@ -90,10 +102,6 @@ struct sim_fault_budget {
     struct sim_event poll;
     struct sim_disk saved_disk; /* an earlier copy of one node's disk */
     unsigned saved_disk_node;   /* the node; SIM_NODES_MAX if there is no copy */
-    struct sim_live_copy live_copy;
-    time_ns copy_duration;   /* how long the next copy will run */
-    raft_index copied_index; /* the applied index when the copy began */
-    uint32_t copied_chain;   /* the chain value at copied_index */
     struct sim_budget_node nodes[SIM_NODES_MAX];
     enum sim_budget_rule rule;
     bool all_corrupt; /* the cluster may halt, but must not give wrong responses */
@@ -131,14 +139,17 @@ void sim_budget_forget(struct sim_fault_budget *budget, unsigned node);
    nothing was rolled back. As for a wipe, all other members must be healthy. The rollback must also be detectable:
    either the others know an incarnation that the stale disk lacks, or the node can see that its files are a copy. */
 bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
-/* Copies the node's files while it runs. Then, if the budget allows it, runs a clone on the copy for `duration`, beside
-   the node or instead of it. In a single-node cluster, the clone must start with everything that was applied when the
-   copy began. Returns false if the files can't be copied now. */
-bool sim_budget_clone(struct sim_fault_budget *budget, unsigned node, time_ns duration);
+/* Crashes all nodes, and copies their directories to new storage. Has no effect unless all members are intact. */
+void sim_budget_copy_all(struct sim_fault_budget *budget, bool power_loss, time_ns down_for);
+/* Records that the node has moved, and that other members haven't. */
+void sim_budget_moved_alone(struct sim_fault_budget *budget, unsigned node);
 /* Corrupts the files of all nodes, and restarts the nodes. */
 void sim_budget_corrupt_all(struct sim_fault_budget *budget);
 
-/* Returns how many members may stay down so that the others can still elect a leader, serve, and recover. */
+enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned node);
+/* Returns true if a majority is left if `count` more members fail. */
+bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);
+/* Returns how many members may stay down so that all others can recover. */
 unsigned sim_budget_remaining(const struct sim_fault_budget *budget);
 /* Returns how many segments the node's log has on its disk, without spares. */
 unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigned node);
@@ -147,6 +158,8 @@ unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigne
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node);
 const char *sim_corruption_text(enum sim_corruption kind);
 
+/* Disarms pending corruption. */
+void sim_budget_disarm(struct sim_fault_budget *budget);
 /* Stops injecting corruption, and disarms pending corruption. Tracking continues until all members are healthy. If more
    members are suspect than rule 1 allows, the run is treated as if all replicas were corrupt. */
 void sim_budget_end(struct sim_fault_budget *budget);

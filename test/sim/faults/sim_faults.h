@@ -23,6 +23,8 @@
     X(CRASH_AT_WRITE, "crash-at-write", CRASHES, "power lost at a disk operation")                                     \
     X(CRASH_POINT, "crash-point", CRASHES, "a crash right after a critical step")                                      \
     X(ALTERNATE_OUTAGE, "alternate-outage", CRASHES, "with a witness: some data members down, then the others")        \
+    X(ABSENCE, "absence", CRASHES, "one node down for a long time")                                                    \
+    X(MAJORITY_ONLY, "majority", CRASHES, "all nodes down but an intact majority, which must serve")                   \
     X(ISOLATE, "isolate", NETWORK, "one node partitioned from the others")                                             \
     X(ONE_WAY, "one-way", NETWORK, "a link blocked one way")                                                           \
     X(BRIDGE, "bridge", NETWORK, "two nodes that reach each other only through others")                                \
@@ -38,6 +40,7 @@
     X(CANCEL, "cancel", NETWORK, "clients abandon their requests")                                                     \
     X(DISK_ERROR, "disk-error", DISK, "a disk operation failed")                                                       \
     X(DISK_SLOW, "disk-slow", DISK, "a disk slow for a while")                                                         \
+    X(ALL_DISKS_SLOW, "disks-slow", DISK, "all disks of that majority very slow")                                      \
     X(DISK_STALL, "disk-stall", DISK, "a disk stalled")                                                                \
     X(DISK_FULL, "disk-full", DISK, "a disk full for a while")                                                         \
     X(READ_ERROR, "read-error", DISK, "a read-only disk operation failed")                                             \
@@ -54,12 +57,19 @@
     X(PAUSE, "pause", PROCESS, "a process paused")                                                                     \
     X(WIPE, "wipe", PROCESS, "a node with an empty disk")                                                              \
     X(STALE_DISK, "stale-disk", PROCESS, "a node's disk rolled back")                                                  \
-    X(COPY, "copy", PROCESS, "a clone of a node runs beside it or instead of it")                                      \
+    X(COPY, "copy", PROCESS, "clones of one, several or all members")                                                  \
+    X(COPY_ALL, "copy-all", PROCESS, "all directories copied to new storage after a crash")                            \
     X(OTHER_VERSION, "version", PROCESS, "a node restarted with another version of the protocol")                      \
     X(LEADER_CHURN, "leader-churn", SCENARIO, "each new leader soon deposed, the previous one reconnected")            \
     X(FRAME_DELAY, "frame-delay", SCENARIO, "individual frames between members delayed")                               \
     X(SNAPSHOT_RACE, "snapshot-race", SCENARIO, "a snapshot overtaken by the next leader's log")                       \
     X(ATTACKER, "attacker", NETWORK, "a connection between a node and an attacker")                                    \
+    X(INSIDER, "insider", NETWORK, "a forgery with the key of a learner or of a removed member")                       \
+    X(RENAME, "rename", OPERATOR, "one or all members renamed")                                                        \
+    X(MOVE, "move", OPERATOR, "a member moved to another address")                                                     \
+    X(MOVE_ALL, "move-all", OPERATOR, "all members moved to other addresses")                                          \
+    X(SWAP, "swap", OPERATOR, "two members swapped their addresses")                                                   \
+    X(LIST, "list", OPERATOR, "a node restarted with a partial or outdated member list")                               \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")
 
 #define SIM_FAULT_ENUM(name, word, group, text) SIM_FAULT_##name,

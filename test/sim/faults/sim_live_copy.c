@@ -12,7 +12,7 @@ static struct sim_node *source_of(const struct sim_live_copy *live_copy)
     return &live_copy->cluster->nodes[live_copy->node];
 }
 
-static void stop_copying(struct sim_live_copy *live_copy)
+void sim_live_copy_stop(struct sim_live_copy *live_copy)
 {
     source_of(live_copy)->disk.copied = false;
     while (live_copy->path_count > 0) mem_free(live_copy->paths[--live_copy->path_count]);
@@ -22,7 +22,7 @@ static void stop_copying(struct sim_live_copy *live_copy)
 /* Copies the next part. Returns false if the file has no more. */
 static bool copy_part(struct sim_live_copy *live_copy)
 {
-    struct sim_disk *to = &live_copy->cluster->nodes[live_copy->cluster->node_count].disk;
+    struct sim_disk *to = &live_copy->cluster->clones[live_copy->node].disk;
     /* Small parts are as likely as large ones, so that the log often grows between two parts. */
     uint64_t size = (uint64_t)sim_up_to(&live_copy->random, PART_BYTES_MAX) / SIM_SECTOR_BYTES + 1;
     size *= SIM_SECTOR_BYTES; /* the device writes whole sectors */
@@ -38,7 +38,8 @@ static void on_copy_step(struct sim_event *event)
     const struct sim_node *source = source_of(live_copy);
     bool vanished = sim_disk_find(&source->disk, live_copy->paths[live_copy->path_count - 1]) == NULL;
     if (source->state != SIM_NODE_UP || source->starts != live_copy->starts || (vanished && live_copy->disk_was_full)) {
-        stop_copying(live_copy);
+        sim_live_copy_stop(live_copy);
+        live_copy->ended(live_copy, false);
         return;
     }
     if (!copy_part(live_copy)) {
@@ -50,8 +51,8 @@ static void on_copy_step(struct sim_event *event)
         sim_world_schedule(world, event, world->now + sim_up_to(&live_copy->random, WAIT_NS_MAX));
         return;
     }
-    stop_copying(live_copy);
-    live_copy->done(live_copy);
+    sim_live_copy_stop(live_copy);
+    live_copy->ended(live_copy, true);
 }
 
 /* Inserts the file at a random position in the list. */
@@ -64,26 +65,19 @@ static void add_file(void *user, const char *path)
     live_copy->paths[index] = mem_copy_string(path);
 }
 
-void sim_live_copy_init(struct sim_live_copy *live_copy, struct sim_cluster *cluster,
-                        void (*done)(struct sim_live_copy *live_copy))
+void sim_live_copy_init(struct sim_live_copy *live_copy, struct sim_cluster *cluster, sim_live_copy_ended *ended)
 {
-    *live_copy = (struct sim_live_copy){.cluster = cluster, .done = done};
+    *live_copy = (struct sim_live_copy){.cluster = cluster, .ended = ended};
     live_copy->next = (struct sim_event){.run = on_copy_step, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     sim_world_random(cluster->world, "copier", 0, &live_copy->random);
 }
 
-void sim_live_copy_free(struct sim_live_copy *live_copy)
-{
-    stop_copying(live_copy);
-}
-
-bool sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node)
+void sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node)
 {
     struct sim_cluster *cluster = live_copy->cluster;
-    struct sim_node *source = &cluster->nodes[node], *copy = &cluster->nodes[cluster->node_count];
-    if (live_copy->path_count > 0 || copy->state != SIM_NODE_DOWN) return false;
-    CHECK(source->state == SIM_NODE_UP);
-    sim_world_note(cluster->world, node, "is copied");
+    struct sim_node *source = &cluster->nodes[node], *copy = &cluster->clones[node];
+    CHECK(source->state == SIM_NODE_UP && copy->state == SIM_NODE_DOWN && live_copy->path_count == 0);
+    sim_world_note(cluster->world, node, "is copied in chunks");
     live_copy->node = node;
     live_copy->starts = source->starts;
     live_copy->offset = 0;
@@ -92,5 +86,4 @@ bool sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node)
     sim_disk_wipe(&copy->disk);
     sim_disk_each_file(&source->disk, "/data/", add_file, live_copy);
     sim_world_schedule(cluster->world, &live_copy->next, cluster->world->now);
-    return true;
 }

@@ -12,11 +12,15 @@
 
 #define SIM_LIVE_COPY_FILES_MAX 256u
 
+struct sim_live_copy;
+/* Called when all files are on the disk of the node's clone, or the copy is aborted. May begin the next copy. */
+typedef void sim_live_copy_ended(struct sim_live_copy *live_copy, bool is_complete);
+
 struct sim_live_copy {
     struct sim_cluster *cluster;
     struct random random;
     struct sim_event next;
-    void (*done)(struct sim_live_copy *live_copy); /* called when all files are on the clone's disk */
+    sim_live_copy_ended *ended;
     unsigned node;
     uint64_t starts;    /* the number of the node's starts when the copy began */
     bool disk_was_full; /* at any time during the copy; set by the code that fills the disk */
@@ -25,10 +29,10 @@ struct sim_live_copy {
     uint64_t offset; /* in the last one of `paths` */
 };
 
-void sim_live_copy_init(struct sim_live_copy *live_copy, struct sim_cluster *cluster,
-                        void (*done)(struct sim_live_copy *live_copy));
-void sim_live_copy_free(struct sim_live_copy *live_copy);
-/* Returns false if a copy is in progress or the clone is running. The node must be up. */
-bool sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node);
+void sim_live_copy_init(struct sim_live_copy *live_copy, struct sim_cluster *cluster, sim_live_copy_ended *ended);
+/* The node must be up, its clone must be down, and no copy may be in progress. */
+void sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node);
+/* Abandons the copy in progress, if any, without a callback. */
+void sim_live_copy_stop(struct sim_live_copy *live_copy);
 
 #endif

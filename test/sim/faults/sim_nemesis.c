@@ -233,6 +233,9 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_POWER_ONE:
         sim_cluster_crash(cluster, number, true, up_to(nemesis, DOWN_NS_MAX));
         break;
+    case SIM_FAULT_ABSENCE:
+        sim_cluster_crash(cluster, any_node(nemesis), true, (time_ns)random_below(random, ABSENCE_NS_MAX));
+        break;
     case SIM_FAULT_KILL_ALL:
     case SIM_FAULT_POWER_ALL:
         for (unsigned i = 0; i < count; i++) {
@@ -274,7 +277,7 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_DISK_FULL:
         node->may_fail = true;
         node->disk.capacity_bytes = sim_disk_used_bytes(&node->disk) + random_below(random, 512 * 1024);
-        if (node->disk.copied) nemesis->budget.live_copy.disk_was_full = true;
+        if (node->disk.copied) nemesis->clones.live_copy.disk_was_full = true;
         if (!sim_event_scheduled(&nemesis->disks_heal)) {
             sim_world_schedule(world, &nemesis->disks_heal, world->now + up_to(nemesis, HEAL_NS_MAX));
         }
@@ -369,7 +372,27 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
         sim_budget_roll_back_disk(&nemesis->budget, number, up_to(nemesis, DOWN_NS_MAX));
         break;
     case SIM_FAULT_COPY:
-        sim_budget_clone(&nemesis->budget, number, up_to(nemesis, HEAL_NS_MAX));
+        sim_clones_begin(&nemesis->clones, number);
+        break;
+    case SIM_FAULT_COPY_ALL: {
+        bool power_loss = random_chance(random, 500);
+        sim_budget_copy_all(&nemesis->budget, power_loss, up_to(nemesis, DOWN_NS_MAX));
+        break;
+    }
+    case SIM_FAULT_RENAME:
+        sim_relocation_rename(&nemesis->relocation, number);
+        break;
+    case SIM_FAULT_MOVE:
+        sim_relocation_move(&nemesis->relocation, number);
+        break;
+    case SIM_FAULT_MOVE_ALL:
+        sim_relocation_move_all(&nemesis->relocation);
+        break;
+    case SIM_FAULT_SWAP:
+        sim_relocation_swap(&nemesis->relocation, number);
+        break;
+    case SIM_FAULT_LIST:
+        sim_relocation_change_list(&nemesis->relocation, number);
         break;
     case SIM_FAULT_CLOCK_JUMP: {
         time_ns by = up_to(nemesis, random_chance(random, 100) ? JUMP_NS_FAR : JUMP_NS_MAX);
@@ -379,9 +402,12 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_PAUSE:
         sim_world_pause(world, number, world->now + up_to(nemesis, PAUSE_NS_MAX));
         break;
-    case SIM_FAULT_CORRUPT_ALL: /* not drawn by weight: it is the last fault of a run, if it happens */
-    case SIM_FAULT_ATTACKER:    /* sim_attacker.h */
-    case SIM_FAULT_MEMBERS:     /* sim_members.h */
+    case SIM_FAULT_CORRUPT_ALL:   /* not drawn by weight: it is the last fault of a run, if it happens */
+    case SIM_FAULT_ATTACKER:      /* sim_attacker.h */
+    case SIM_FAULT_INSIDER:       /* sim_insider.h */
+    case SIM_FAULT_MAJORITY_ONLY: /* sim_liveness.h */
+    case SIM_FAULT_ALL_DISKS_SLOW:
+    case SIM_FAULT_MEMBERS: /* sim_members.h */
     case SIM_FAULT_COUNT:
         CHECK(false);
     }
@@ -442,6 +468,8 @@ static bool is_possible(enum sim_fault fault, unsigned node_count)
     case SIM_FAULT_CLOG_ALL:
     case SIM_FAULT_TAMPER:
     case SIM_FAULT_OTHER_VERSION:
+    case SIM_FAULT_ABSENCE:
+    case SIM_FAULT_LIST:
         return node_count >= 2;
     case SIM_FAULT_LEADER_CHURN:
     case SIM_FAULT_FRAME_DELAY:
@@ -453,9 +481,9 @@ static bool is_possible(enum sim_fault fault, unsigned node_count)
     case SIM_FAULT_STATE_LOST:
     case SIM_FAULT_WIPE:
     case SIM_FAULT_STALE_DISK:
+    case SIM_FAULT_MOVE:
+    case SIM_FAULT_SWAP:
         return node_count >= 3;
-    case SIM_FAULT_COPY:
-        return node_count != 2;
     case SIM_FAULT_CORRUPT_ALL:
         return false;
     default:
@@ -484,7 +512,8 @@ static const struct sim_cluster_hooks hooks = {.logged = sim_nemesis_logged, .it
 static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
 {
     if (fault == SIM_FAULT_ALTERNATE_OUTAGE) return sim_cluster_had_witness(nemesis->cluster);
-    return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_MEMBERS;
+    return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_INSIDER && fault != SIM_FAULT_MEMBERS &&
+           fault != SIM_FAULT_MAJORITY_ONLY && fault != SIM_FAULT_ALL_DISKS_SLOW;
 }
 
 /* Gives most of the weight to one scenario, to crash points or to alternating outages, and disables some other
@@ -527,6 +556,8 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
         (struct sim_event){.run = versions_heal_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     sim_crash_points_init(&nemesis->crash_points, cluster);
     sim_scenario_init(&nemesis->scenario, cluster, network);
+    sim_clones_init(&nemesis->clones, &nemesis->budget);
+    sim_relocation_init(&nemesis->relocation, &nemesis->budget);
     cluster->hooks = &hooks;
     cluster->hooks_user = nemesis;
     struct random *random = &nemesis->random;
@@ -552,6 +583,12 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     heal_disks(nemesis);
 }
 
+void sim_nemesis_free(struct sim_nemesis *nemesis)
+{
+    sim_clones_free(&nemesis->clones);
+    sim_budget_free(&nemesis->budget);
+}
+
 void sim_nemesis_start(struct sim_nemesis *nemesis)
 {
     schedule_next(nemesis);
@@ -568,7 +605,7 @@ static void partition_permanently(struct sim_nemesis *nemesis, unsigned number, 
     }
 }
 
-void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
+void sim_nemesis_pause(struct sim_nemesis *nemesis)
 {
     struct sim_cluster *cluster = nemesis->cluster;
     struct sim_world *world = cluster->world;
@@ -582,6 +619,24 @@ void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
     heal_versions(nemesis);
     sim_net_heal(nemesis->network);
     heal_disks(nemesis);
+    sim_budget_disarm(&nemesis->budget);
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        node->disk.crash_at = 0;
+        node->disk.fail_at = 0;
+        node->disk.fail_read_at = 0;
+        node->queue.stalled_until = 0;
+        node->memory_limit_bytes = 0;
+        if (node->state != SIM_NODE_EXITING) sim_world_pause(world, i, 0);
+    }
+}
+
+void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
+{
+    struct sim_cluster *cluster = nemesis->cluster;
+    struct sim_world *world = cluster->world;
+    sim_nemesis_pause(nemesis);
+    sim_clones_quiet(&nemesis->clones);
     sim_budget_end(&nemesis->budget);
     if (nemesis->will_corrupt_all && !nemesis->budget.all_corrupt) {
         nemesis->counts[SIM_FAULT_CORRUPT_ALL]++;
@@ -593,12 +648,7 @@ void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
     bool partitioned = random_chance(&nemesis->random, 400);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        node->disk.crash_at = 0;
-        node->disk.fail_at = 0;
-        node->disk.fail_read_at = 0;
-        node->queue.stalled_until = 0;
         if (node->absent) continue;
-        if (node->state != SIM_NODE_EXITING) sim_world_pause(world, i, 0);
         if (down > 0 && (i + cluster->node_count - first_down) % cluster->node_count < down) {
             node->stay_down = true;
             if (partitioned && node->state == SIM_NODE_UP) {

@@ -6,9 +6,11 @@
 #define CORACLE_SIM_FAULTS_SIM_NEMESIS_H
 
 #include "test/sim/clients/sim_workload.h"
+#include "test/sim/faults/sim_clones.h"
 #include "test/sim/faults/sim_crash_points.h"
 #include "test/sim/faults/sim_fault_budget.h"
 #include "test/sim/faults/sim_faults.h"
+#include "test/sim/faults/sim_relocation.h"
 #include "test/sim/faults/sim_scenario.h"
 
 struct sim_nemesis {
@@ -18,6 +20,8 @@ struct sim_nemesis {
     struct sim_fault_budget budget;
     struct sim_crash_points crash_points;
     struct sim_scenario scenario;
+    struct sim_clones clones;
+    struct sim_relocation relocation;
     struct random random;
     struct sim_event next, second_outage, heal, disks_heal, versions_heal;
     sim_fault_set allowed;
@@ -31,10 +35,13 @@ struct sim_nemesis {
 /* Draws weights and intervals from the world's seed. Only kinds in `allowed` are injected. */
 void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, struct sim_net *network,
                       struct sim_workload *workload, sim_fault_set allowed);
+void sim_nemesis_free(struct sim_nemesis *nemesis);
+/* Starts to inject faults, or continues after a pause. */
 void sim_nemesis_start(struct sim_nemesis *nemesis);
-/* Stops injecting faults and heals links, disks and processes, but not corrupt data. With `minority_down`, a random
-   minority within the fault budget stays down or partitioned. If all replicas are corrupt, the cluster need not recover
-   (sim_fault_budget.h). */
+/* Stops injecting faults and heals links, disks and processes, but not corrupt data. Clones keep running. */
+void sim_nemesis_pause(struct sim_nemesis *nemesis);
+/* Pauses for good, and starts the nodes that are down. With `minority_down`, a random minority within the fault budget
+   stays down or partitioned. If all replicas are corrupt, the cluster need not recover (sim_fault_budget.h). */
 void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down);
 
 #endif

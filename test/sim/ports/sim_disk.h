@@ -144,6 +144,7 @@ struct sim_disk_queue {
     struct disk_job *running;
     struct sim_event run_event, done_event, held_event;
     time_ns latency_min, latency_max; /* of a job; one job in a hundred takes up to ten times as long */
+    time_ns sync_time;                /* each sync of a job adds this much */
     time_ns stalled_until;
     time_ns normal_held_until; /* jobs that aren't urgent don't start before this time */
     uint64_t jobs;

@@ -70,13 +70,19 @@ static void run_event(struct sim_event *event)
     struct disk_job *job = queue->running;
     CHECK(job != NULL);
     queue->running = NULL;
+    uint64_t syncs_before = queue->disk->counters.syncs;
     job->run(job, &queue->disk->disk);
     if (queue->disk->dead) return; /* the job died with the power loss, and is dropped soon */
     STAILQ_INSERT_TAIL(&queue->finished, job, in_queue);
     struct sim_world *world = queue->disk->world;
+    time_ns done_at = world->now + (time_ns)(queue->disk->counters.syncs - syncs_before) * queue->sync_time;
+    if (done_at > world->now) {
+        queue->stalled_until = done_at + DONE_NS_MAX; /* the next job runs once this one is reported */
+        sim_world_cancel(world, &queue->done_event);
+    }
     if (!sim_event_scheduled(&queue->done_event)) {
         sim_world_schedule(world, &queue->done_event,
-                           world->now + (time_ns)random_below(&queue->random, (uint64_t)DONE_NS_MAX));
+                           done_at + (time_ns)random_below(&queue->random, (uint64_t)DONE_NS_MAX));
     }
     start_next(queue);
 }

@@ -424,7 +424,12 @@ static void established_event(struct sim_event *event)
 
 static bool is_peer_port(const struct sim_net *network, uint16_t port)
 {
-    return network->peer_port != 0 && (uint16_t)(port - network->peer_port) <= 1;
+    return network->peer_port != 0 && port == network->peer_port;
+}
+
+static bool has_address(const struct sim_host *host, const char *name, uint16_t port)
+{
+    return host->present && strcmp(is_peer_port(host->network, port) ? host->peer_name : host->name, name) == 0;
 }
 
 static struct net_stream *operation_connect(struct net *net, const char *name, uint16_t port,
@@ -438,10 +443,7 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     connection->port = port;
     LIST_INSERT_HEAD(&network->connections, connection, in_network);
     unsigned target = 0;
-    while (target < SIM_HOSTS_MAX &&
-           !(network->hosts[target].present && strcmp(network->hosts[target].name, name) == 0)) {
-        target++;
-    }
+    while (target < SIM_HOSTS_MAX && !has_address(&network->hosts[target], name, port)) target++;
     bool unknown = target == SIM_HOSTS_MAX;
     if (unknown) target = host->number;
     if (!unknown && network->route != NULL && is_peer_port(network, port))
@@ -712,6 +714,7 @@ struct net *sim_net_host(struct sim_net *network, unsigned number, const char *n
     host->network = network;
     host->number = number;
     snprintf(host->name, sizeof host->name, "%s", name);
+    snprintf(host->peer_name, sizeof host->peer_name, "%s", name);
     host->present = true;
     host->has_power = true;
     host->next_port = FIRST_FREE_PORT;
@@ -819,6 +822,18 @@ void sim_net_tamper(struct sim_net *network, unsigned from, unsigned to, const s
 {
     network->links[from][to].box = *rules;
     network->links[from][to].box_until = until;
+}
+
+void sim_net_inject(struct sim_net *network, unsigned from, unsigned to, struct bytes frames)
+{
+    struct sim_connection *connection;
+    LIST_FOREACH (connection, &network->connections, in_network) {
+        for (unsigned side = 0; side < 2 && is_peer_port(network, connection->port); side++) {
+            struct net_stream *end = &connection->ends[side];
+            if (end->host == from && other_of(end)->host == to && end->connected && !end->gone)
+                sim_net_operation_write(end, &frames, 1);
+        }
+    }
 }
 
 void sim_net_host_down(struct sim_net *network, unsigned host, bool power_loss)

@@ -38,6 +38,7 @@ struct sim_host {
     struct sim_net *network;
     unsigned number;
     char name[64];
+    char peer_name[64]; /* the name that leads to its peer port: the same as `name`, until it moves */
     bool present;
     bool has_power; /* if false, packets to the host are lost */
     LIST_HEAD(, net_listener) listeners;
@@ -68,8 +69,8 @@ struct sim_net {
     struct random random;
     time_ns jitter;           /* upper limit of a random delay that is added to each latency */
     unsigned split_per_mille; /* chance that arriving bytes are split */
-    uint16_t peer_port;       /* streams to this port and the next one pass a middle box; 0: none */
-    /* Returns the host that a new connection to these ports reaches instead of `to`. May be NULL. */
+    uint16_t peer_port;       /* streams to this port pass a middle box; 0: none */
+    /* Returns the host that a new connection to this port reaches instead of `to`. May be NULL. */
     unsigned (*route)(void *user, unsigned from, unsigned to);
     void *route_user;
     struct sim_host hosts[SIM_HOSTS_MAX];
@@ -100,6 +101,8 @@ void sim_net_slow(struct sim_net *network, unsigned host, size_t bytes, time_ns 
 /* Puts a middle box on streams to the peer port, in this direction. */
 void sim_net_tamper(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
                     time_ns until);
+/* Inserts complete frames into each stream between the two hosts' peer connections, as if `from` had sent them. */
+void sim_net_inject(struct sim_net *network, unsigned from, unsigned to, struct bytes frames);
 
 /* Must be called when the host's process has exited, or the host has lost power. The owner may still close
    the process's streams, without effect, until it calls sim_net_host_forget. */

@@ -153,6 +153,12 @@ void sim_report_text(const struct sim_totals *totals, bool with_probes, struct b
         buffer_append_format(out, "  %10" PRIu64 "  %-16s %s\n", sum->faults[i], sim_fault_name((enum sim_fault)i),
                              sim_fault_text((enum sim_fault)i));
     }
+    buffer_append_format(out, "  an intact majority served by itself %" PRIu64 " times; exemptions from checks:\n",
+                         sum->majorities_served);
+    for (enum sim_exemption i = 0; i < SIM_EXEMPTION_COUNT; i++) {
+        buffer_append_format(out, "  %10" PRIu64 "  %-19s %s\n", sum->exemptions[i], sim_exemption_name(i),
+                             sim_exemption_text(i));
+    }
     if (probe_is_built()) {
         unsigned missed = sim_totals_probes_missed(totals);
         buffer_append_format(out, "  probes: %u of %u reached", PROBE_COUNT - missed, PROBE_COUNT);
@@ -234,6 +240,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
         {"keys_undecided", sum->keys_undecided},
         {"contents_compared", sum->contents_compared},
         {"elections", sum->elections},
+        {"majorities_served", sum->majorities_served},
         {"kills", sum->crashes},
         {"power_losses", sum->power_losses},
         {"stops", sum->stops},
@@ -247,6 +254,10 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
     buffer_append_string(out, ",\n  \"faults\": {");
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         json_append_format(out, ",\n    %s: %" PRIu64, sim_fault_name((enum sim_fault)i), sum->faults[i]);
+    }
+    buffer_append_string(out, "\n  },\n  \"exemptions\": {");
+    for (enum sim_exemption i = 0; i < SIM_EXEMPTION_COUNT; i++) {
+        json_append_format(out, ",\n    %s: %" PRIu64, sim_exemption_name(i), sum->exemptions[i]);
     }
     buffer_append_string(out, "\n  },\n  \"probes\": {");
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {

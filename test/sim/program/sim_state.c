@@ -12,7 +12,7 @@ struct stat_field {
     uint64_t *value;
 };
 
-#define STATS_MAX 32
+#define STATS_MAX (32 + SIM_EXEMPTION_COUNT)
 
 static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
 {
@@ -31,6 +31,7 @@ static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
         {"keys_undecided", &sum->keys_undecided},
         {"contents_compared", &sum->contents_compared},
         {"elections", &sum->elections},
+        {"majorities_served", &sum->majorities_served},
         {"kills", &sum->crashes},
         {"power_losses", &sum->power_losses},
         {"stops", &sum->stops},
@@ -45,9 +46,11 @@ static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
         {"directory_changes_lost", &sum->disks.directory_changes_lost},
         {"sizes_lost", &sum->disks.sizes_lost},
     };
-    _Static_assert(ARRAY_COUNT(stats) <= STATS_MAX, "STATS_MAX is too small");
+    _Static_assert(ARRAY_COUNT(stats) + SIM_EXEMPTION_COUNT <= STATS_MAX, "STATS_MAX is too small");
     memcpy(out, stats, sizeof stats);
-    return ARRAY_COUNT(stats);
+    for (enum sim_exemption i = 0; i < SIM_EXEMPTION_COUNT; i++)
+        out[ARRAY_COUNT(stats) + i] = (struct stat_field){sim_exemption_name(i), &sum->exemptions[i]};
+    return ARRAY_COUNT(stats) + SIM_EXEMPTION_COUNT;
 }
 
 /* Sets one counter, fault count or probe count. Unknown names are ignored. */

@@ -1,0 +1,43 @@
+/*
+ * sim_exemptions.h - the table of all cases in which the simulator demands less than it otherwise does.
+ *
+ * An exemption from a check is a limit of the product. So each one has a row in docs/reference/limits.md, "Limits of
+ * fault tolerance", which tells users what can happen and what to do; test_runner.py compares the two tables. Code that
+ * waives a check, or withholds a fault that the product can't survive, calls sim_cluster_exempt. Every report shows how
+ * often that happened.
+ *
+ * Don't add a row to make a seed pass. A cluster that is stuck has a bug, unless no design could tell its state from
+ * one in which serving loses data.
+ */
+#ifndef CORACLE_SIM_CHECKS_SIM_EXEMPTIONS_H
+#define CORACLE_SIM_CHECKS_SIM_EXEMPTIONS_H
+
+/* X(NAME, "name in reports", "the first column of its row in the manual") */
+#define SIM_EXEMPTIONS(X)                                                                                              \
+    X(LOST_MAJORITY, "lost-majority", "No majority of the voters has intact disks")                                    \
+    X(UNKNOWN_VOTES, "unknown-votes", "A member can't tell how it has voted")                                          \
+    X(HIDDEN_LOSS, "hidden-loss", "A disk loses data and leaves no evidence")                                          \
+    X(UNUSABLE_DIRECTORY, "unusable-directory", "A member has lost its key, or can't read its files")                  \
+    X(MOVED_ALONE, "moved-alone", "A member has moved, and the others haven't")                                        \
+    X(MISSED_REPLACEMENT, "missed-replacement", "A member was away while all others were replaced")                    \
+    X(MISSED_REMOVAL, "missed-removal", "A member was away while another one was removed")
+
+#define SIM_EXEMPTION_ENUM(name, word, text) SIM_EXEMPT_##name,
+enum sim_exemption { SIM_EXEMPTIONS(SIM_EXEMPTION_ENUM) SIM_EXEMPTION_COUNT };
+#undef SIM_EXEMPTION_ENUM
+
+static inline const char *sim_exemption_name(enum sim_exemption exemption)
+{
+#define SIM_EXEMPTION_NAME(name, word, text) word,
+    return (const char *const[]){SIM_EXEMPTIONS(SIM_EXEMPTION_NAME)}[exemption];
+#undef SIM_EXEMPTION_NAME
+}
+
+static inline const char *sim_exemption_text(enum sim_exemption exemption)
+{
+#define SIM_EXEMPTION_TEXT(name, word, text) text,
+    return (const char *const[]){SIM_EXEMPTIONS(SIM_EXEMPTION_TEXT)}[exemption];
+#undef SIM_EXEMPTION_TEXT
+}
+
+#endif

@@ -1,0 +1,66 @@
+#include "test/sim/clients/sim_operator.h"
+
+#define POLL_INTERVAL (1 * TIME_NS_PER_S)
+#define TIMEOUT (2 * TIME_NS_PER_S)
+
+static void operator_on_response(void *user, const struct sim_rest_response *response)
+{
+    struct sim_operator *op = user;
+    sim_world_note(op->cluster->world, op->loop.process, "the operator's command: %s", error_code(response->error));
+}
+
+static void update_address(struct sim_operator *op, unsigned node)
+{
+    char path[64], body[96];
+    text_format(path, sizeof path, "/v1/cluster/members/%016llx",
+                (unsigned long long)op->cluster->checker.nodes[node].self);
+    text_format(body, sizeof body, "{\"peer_urls\":[\"http://%s:%u\"]}", op->cluster->nodes[node].settings.peer_host,
+                SIM_RPC_PORT);
+    sim_rest_send(&op->rest, "PUT", bytes_of_string(path), bytes_of_string(body), TIMEOUT, operator_on_response, op);
+}
+
+static void operator_poll(struct sim_event *event)
+{
+    struct sim_operator *op = CONTAINER_OF(event, struct sim_operator, poll);
+    struct sim_cluster *cluster = op->cluster;
+    sim_world_schedule(cluster->world, event, cluster->world->now + POLL_INTERVAL);
+    for (unsigned i = 0; i < cluster->node_count && !cluster->operators_wait && op->rest.done == NULL; i++) {
+        if (op->budget->nodes[i].moved_alone) update_address(op, i);
+    }
+}
+
+/* ---- the process ---- */
+
+static void operator_timer(void *user)
+{
+    (void)user; /* iteration_end does the work */
+}
+
+static void operator_iteration_end(void *user)
+{
+    struct sim_operator *op = user;
+    loop_set_timer(&op->loop.loop, sim_rest_process(&op->rest));
+}
+
+void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
+                       const struct client_endpoint *endpoints, uint32_t endpoint_count)
+{
+    static const struct loop_handler handler = {.timer = operator_timer, .iteration_end = operator_iteration_end};
+    struct sim_cluster *cluster = budget->cluster;
+    *op = (struct sim_operator){.cluster = cluster, .budget = budget};
+    sim_loop_init(&op->loop, cluster->world, SIM_PROCESS_OPERATOR);
+    struct net *net = sim_net_host(cluster->network, SIM_PROCESS_OPERATOR, "operator");
+    sim_rest_init(&op->rest, net, &op->loop.loop, endpoints, endpoint_count, 0);
+    if (cluster->root_password != NULL) sim_rest_set_user(&op->rest, "root", cluster->root_password);
+    loop_attach(&op->loop.loop, &handler, op);
+
+    op->poll = (struct sim_event){.run = operator_poll, .kind = SIM_EVENT_CLIENT, .process = SIM_PROCESS_OPERATOR};
+    sim_world_schedule(cluster->world, &op->poll, cluster->world->now + POLL_INTERVAL);
+}
+
+void sim_operator_free(struct sim_operator *op)
+{
+    sim_world_cancel(op->cluster->world, &op->poll);
+    sim_loop_detach(&op->loop);
+    sim_rest_free(&op->rest);
+}

@@ -1,0 +1,224 @@
+#include "test/sim/faults/sim_insider.h"
+
+#include "base/check.h"
+#include "base/release.h"
+#include "replog/peers/handshake_codec.h"
+#include "test/sim/faults/sim_files.h"
+#include "test/sim/ports/sim_keys.h"
+
+#define INTERVAL_NS_MAX (600 * TIME_NS_PER_MS)
+/* How far the index of a forged configuration is ahead of the victim's log. */
+#define INDEX_LEAD 100000u
+
+static void steal_key(struct sim_insider *insider, unsigned node)
+{
+    const struct sim_cluster *cluster = insider->cluster;
+    const struct configured_member *entry = sim_cluster_entry(cluster, node);
+    if (entry == NULL || insider->stolen_count == SIM_INSIDER_KEYS_MAX) return;
+    for (unsigned i = 0; i < insider->stolen_count; i++) {
+        if (insider->stolen[i].member == entry->id) return;
+    }
+
+    struct raft_state state;
+    if (!sim_files_read_state(&cluster->nodes[node].disk, &state)) return;
+    struct key_pair keys = {.private = state.key, .public = sim_keys.public_of(&state.key)};
+    if (!public_key_equal(&keys.public, &entry->key)) return;
+
+    insider->stolen[insider->stolen_count++] = (struct sim_stolen_key){.member = entry->id,
+                                                                       .node = node,
+                                                                       .cluster_id = state.cluster_id,
+                                                                       .cluster_token = state.cluster_token,
+                                                                       .bootstrap_nonce = state.bootstrap_nonce,
+                                                                       .keys = keys};
+}
+
+/* ---- whose word a member must not take ---- */
+
+static bool is_learner_to(const struct sim_cluster *cluster, const struct sim_stolen_key *key, unsigned victim)
+{
+    const struct replog *replog = sim_node_replog(&cluster->nodes[victim]);
+    return replog != NULL && victim != key->node && configuration_is_learner(replog_members(replog), key->member);
+}
+
+static bool is_removed_to(struct sim_cluster *cluster, const struct sim_stolen_key *key, unsigned victim)
+{
+    struct replog_status status;
+    if (configuration_find(sim_cluster_members(cluster), key->member) != NULL) return false;
+    if (!sim_cluster_status(cluster, victim, &status)) return false;
+    if (configuration_find(status.members, key->member) != NULL) sim_cluster_exempt(cluster, SIM_EXEMPT_MISSED_REMOVAL);
+    return configuration_has_removed(status.members, key->member);
+}
+
+/* ---- forgeries ---- */
+
+static void forge_notice(const struct replog_status *victim, struct buffer *out)
+{
+    struct handshake_message message = {.kind = HANDSHAKE_REJECT,
+                                        .reject = {.reason = ERR_REMOVED,
+                                                   .removed_member = victim->self,
+                                                   .members_index = victim->raft.last_index + INDEX_LEAD}};
+    handshake_encode(&message, out);
+}
+
+/* The configuration looks newer than the victim's. It lacks the victim, or makes the insider a voter, or both. */
+static void forge_members(struct sim_insider *insider, const struct sim_stolen_key *key,
+                          const struct replog_status *victim, struct buffer *out)
+{
+    struct handshake_message message = {.kind = HANDSHAKE_MEMBERS, .members = *victim->members};
+    struct configuration *members = &message.members;
+    members->index = victim->raft.last_index + INDEX_LEAD;
+
+    uint64_t choice = random_below(&insider->random, 3);
+    uint32_t slot = configuration_slot(members, key->member);
+    if (choice != 0 && slot == MEMBERS_MAX && members->count < MEMBERS_MAX) {
+        slot = members->count++;
+        members->removed_count = 0;
+        members->items[slot] = (struct configured_member){.id = key->member,
+                                                          .node_id = "insider",
+                                                          .key = key->keys.public,
+                                                          .peer_urls = member_urls_of("insider", SIM_RPC_PORT)};
+    }
+    if (choice != 0 && slot < MEMBERS_MAX) members->items[slot].role = MEMBER_VOTER;
+    if (choice != 1 && members->count > 1 && configuration_find(members, victim->self) != NULL)
+        configuration_remove(members, victim->self);
+    handshake_encode(&message, out);
+}
+
+static void forge_hello(const struct sim_stolen_key *key, const struct replog_status *victim, struct buffer *out)
+{
+    struct handshake_message message = {.kind = HANDSHAKE_HELLO,
+                                        .hello = {.member = key->member,
+                                                  .node_id = "insider",
+                                                  .incarnation = UINT64_C(1) << 60,
+                                                  .peer_url = member_urls_of("insider", SIM_RPC_PORT).items[0],
+                                                  .cluster_state = PEER_IN_CLUSTER,
+                                                  .cluster = {.nonce = key->bootstrap_nonce,
+                                                              .cluster_token = key->cluster_token,
+                                                              .id = key->cluster_id,
+                                                              .members_index = victim->raft.last_index + INDEX_LEAD}}};
+    text_format(message.hello.version, sizeof message.hello.version, "%s", version_string());
+    handshake_encode(&message, out);
+}
+
+/* ---- inside a learner's connections ---- */
+
+static void forge_as_learner(struct sim_insider *insider, const struct sim_stolen_key *key, unsigned victim)
+{
+    struct sim_cluster *cluster = insider->cluster;
+    struct replog_status status = replog_status(sim_node_replog(&cluster->nodes[victim]));
+    struct buffer out = {0};
+    if (random_chance(&insider->random, 500)) {
+        forge_notice(&status, &out);
+    } else {
+        forge_members(insider, key, &status, &out);
+    }
+    sim_world_note(cluster->world, victim, "gets a forgery in its connection with the learner node-%u", key->node + 1);
+    sim_net_inject(cluster->network, key->node, victim, buffer_bytes(&out));
+    buffer_free(&out);
+    insider->forgeries++;
+}
+
+/* ---- on its own connection ---- */
+
+static void insider_connected(void *user)
+{
+    struct sim_insider *insider = user;
+    struct sim_cluster *cluster = insider->cluster;
+    const struct sim_stolen_key *key = insider->stream_key;
+    unsigned victim = insider->stream_victim;
+    bool is_learner = is_learner_to(cluster, key, victim);
+    if (!is_learner && !is_removed_to(cluster, key, victim)) return; /* the victim has restarted meanwhile */
+
+    struct proof_binding binding = {.signer_is_client = true};
+    CHECK(net_exporter(insider->net, insider->stream, binding.exporter));
+    struct handshake_message message = {
+        .kind = HANDSHAKE_AUTHENTICATE,
+        .authenticate = {.version_min = PEER_PROTOCOL_VERSION, .version_max = PEER_PROTOCOL_VERSION}};
+    message.authenticate.proofs[PROOF_OF_MEMBER_KEY] = proof_sign(&sim_keys, &key->keys, PROOF_OF_MEMBER_KEY, &binding);
+    struct buffer out = {0};
+    handshake_encode(&message, &out);
+
+    struct replog_status status = replog_status(sim_node_replog(&cluster->nodes[victim]));
+    if (!is_learner && random_chance(&insider->random, 500)) {
+        forge_hello(key, &status, &out);
+        forge_members(insider, key, &status, &out);
+    }
+    forge_notice(&status, &out);
+
+    sim_world_note(cluster->world, victim, "gets a forgery with the key of %s",
+                   is_learner ? "a learner" : "a removed member");
+    struct bytes frames = buffer_bytes(&out);
+    net_write(insider->net, insider->stream, &frames, 1);
+    buffer_free(&out);
+    insider->forgeries++;
+}
+
+static void insider_received(void *user, struct bytes bytes)
+{
+    (void)user;
+    (void)bytes;
+}
+
+static void insider_closed(void *user, enum net_close_reason reason)
+{
+    struct sim_insider *insider = user;
+    (void)reason;
+    insider->stream = NULL;
+}
+
+static void hang_up(struct sim_insider *insider)
+{
+    if (insider->stream != NULL) net_abort(insider->net, insider->stream);
+    insider->stream = NULL;
+}
+
+static void dial_victim(struct sim_insider *insider, const struct sim_stolen_key *key, unsigned victim)
+{
+    static const struct net_stream_handler handler = {
+        .connected = insider_connected, .received = insider_received, .closed = insider_closed};
+    hang_up(insider);
+    insider->stream_key = key;
+    insider->stream_victim = victim;
+    insider->stream =
+        net_connect(insider->net, insider->cluster->nodes[victim].settings.peer_host, SIM_RPC_PORT, &handler, insider);
+}
+
+/* ---- the process ---- */
+
+static void insider_act(struct sim_event *event)
+{
+    struct sim_insider *insider = CONTAINER_OF(event, struct sim_insider, next);
+    struct sim_cluster *cluster = insider->cluster;
+    struct random *random = &insider->random;
+    sim_world_schedule(cluster->world, event, cluster->world->now + (time_ns)random_below(random, INTERVAL_NS_MAX));
+    for (unsigned i = 0; i < cluster->node_count; i++) steal_key(insider, i);
+    if (insider->stolen_count == 0) return;
+
+    const struct sim_stolen_key *key = &insider->stolen[random_below(random, insider->stolen_count)];
+    unsigned victim = (unsigned)random_below(random, cluster->node_count);
+    if (sim_cluster_entry(cluster, victim) == NULL) return;
+
+    bool is_learner = is_learner_to(cluster, key, victim);
+    bool learner_runs = is_learner && cluster->checker.nodes[key->node].self == key->member;
+    if (learner_runs && random_chance(random, 700)) {
+        forge_as_learner(insider, key, victim);
+    } else if (is_learner || is_removed_to(cluster, key, victim)) {
+        dial_victim(insider, key, victim);
+    }
+}
+
+void sim_insider_init(struct sim_insider *insider, struct sim_cluster *cluster)
+{
+    *insider = (struct sim_insider){.cluster = cluster};
+    insider->net = sim_net_host(cluster->network, SIM_PROCESS_INSIDER, "insider");
+    sim_world_random(cluster->world, "insider", 0, &insider->random);
+    insider->next = (struct sim_event){.run = insider_act, .kind = SIM_EVENT_CLIENT, .process = SIM_PROCESS_INSIDER};
+    sim_world_schedule(cluster->world, &insider->next, cluster->world->now);
+}
+
+void sim_insider_free(struct sim_insider *insider)
+{
+    if (insider->cluster == NULL) return;
+    sim_world_cancel(insider->cluster->world, &insider->next);
+    hang_up(insider);
+}

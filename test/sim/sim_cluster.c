@@ -473,10 +473,9 @@ void sim_cluster_stop(struct sim_cluster *cluster, unsigned number, time_ns down
 void sim_cluster_move(struct sim_cluster *cluster, unsigned number, const char *host, enum sim_list list)
 {
     struct sim_node *node = &cluster->nodes[number];
-    struct sim_host *machine = &cluster->network->hosts[number];
     CHECK(node->state == SIM_NODE_DOWN);
     text_format(node->settings.peer_host, sizeof node->settings.peer_host, "%s", host);
-    text_format(machine->peer_name, sizeof machine->peer_name, "%s", host);
+    sim_net_move(cluster->network, number, host);
     node->settings.list = list;
     sim_world_note(cluster->world, number, "moves to %s%s", host,
                    list == SIM_LIST_PARTIAL ? ", with a partial list" : "");

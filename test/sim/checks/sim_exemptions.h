@@ -18,7 +18,7 @@
     X(UNKNOWN_VOTES, "unknown-votes", "A member can't tell how it has voted")                                          \
     X(HIDDEN_LOSS, "hidden-loss", "A disk loses data and leaves no evidence")                                          \
     X(UNUSABLE_DIRECTORY, "unusable-directory", "A member has lost its key, or can't read its files")                  \
-    X(MOVED_ALONE, "moved-alone", "A member has moved, and the others haven't")                                        \
+    X(UNRECORDED_MOVE, "unrecorded-move", "A member has moved, and not all members have recorded that")                \
     X(MISSED_REPLACEMENT, "missed-replacement", "A member was away while all others were replaced")                    \
     X(MISSED_REMOVAL, "missed-removal", "A member was away while another one was removed")
 

@@ -86,7 +86,7 @@ static uint32_t intact_voters(struct sim_liveness *liveness)
             sim_cluster_exempt(cluster, SIM_EXEMPT_UNKNOWN_VOTES);
             break;
         case SIM_MEMBER_MOVED_ALONE:
-            sim_cluster_exempt(cluster, SIM_EXEMPT_MOVED_ALONE);
+            sim_cluster_exempt(cluster, SIM_EXEMPT_UNRECORDED_MOVE);
             break;
         case SIM_MEMBER_SUSPECT:
             break;

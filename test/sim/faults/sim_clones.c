@@ -78,6 +78,12 @@ static void record_copied_index(struct sim_clones *clones)
 static void start_clones(struct sim_clones *clones)
 {
     struct sim_cluster *cluster = clones->cluster;
+    if (!sim_budget_moves_are_recorded(clones->budget)) {
+        clones->state = SIM_CLONES_NONE;
+        clones->must_serve = false;
+        return;
+    }
+
     enum sim_list list = random_chance(&clones->random, 700) ? SIM_LIST_COMPLETE : SIM_LIST_PARTIAL;
     sim_cluster_start_clones(cluster, clones->originals, list);
     clones->state = SIM_CLONES_RUNNING;

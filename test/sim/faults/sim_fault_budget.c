@@ -117,6 +117,22 @@ enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, 
     return budget->nodes[number].moved_alone ? SIM_MEMBER_MOVED_ALONE : SIM_MEMBER_INTACT;
 }
 
+bool sim_budget_moves_are_recorded(struct sim_fault_budget *budget)
+{
+    struct sim_cluster *cluster = budget->cluster;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct raft_state state;
+        if (is_absent(budget, i) || !sim_files_read_state(disk_of(budget, i), &state)) continue;
+        for (unsigned j = 0; j < cluster->node_count; j++) {
+            const struct configured_member *entry = configuration_find(&state.members, cluster->checker.nodes[j].self);
+            if (entry == NULL || sim_settings_match_address(&cluster->nodes[j].settings, entry)) continue;
+            sim_cluster_exempt(cluster, SIM_EXEMPT_UNRECORDED_MOVE);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count)
 {
     return unavailable(budget) + count <= limit_of(budget);

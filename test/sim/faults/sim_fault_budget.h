@@ -147,6 +147,9 @@ void sim_budget_moved_alone(struct sim_fault_budget *budget, unsigned node);
 void sim_budget_corrupt_all(struct sim_fault_budget *budget);
 
 enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned node);
+/* Returns false while the files of some member have an outdated address of a member. Until then, a clone can't be told
+   from a member that has moved, so nothing may be cloned or moved. */
+bool sim_budget_moves_are_recorded(struct sim_fault_budget *budget);
 /* Returns true if a majority is left if `count` more members fail. */
 bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);
 /* Returns how many members may stay down so that all others can recover. */

@@ -16,18 +16,19 @@ static bool may_relocate(struct sim_relocation *relocation, unsigned node)
            sim_budget_condition(relocation->budget, node) == SIM_MEMBER_INTACT;
 }
 
-/* Stores the nodes of all members in `out`, and returns their number. Returns 0 unless all are intact, and listed with
-   their current addresses. */
+/* Stores the nodes of all members in `out`, and returns their number. Returns 0 unless all are intact, and know each
+   other's addresses. */
 static unsigned settled_members(struct sim_relocation *relocation, unsigned out[static SIM_NODES_MAX])
 {
     const struct sim_cluster *cluster = relocation->cluster;
     unsigned count = 0;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (cluster->nodes[i].absent) continue;
-        if (!may_relocate(relocation, i) || !sim_cluster_lists_address(cluster, i)) return 0;
+        if (!may_relocate(relocation, i)) return 0;
         out[count++] = i;
     }
-    return count > 0 && count == sim_cluster_members(cluster)->count ? count : 0;
+    if (count == 0 || count != sim_cluster_members(cluster)->count) return 0;
+    return sim_budget_moves_are_recorded(relocation->budget) ? count : 0;
 }
 
 static void give_new_address(struct sim_relocation *relocation, unsigned node, enum sim_list list)
@@ -100,11 +101,7 @@ void sim_relocation_change_list(struct sim_relocation *relocation, unsigned node
 {
     struct sim_cluster *cluster = relocation->cluster;
     unsigned members[SIM_NODES_MAX];
-    struct replog_status status;
     if (!may_relocate(relocation, node) || settled_members(relocation, members) == 0) return;
-    /* Without its list, the node must find the others by its own log. */
-    if (!sim_cluster_status(cluster, node, &status) || status.members->index != sim_cluster_members(cluster)->index)
-        return;
 
     bool is_partial = random_chance(&relocation->random, 500);
     cluster->nodes[node].settings.list = is_partial ? SIM_LIST_PARTIAL : SIM_LIST_OUTDATED;

@@ -56,7 +56,7 @@ struct sim_connection {
     struct sim_net *network;
     uint64_t id; /* unique in the network */
     struct sim_event syn, established;
-    time_ns timeout_at;
+    time_ns begun_at, timeout_at;
     uint16_t port;
     bool accepted;
     bool rejected;
@@ -345,6 +345,11 @@ static void drained_event(struct sim_event *event)
 
 /* ---- connecting ---- */
 
+static bool is_peer_port(const struct sim_net *network, uint16_t port)
+{
+    return network->peer_port != 0 && port == network->peer_port;
+}
+
 static void fail_connect(struct sim_connection *connection, time_ns at)
 {
     connection->rejected = true;
@@ -381,7 +386,9 @@ static void syn_event(struct sim_event *event)
     LIST_FOREACH (listener, &network->hosts[server->host].listeners, in_host) {
         if (listener->port == connection->port && !listener->zombie) break;
     }
-    if (listener == NULL) {
+    bool has_moved =
+        is_peer_port(network, connection->port) && network->hosts[server->host].moved_at > connection->begun_at;
+    if (listener == NULL || has_moved) {
         fail_connect(connection, back);
         return;
     }
@@ -420,11 +427,6 @@ static void established_event(struct sim_event *event)
         if (pipe_queued(&server->in) == 0) schedule_drained(client);
     }
     pipe_schedule(client);
-}
-
-static bool is_peer_port(const struct sim_net *network, uint16_t port)
-{
-    return network->peer_port != 0 && port == network->peer_port;
 }
 
 static bool has_address(const struct sim_host *host, const char *name, uint16_t port)
@@ -466,6 +468,7 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     connection->ends[1].gone = true; /* until it is accepted */
     time_ns now = network->world->now;
     time_ns there = latency(network, host->number, target);
+    connection->begun_at = now;
     connection->timeout_at =
         now + (time_ns)random_between(&network->random, (uint64_t)CONNECT_NS_MAX / 4, (uint64_t)CONNECT_NS_MAX);
     if (unknown) {
@@ -741,6 +744,13 @@ static void resume_stalled_pipes(struct sim_net *network)
             pipe_schedule(to);
         }
     }
+}
+
+void sim_net_move(struct sim_net *network, unsigned number, const char *peer_name)
+{
+    struct sim_host *host = &network->hosts[number];
+    snprintf(host->peer_name, sizeof host->peer_name, "%s", peer_name);
+    host->moved_at = network->world->now;
 }
 
 void sim_net_block(struct sim_net *network, unsigned from, unsigned to, bool blocked)

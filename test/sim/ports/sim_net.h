@@ -39,6 +39,7 @@ struct sim_host {
     unsigned number;
     char name[64];
     char peer_name[64]; /* the name that leads to its peer port: the same as `name`, until it moves */
+    time_ns moved_at;
     bool present;
     bool has_power; /* if false, packets to the host are lost */
     LIST_HEAD(, net_listener) listeners;
@@ -85,6 +86,9 @@ void sim_net_free(struct sim_net *network);
 
 /* `name` is the name that others connect to. */
 struct net *sim_net_host(struct sim_net *network, unsigned host, const char *name);
+
+/* Gives the host another peer address. Connections that were begun with the old one no longer reach it. */
+void sim_net_move(struct sim_net *network, unsigned host, const char *peer_name);
 
 void sim_net_block(struct sim_net *network, unsigned from, unsigned to, bool blocked);
 /* Repairs all links and hosts, and releases all held frames. Bytes that were lost on half-open streams stay lost. The

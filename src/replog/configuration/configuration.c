@@ -265,16 +265,10 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
 /* A flag that is stored in the same byte as the number of removed members. If it is set, the encoded configuration
    includes the admission policy. */
 #define POLICY_FOLLOWS 64u
-/* Likewise, for the vouchers. */
-#define VOUCHERS_FOLLOW 32u
+/* Likewise, for the revocation count and the vouchers. */
+#define TAIL_FOLLOWS 32u
 /* A flag bit in a member's encoded role. */
 #define IS_WITNESS 128u
-
-/* A request to raise the release has no members, and must stay readable for the old release. */
-static bool has_revocation_count(const struct configuration *members)
-{
-    return members->release >= REVOCATIONS_RELEASE && members->count > 0;
-}
 
 static void encode_admission_policy(const struct configuration *members, struct buffer *out)
 {
@@ -311,8 +305,8 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         any_key |= !public_key_is_none(&member->key);
     }
     bool has_policy = members->policy != ADMISSION_UNDECIDED;
-    uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0) |
-                     (members->vouchers.count > 0 ? VOUCHERS_FOLLOW : 0);
+    bool has_tail = members->revocation_count > 0 || members->vouchers.count > 0;
+    uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0) | (has_tail ? TAIL_FOLLOWS : 0);
     buffer_append_byte(out, (uint8_t)(members->removed_count | flags));
     for (uint32_t i = 0; i < members->removed_count; i++) buffer_append_u64(out, members->removed[i]);
     for (uint32_t i = 0; i < members->count && any_key; i++) {
@@ -320,8 +314,9 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         buffer_append_u64(out, members->items[i].join_token_expiry_s);
     }
     if (has_policy) encode_admission_policy(members, out);
-    if (has_revocation_count(members)) buffer_append_u32(out, members->revocation_count);
-    if (members->vouchers.count > 0) encode_vouchers(&members->vouchers, out);
+    if (!has_tail) return;
+    buffer_append_u32(out, members->revocation_count);
+    encode_vouchers(&members->vouchers, out);
 }
 
 /* `out` must have space for bytes_max + 1 bytes. */
@@ -367,7 +362,7 @@ static bool decode_admission_policy(struct reader *reader, struct configuration 
 static bool decode_vouchers(struct reader *reader, struct vouchers *out)
 {
     uint32_t count = reader_u8(reader);
-    if (count == 0 || count > VOUCHERS_MAX) return false;
+    if (count > VOUCHERS_MAX) return false;
     for (; out->count < count; out->count++) {
         struct voucher *voucher = &out->items[out->count];
         struct bytes der = reader_bytes(reader, reader_u16(reader));
@@ -375,7 +370,7 @@ static bool decode_vouchers(struct reader *reader, struct vouchers *out)
         voucher->size = (uint16_t)der.size;
         memcpy(voucher->der, der.data, der.size);
     }
-    return true;
+    return !reader->failed;
 }
 
 bool configuration_read(struct reader *reader, struct configuration *out)
@@ -400,7 +395,7 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     }
     uint32_t removed = reader_u8(reader);
     bool any_key = false;
-    out->removed_count = removed & ~(KEYS_FOLLOW | POLICY_FOLLOWS | VOUCHERS_FOLLOW);
+    out->removed_count = removed & ~(KEYS_FOLLOW | POLICY_FOLLOWS | TAIL_FOLLOWS);
     if (out->removed_count > MEMBERS_REMOVED_MAX) return false;
     for (uint32_t i = 0; i < out->removed_count; i++) out->removed[i] = reader_u64(reader);
     for (uint32_t i = 0; i < count && (removed & KEYS_FOLLOW) != 0; i++) {
@@ -412,8 +407,9 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     }
     if (any_key != ((removed & KEYS_FOLLOW) != 0)) return false;
     if ((removed & POLICY_FOLLOWS) != 0 && !decode_admission_policy(reader, out)) return false;
-    if (has_revocation_count(out)) out->revocation_count = reader_u32(reader);
-    return (removed & VOUCHERS_FOLLOW) != 0 ? decode_vouchers(reader, &out->vouchers) : !reader->failed;
+    if ((removed & TAIL_FOLLOWS) == 0) return !reader->failed;
+    out->revocation_count = reader_u32(reader);
+    return decode_vouchers(reader, &out->vouchers) && (out->revocation_count > 0 || out->vouchers.count > 0);
 }
 
 void configuration_count_revocation(struct configuration *members)

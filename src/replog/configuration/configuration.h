@@ -157,8 +157,7 @@ struct configuration {
  *      u8 count | flags; for each removed member: u64 id
  *      with flag 128, for each member: its key (32 bytes), u64 expiry of the join token
  *      with flag 64: u8 policy (never UNDECIDED), the cluster secret's public key, each removed member's key id
- *      from REVOCATIONS_RELEASE on, if there are members: u32 revocation count
- *      with flag 32: u8 count; for each voucher: u16 length + DER
+ *      with flag 32, unless both are 0: u32 revocation count; u8 count; for each voucher: u16 length + DER
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */

@@ -5,6 +5,7 @@
 
 #define FIXED_BYTES 73u /* the payload's fixed-size fields, up to and including the node ID's length byte */
 #define BASE_BYTES 20u
+#define IS_SUSPECTED 4u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
@@ -36,7 +37,7 @@ static void append_state_members(const struct configuration *members, struct buf
 {
     struct configuration *kept = mem_alloc(sizeof *kept);
     *kept = *members;
-    kept->vouchers.count = 0;
+    kept->vouchers.count = kept->revocation_count = 0;
     for (uint32_t i = 0; i < kept->count; i++) {
         if (kept->items[i].peer_urls.count > 1) kept->items[i].peer_urls.count = 1;
         kept->items[i].client_urls.count = 0;
@@ -45,18 +46,31 @@ static void append_state_members(const struct configuration *members, struct buf
     mem_free(kept);
 }
 
+static void append_peer_record(const struct peer_incarnation *known, struct buffer *out)
+{
+    buffer_append_u64(out, known->member);
+    buffer_append_u64(out, known->record.incarnation);
+    buffer_append_u64(out, known->record.term);
+    buffer_append_u64(out, known->record.last_term);
+    buffer_append_u64(out, known->record.last_index);
+}
+
 static void append_incarnations(const struct raft_state *state, struct buffer *out)
 {
     buffer_append_u64(out, state->cluster_token);
     buffer_append_u64(out, state->file_identity);
-    buffer_append_byte(out, (uint8_t)state->other_count);
+
+    /* The record with the revocation count displaces one of a node that isn't a member, if it must. */
+    uint32_t revocations = state->members.revocation_count;
+    bool is_full = revocations > 0 && state->other_count == RAFT_STATE_OTHERS_MAX;
+    buffer_append_byte(out, (uint8_t)(state->other_count + (revocations > 0 && !is_full)));
+    if (revocations > 0) append_peer_record(&(struct peer_incarnation){.record.incarnation = revocations}, out);
     for (uint32_t i = 0; i < state->other_count; i++) {
-        const struct peer_incarnation *known = &state->others[i];
-        buffer_append_u64(out, known->member);
-        buffer_append_u64(out, known->record.incarnation);
-        buffer_append_u64(out, known->record.term);
-        buffer_append_u64(out, known->record.last_term);
-        buffer_append_u64(out, known->record.last_index);
+        if (is_full && configuration_find(&state->members, state->others[i].member) == NULL) {
+            is_full = false;
+        } else {
+            append_peer_record(&state->others[i], out);
+        }
     }
     buffer_append_u64(out, state->incarnations_handled_below);
     buffer_append_byte(out, (uint8_t)state->past_incarnation_count);
@@ -76,10 +90,10 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     put_u64(payload + 40, state->vote);
     put_u64(payload + 48, state->incarnation);
     put_u64(payload + 56, state->no_vote_before_term);
-    payload[64] = state->recovering ? 1 + state->suspected : 0;
+    payload[64] = state->recovering;
     payload[65] = state->stopped;
     payload[66] = state->removed;
-    payload[67] = state->spent_settings;
+    payload[67] = state->spent_settings | (state->recovering && state->suspected ? IS_SUSPECTED : 0);
     put_u32(payload + 68, state->upgrade_release * RAFT_STATE_UPGRADE_SECONDS + state->upgrade_waited_s);
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
@@ -113,15 +127,16 @@ static bool read_incarnations(struct reader *reader, struct raft_state *out)
 {
     out->cluster_token = reader_u64(reader);
     out->file_identity = reader_u64(reader);
-    out->other_count = reader_u8(reader);
-    if (out->other_count > RAFT_STATE_OTHERS_MAX) return false;
-    for (uint32_t i = 0; i < out->other_count; i++) {
-        struct peer_incarnation *known = &out->others[i];
-        known->member = reader_u64(reader);
-        known->record.incarnation = reader_u64(reader);
-        known->record.term = reader_u64(reader);
-        known->record.last_term = reader_u64(reader);
-        known->record.last_index = reader_u64(reader);
+    uint32_t count = reader_u8(reader);
+    if (count > RAFT_STATE_OTHERS_MAX) return false;
+    for (uint32_t i = 0; i < count; i++) {
+        struct peer_incarnation known = {.member = reader_u64(reader)};
+        known.record.incarnation = reader_u64(reader);
+        known.record.term = reader_u64(reader);
+        known.record.last_term = reader_u64(reader);
+        known.record.last_index = reader_u64(reader);
+        if (known.member == 0) out->members.revocation_count = (uint32_t)known.record.incarnation;
+        if (known.member != 0) out->others[out->other_count++] = known;
     }
     out->incarnations_handled_below = reader_u64(reader);
     out->past_incarnation_count = reader_u8(reader);
@@ -143,16 +158,17 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->incarnation = reader_u64(&reader);
     out->no_vote_before_term = reader_u64(&reader);
     uint8_t recovering = reader_u8(&reader), stopped = reader_u8(&reader), removed = reader_u8(&reader);
-    out->spent_settings = reader_u8(&reader);
+    uint8_t flags = reader_u8(&reader);
+    out->spent_settings = flags & (uint8_t)~IS_SUSPECTED;
     uint32_t upgrade = reader_u32(&reader);
     out->upgrade_waited_s = upgrade % RAFT_STATE_UPGRADE_SECONDS;
     out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;
     struct bytes id = reader_bytes(&reader, reader_u8(&reader));
-    if (reader.failed || recovering > 2 || stopped > 1 || removed > 1 || out->member == 0) return false;
+    if (reader.failed || recovering > 1 || stopped > 1 || removed > 1 || out->member == 0) return false;
     if (!copy_valid_string(id, NODE_ID_BYTES_MAX, out->node_id)) return false;
     if (!configuration_read(&reader, &out->members) || !read_incarnations(&reader, out)) return false;
-    out->recovering = recovering > 0;
-    out->suspected = recovering == 2;
+    out->recovering = recovering == 1;
+    out->suspected = out->recovering && (flags & IS_SUSPECTED) != 0;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
     /* A raft state written by a release before 0.4 has no further fields. Accept it as valid, so that startup doesn't

@@ -13,10 +13,11 @@
  *          40     8  vote: member ID, or 0
  *          48     8  current incarnation (replog/configuration/incarnation.h)
  *          56     8  first term in which the member may vote; set if its record of votes was lost
- *          64     1  recovering: 1 until the member has caught up, or 2 if it is only suspected (replog/raft/raft.h)
+ *          64     1  recovering: 1 until the member has caught up (replog/raft/raft.h)
  *          65     1  stopped: 1 after a clean shutdown, when the files reflect every message that the member sent
  *          66     1  removed: 1 if the member was permanently removed from the cluster
- *          67     1  spent one-time settings (replog/recovery/recovery.h): 1 force_start, 2 force_new_cluster
+ *          67     1  spent one-time settings (replog/recovery/recovery.h): 1 force_start, 2 force_new_cluster;
+ *                    and 4 if a recovering member is only suspected
  *          68     4  progress of an unfinished upgrade (replog/core/finish_upgrade.c): seconds waited in the low
  *                    25 bits, and the new release modulo 128 above them; zero if there is none
  *          72     1  length of the node ID, followed by the node ID (at most 255 bytes)
@@ -24,15 +25,18 @@
  * These variable-length parts follow:
  *
  * - The latest configuration known to be committed (replog/configuration/configuration.h). Each member has one peer URL,
- *   and no client URLs, and there are no vouchers. It is empty before bootstrap.
+ *   and no client URLs. The vouchers and the revocation count are left out. It is empty before bootstrap.
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
  * - u8 count of peer records (replog/recovery/stale_disk.h), each with u64 member ID, incarnation, term, last term and
- *   last index.
+ *   last index. A record with member ID 0 has the configuration's revocation count as its incarnation.
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
  * - The member's private key (port/crypto.h).
  * - Only for a witness that has discarded entries, the last discarded entry: u64 index, u64 term, u32 chain.
+ *
+ * The previous release must be able to decode all this. Only then does it tell the operator that the cluster was
+ * upgraded, instead of taking the file for corrupt.
  */
 #ifndef CORACLE_REPLOG_FILES_RAFT_STATE_H
 #define CORACLE_REPLOG_FILES_RAFT_STATE_H

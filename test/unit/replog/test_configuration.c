@@ -226,11 +226,11 @@ static void test_the_bytes_are_as_documented(void **state)
     members.items[0] = (struct configured_member){
         .id = 5, .node_id = "n1", .role = MEMBER_LEARNER, .replaces = 4, .peer_urls = member_urls_of("h", 0x1a0a)};
     static const uint8_t expected[] = {
-        9, 0, 0, 0, 0,   0,    0,    0, 7, 0, 0, 0, 1,                          /* index, release, count */
-        5, 0, 0, 0, 0,   0,    0,    0, 1, 4, 0, 0, 0, 0, 0, 0, 0, 2, 'n', '1', /* the member */
-        1, 0, 1, 0, 'h', 0x0a, 0x1a, 0,    /* its URLs: one for peers, none for clients */
-        1, 6, 0, 0, 0,   0,    0,    0, 0, /* the removed member */
-        3, 0, 0, 0,                        /* the revocation count */
+        9,  0, 0, 0, 0,   0,    0,    0, 7, 0, 0, 0, 1,                          /* index, release, count */
+        5,  0, 0, 0, 0,   0,    0,    0, 1, 4, 0, 0, 0, 0, 0, 0, 0, 2, 'n', '1', /* the member */
+        1,  0, 1, 0, 'h', 0x0a, 0x1a, 0,    /* its URLs: one for peers, none for clients */
+        33, 6, 0, 0, 0,   0,    0,    0, 0, /* flag 32, and the removed member */
+        3,  0, 0, 0, 0,                     /* the revocation count, and no vouchers */
     };
     struct buffer bytes = {0};
     configuration_append(&members, &bytes);

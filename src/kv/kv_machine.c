@@ -64,8 +64,9 @@ static enum error kv_before_append(void *machine, const struct entry *entry, str
 
     /* A leader that has removed itself leaves a new secret to its successor, so that it isn't in its own files. */
     bool is_secret = command.kind == COMMAND_USERS && command.users.kind == USERS_SECRET;
-    if (is_secret && configuration_find(replog_members(kv->replog), kv->replog_config->raft.self) == NULL)
-        return ERR_NO_LEADER;
+    const struct configuration *members = replog_members(kv->replog);
+    if (is_secret && configuration_find(members, kv->replog_config->raft.self) == NULL) return ERR_NO_LEADER;
+    if (is_secret && !users_is_valid_secret(command.users.secret, members->revocation_count)) return ERR_BAD_REQUEST;
 
     enum command_kind kind = command.kind;
     bool may_change =

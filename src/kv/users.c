@@ -242,6 +242,12 @@ static uint32_t secret_generation(struct bytes secret)
     return secret.size == USERS_SECRET_BYTES_MAX ? get_u32(secret.data + USERS_SECRET_BYTES) : 0;
 }
 
+bool users_is_valid_secret(struct bytes secret, uint32_t revocation_count)
+{
+    bool has_valid_size = secret.size == USERS_SECRET_BYTES || secret.size == USERS_SECRET_BYTES_MAX;
+    return has_valid_size && secret_generation(secret) <= revocation_count;
+}
+
 bool users_has_secret(const struct users *users, uint32_t generation)
 {
     return users->secret.size > 0 && secret_generation(buffer_bytes(&users->secret)) >= generation;

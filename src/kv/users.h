@@ -42,6 +42,8 @@ struct users;
 #define USERS_SECRET_BYTES_MAX (USERS_SECRET_BYTES + 4u)
 /* Encodes a secret into `out`, whose first USERS_SECRET_BYTES are random. The result points into `out`. */
 struct bytes users_secret_of(uint8_t out[static USERS_SECRET_BYTES_MAX], uint32_t generation);
+/* Returns false if the secret is malformed, or would survive the next revocation. */
+bool users_is_valid_secret(struct bytes secret, uint32_t revocation_count);
 /* Returns true if a secret is set, and is of this generation or a later one. */
 bool users_has_secret(const struct users *users, uint32_t generation);
 

@@ -63,11 +63,10 @@ void authenticator_free(struct authenticator *authenticator)
 
 /* ---- signatures ---- */
 
-/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The input includes the cluster ID. A
-   cluster that is restored from a backup of this one has the same secret but another ID, so it rejects this cluster's
-   tokens. Until the secret exists, the result is used only as a cache key. */
-static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
-                                     uint8_t out[SIGNATURE_BYTES])
+/* Computes the HMAC of a text with the replicated secret that signs auth tokens. The input includes the cluster ID, so
+   that no other cluster accepts them. Until the secret exists, the result is used only as a cache key. */
+static void sign_with_token_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
+                                   uint8_t out[SIGNATURE_BYTES])
 {
     const struct users *users = kv_users(authenticator->api->kv);
     uint64_t cluster = replog_settings(authenticator->api->replog)->cluster_id;
@@ -187,7 +186,7 @@ bool authenticator_issue_token(struct authenticator *authenticator, uint64_t num
     }
 
     uint8_t signature[SIGNATURE_BYTES];
-    sign_with_cluster_secret(authenticator, "token ", bytes_of(out->data + begin, out->size - begin), signature);
+    sign_with_token_secret(authenticator, "token ", bytes_of(out->data + begin, out->size - begin), signature);
     char hex[HEX_TEXT_BYTES(SIGNATURE_BYTES)];
     hex_encode(bytes_of(signature, sizeof signature), hex);
     buffer_append_format(out, ".%s", hex);
@@ -216,7 +215,7 @@ static bool verify_token_signature(const struct authenticator *authenticator, st
     if (!users_has_secret(kv_users(api->kv), replog_revocation_count(api->replog))) return false;
 
     uint8_t signature[SIGNATURE_BYTES];
-    sign_with_cluster_secret(authenticator, "token ", text, signature);
+    sign_with_token_secret(authenticator, "token ", text, signature);
     return hmac_equal(signature, given, SIGNATURE_BYTES);
 }
 
@@ -264,7 +263,7 @@ static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes 
     const struct users *users = kv_users(authenticator->api->kv);
     uint8_t signature[SIGNATURE_BYTES];
     work_add(token.size * WORK_JSON_BYTE); /* hashing costs about as much as parsing */
-    sign_with_cluster_secret(authenticator, "jwt ", token, signature);
+    sign_with_token_secret(authenticator, "jwt ", token, signature);
     uint64_t cache_key = cache_key_of(signature);
     struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
     /* Verify the token if it isn't cached, or if the cached user ID no longer exists. The ID also disappears when the
@@ -335,7 +334,7 @@ static bool authenticate_password(struct authenticator *authenticator, struct by
 {
     const struct users *users = kv_users(authenticator->api->kv);
     uint8_t signature[SIGNATURE_BYTES];
-    sign_with_cluster_secret(authenticator, "password ", text, signature);
+    sign_with_token_secret(authenticator, "password ", text, signature);
     uint64_t cache_key = cache_key_of(signature);
     bool was_compared = result != NULL && out->problem == ERR_BAD_PASSWORD;
     uint64_t number = was_compared ? out->user : auth_cache_find_user(authenticator, cache_key);

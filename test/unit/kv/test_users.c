@@ -290,7 +290,7 @@ static enum error apply_change(struct harness *harness, uint64_t user, enum user
     struct users_change change = {.kind = kind,
                                   .name = text(name),
                                   .role = text(role),
-                                  .secret = text("hash"),
+                                  .secret = text("a hash, or a secret of 32 bytes."),
                                   .permission = {.type = PERMISSION_READ_WRITE, .key = text("a")}};
     return apply(harness, &(struct command){COMMAND_USERS, .user = user, .users = change});
 }
@@ -309,6 +309,9 @@ static void test_permissions_count_when_a_command_is_applied(void **state)
     assert_int_equal(apply_change(harness, 0, USER_GRANT, "ann", "staff"), ERR_OK);
     assert_int_equal(apply_change(harness, 0, USERS_ENABLE, "", ""), ERR_OK);
     assert_int_equal(apply_change(harness, 0, USERS_SECRET, "", ""), ERR_OK); /* for a user who logs in */
+    uint8_t forged[USERS_SECRET_BYTES_MAX] = {1};                             /* no removal would revoke it */
+    struct users_change lasting = {.kind = USERS_SECRET, .secret = users_secret_of(forged, UINT32_MAX)};
+    assert_int_equal(apply(harness, &(struct command){COMMAND_USERS, .users = lasting}), ERR_BAD_REQUEST);
     const uint64_t root = 2, ann = 6; /* the users' numbers are the revisions that added them */
     struct command put = {COMMAND_PUT, .put = {.key = text("a"), .value = text("1")}};
     assert_int_equal(apply(harness, &put), ERR_ANONYMOUS);

@@ -56,6 +56,7 @@ static void cast_vote(struct raft *raft, raft_term term, member_id candidate)
 {
     raft->leaderless_terms += term != raft->term || raft->vote == 0;
     raft_set_vote(raft, term, candidate);
+    if (!raft_state_durable(raft)) raft->paused_since = raft->now; /* the callers set the timer anew */
 }
 
 bool election_is_paused(const struct raft *raft)
@@ -189,8 +190,10 @@ static void election_tally_votes(struct raft *raft, struct raft_effects *effects
 
 void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
 {
+    time_ns paused = raft->paused_since != 0 ? raft->now - raft->paused_since : 0;
+    raft->paused_since = 0;
     if (raft->vote == 0 || raft->leader != 0) return;
-    raft->election_deadline += raft->now - raft->unsaved_since;
+    raft->election_deadline += paused;
     election_tally_votes(raft, effects);
 }
 

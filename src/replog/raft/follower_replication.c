@@ -180,14 +180,16 @@ static bool is_wiped(const struct raft *raft)
  * - One without a name has never started, so it can't have been a candidate (membership_change.c).
  * - The member that this one is to replace is usually dead. Until the promotion, this member's vote counts only for a
  *   candidate with a configuration that the leader has overwritten, and such a candidate can't win anymore. The read
- *   index covers the leader's latest configuration, so a promotion that is in progress ends the exemption in time.
+ *   index covers the leader's latest configuration, so a promotion that is in progress ends the exemption in time. A
+ *   leader of release 0.5 doesn't ensure that.
  */
 static bool recovering_needs_term(const struct raft *raft, const struct progress *peer)
 {
     const struct configuration *members = raft_members(raft);
     if (peer->term_known || !progress_is_member(peer)) return false;
     const struct configured_member *self = configuration_find(members, raft->config.self);
-    bool is_predecessor = self != NULL && self->role != MEMBER_VOTER && self->replaces == peer->id;
+    bool is_predecessor =
+        self != NULL && self->role != MEMBER_VOTER && self->replaces == peer->id && members->release >= 6;
     return configured_member_has_started(&members->items[peer->number]) && !is_predecessor;
 }
 
@@ -217,8 +219,9 @@ static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
 
 static void recovering_finish(struct raft *raft)
 {
+    if (!raft->suspected) raft_require_save(raft);
+    raft->state_dirty = true;
     raft->recovering = raft->suspected = false;
-    raft_require_save(raft);
     raft->ack_due = true;
     logger_info(raft->logger, "recovery finished: the log has caught up with the leader",
                 "index=%" PRIu64 " term=%" PRIu64, raft_acknowledged(raft), raft->term);

@@ -142,7 +142,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         PROBE(LOG_READ_GONE);
         progress_probe(peer);
         peer->probe_sent = true; /* delays the next append to this peer until the next heartbeat */
-        if (event->log_read.retry) return;
+        if (event->log_read.retry || !progress_is_member(peer)) return;
         /* The entries were compacted away or are corrupt, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
         peer->next = raft->log.first_index - 1; /* as if the follower needed an entry that was compacted away */

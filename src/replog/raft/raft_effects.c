@@ -65,7 +65,6 @@ bool raft_state_durable(const struct raft *raft)
 
 void raft_require_save(struct raft *raft)
 {
-    if (raft_state_durable(raft)) raft->unsaved_since = raft->now;
     raft->state_dirty = true;
     raft->needed_number = raft->save_number + 1;
 }

@@ -219,7 +219,7 @@ struct raft {
     uint64_t save_number;   /* of the last save issued */
     uint64_t saved_number;  /* of the last save that is durable */
     uint64_t needed_number; /* of the save that has the current term and vote; messages wait for it */
-    time_ns unsaved_since;  /* when term and vote were last durable */
+    time_ns paused_since;   /* when the vote was cast that isn't durable yet, or 0 */
     struct waiting_message *waiting;
     uint32_t waiting_count, waiting_capacity;
 
@@ -331,7 +331,7 @@ void effects_add_read(struct raft_effects *effects, const struct raft_read_resul
 void effects_add_log_read(struct raft_effects *effects, const struct raft_read_log *read);
 /* Returns true if term, vote and the state of recovery are durable. */
 bool raft_state_durable(const struct raft *raft);
-/* Call it after one of these has changed. */
+/* Call it after one of these has changed. The end of a suspicion needn't be waited for: a crash only renews it. */
 void raft_require_save(struct raft *raft);
 void raft_set_vote(struct raft *raft, raft_term term, member_id vote);
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to);

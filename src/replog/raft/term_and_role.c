@@ -125,7 +125,7 @@ static void reject_old_term(struct raft *raft, const struct peer_message *messag
     }
     reply.rejected = true;
     reply.index = message->index;
-    reply.recovering = raft->recovering;
+    reply.recovering = raft->recovering && reply.type == PEER_APPEND_REPLY; /* on a vote, it would be a ballot */
     raft_send(raft, &reply, effects);
 }
 

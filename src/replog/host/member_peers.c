@@ -427,12 +427,19 @@ static void member_check_upgrade(struct member *member)
 {
     const struct configuration *members = replog_members(member->replog);
     const struct configured_member *violator = NULL;
-    if (members->release < ADDRESS_RULE_RELEASE && replog_current(member->replog)->leader == member->state.member) {
+    bool is_held_by_peer = false;
+    if (members->release < ADDRESS_RULE_RELEASE) {
         struct peer_survey survey;
         peers_survey(member->peers, &survey);
         violator = address_rule_find_violation(members, member->state.member, &survey);
+        for (uint32_t i = 0; i < survey.count; i++) {
+            const struct peer_identity *peer = survey.items[i].identity;
+            is_held_by_peer |=
+                peer != NULL && peer->log.holds_upgrade && configuration_find(members, survey.items[i].id) != NULL;
+        }
     }
-    replog_hold_upgrade(member->replog, violator != NULL);
+    member->holds_upgrade = violator != NULL;
+    replog_hold_upgrade(member->replog, member->holds_upgrade || is_held_by_peer);
 
     time_ns now = member_now(member);
     if (violator == NULL) member->hold_log_at = now + 5 * member->config->rpc_timeout;

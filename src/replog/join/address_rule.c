@@ -6,6 +6,12 @@ static bool is_listed_at(const struct configuration *members, member_id id, cons
     return entry != NULL && member_urls_contain(&entry->peer_urls, url);
 }
 
+static bool is_members_address(const struct admission_rules *rules, const struct member_url *url)
+{
+    return configuration_find_address(rules->latest, url) != NULL ||
+           configuration_find_address(rules->committed, url) != NULL;
+}
+
 /* ---- where a peer is expected ---- */
 
 static void expect_at(struct expected_addresses *expected, const struct member_url *url)
@@ -37,18 +43,41 @@ static bool was_address_taken(const struct configuration *members, const struct 
     return false;
 }
 
-static bool believes_claimed_address(const struct admission_rules *rules, const struct own_location *own,
-                                     const struct peer_hello *hello, const struct dial_records *dialed)
+/* Returns true if the settings put the peer at `url`. A node without a log goes by addresses alone. */
+static bool is_set_at(const struct admission_rules *rules, const struct peer_hello *hello, const struct member_url *url)
 {
+    const struct configured_member *node = configuration_find_address(rules->settings, url);
+    return node != NULL && (!rules->has_log || node->node_id[0] == 0 || strcmp(node->node_id, hello->node_id) == 0);
+}
+
+/* Returns the address at which the settings put the peer, or NULL. It may be another name of the claimed one. */
+static const struct member_url *find_in_settings(const struct admission_rules *rules, const struct peer_identity *peer,
+                                                 const struct dial_records *dialed)
+{
+    if (is_set_at(rules, &peer->hello, &peer->hello.peer_url)) return &peer->hello.peer_url;
+    for (size_t i = 0; i < ARRAY_COUNT(dialed->items); i++) {
+        const struct dial_record *record = &dialed->items[i];
+        if (dial_record_shows(record, peer) && is_set_at(rules, &peer->hello, &record->url)) return &record->url;
+    }
+    return NULL;
+}
+
+static bool believes_claimed_address(const struct admission_rules *rules, const struct own_location *own,
+                                     const struct peer_identity *peer, const struct dial_records *dialed)
+{
+    const struct peer_hello *hello = &peer->hello;
     const struct configured_member *entry = configuration_find(rules->latest, hello->member);
-    if (!rules->has_log)
-        return !hello->has_moved || configuration_find_address(rules->settings, &hello->peer_url) != NULL;
+    bool is_forgotten = entry != NULL && !configured_member_has_address(entry);
+    if (hello->cluster_state != PEER_IN_CLUSTER && (entry == NULL || is_forgotten)) return true;
     if (hello->listed_index > rules->committed->index) return true;
-    if (entry == NULL) return !hello->has_moved || own->state == LOCATION_MOVED;
-    if (!configured_member_has_address(entry)) return hello->has_moved || hello->cluster_state != PEER_IN_CLUSTER;
     if (!hello->has_moved) return false;
-    return own->state == LOCATION_MOVED || rules->committed->release < ADDRESS_RULE_RELEASE ||
-           was_address_taken(rules->latest, entry, dialed);
+    if (rules->committed->release < ADDRESS_RULE_RELEASE) return true;
+
+    bool is_introduced = peer->has_us_in_settings || find_in_settings(rules, peer, dialed) != NULL;
+    if (is_introduced && (own->state == LOCATION_MOVED || is_forgotten)) return true;
+    return entry != NULL && is_members_address(rules, &hello->peer_url) &&
+           was_address_taken(rules->latest, entry, dialed) &&
+           (own->state != LOCATION_MOVED || is_members_address(rules, &own->url));
 }
 
 /* Returns true if the peer takes itself for moved only because it has missed its own `member update`. It would then
@@ -64,15 +93,22 @@ struct expected_addresses address_rule_expect(const struct admission_rules *rule
                                               const struct peer_identity *peer, const struct dial_records *dialed)
 {
     const struct peer_hello *hello = &peer->hello;
+    const struct member_url *in_settings = find_in_settings(rules, peer, dialed);
     struct expected_addresses expected = {
-        .is_required = rules->has_log ? rules->committed->release >= ADDRESS_RULE_RELEASE : hello->locates};
+        .is_required = rules->has_log ? rules->committed->release >= ADDRESS_RULE_RELEASE : hello->locates,
+        .is_in_settings = in_settings != NULL};
     if (has_moved_separately(rules, own, hello)) return expected;
 
-    /* The latest configuration may yet be rolled back, so the committed one counts, too. */
-    expect_as_listed(&expected, configuration_find(rules->latest, hello->member));
-    expect_as_listed(&expected, configuration_find(rules->committed, hello->member));
+    /* The latest configuration may yet be rolled back, so the committed one counts, too. But clones must not use the
+       address that they are about to forget. */
+    const struct configured_member *entry = configuration_find(rules->latest, hello->member);
+    expect_as_listed(&expected, entry);
+    if (entry == NULL || configured_member_has_address(entry))
+        expect_as_listed(&expected, configuration_find(rules->committed, hello->member));
     if (expected.count == 0) expect_as_listed(&expected, configuration_find(rules->latest, peer->admitted.member));
-    if (believes_claimed_address(rules, own, hello, dialed)) expect_at(&expected, &hello->peer_url);
+
+    if (!rules->has_log && in_settings != NULL) expect_at(&expected, in_settings);
+    if (rules->has_log && believes_claimed_address(rules, own, peer, dialed)) expect_at(&expected, &hello->peer_url);
     return expected;
 }
 
@@ -89,6 +125,17 @@ static const struct peer_identity *find_identity(const struct peer_survey *surve
 static void add_address(struct member_change *change, member_id id, const struct member_url *url)
 {
     change->addresses[change->address_count++] = (struct member_address){.member = id, .url = *url};
+}
+
+/* Returns true if the change gives the member's address to another one, and doesn't say where the member is now. */
+static bool displaces(const struct member_change *change, const struct configured_member *member)
+{
+    bool is_taken = false;
+    for (uint32_t i = 0; i < change->address_count; i++) {
+        if (change->addresses[i].member == member->id) return false;
+        is_taken |= member_urls_contain(&member->peer_urls, &change->addresses[i].url);
+    }
+    return is_taken && configured_member_has_address(member);
 }
 
 bool address_rule_build_change(const struct admission_rules *rules, const struct own_location *own,
@@ -112,15 +159,17 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
        without peers corrects its own entry (membership_build_self_update). */
     bool has_moved = own->state == LOCATION_MOVED && members->count > 1 && (was_found || !rules->settings->assumed) &&
                      configuration_find(members, own->member) != NULL && !is_listed_at(members, own->member, &own->url);
-    if (!has_moved) return out->address_count > 0;
-    add_address(out, own->member, &own->url);
+    if (has_moved) add_address(out, own->member, &own->url);
 
-    bool forgets = all_have_moved && rules->committed->release >= ADDRESS_RULE_RELEASE;
-    for (uint32_t i = 0; i < members->count && forgets; i++) {
-        member_id id = members->items[i].id;
-        if (id != own->member && find_identity(survey, id) == NULL) add_address(out, id, &member_url_unknown);
+    bool may_be_clones = has_moved && all_have_moved && !is_members_address(rules, &own->url) &&
+                         rules->committed->release >= ADDRESS_RULE_RELEASE;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *member = &members->items[i];
+        if (may_be_clones && member->id != own->member && find_identity(survey, member->id) == NULL)
+            add_address(out, member->id, &member_url_unknown);
+        if (displaces(out, member)) return false; /* a swap is recorded once it is complete */
     }
-    return true;
+    return out->address_count > 0;
 }
 
 const struct configured_member *address_rule_find_violation(const struct configuration *members, member_id self,

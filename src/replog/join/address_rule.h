@@ -8,20 +8,22 @@
  *
  * A node has *moved* if its settings give it another address, and its listed address doesn't lead to it. A clone with
  * its own settings has moved, and so has a member whose machine got a new address. Nothing tells these two apart, so a
- * single moved node stays out until an operator changes its listed address. A peer is expected at the address that it
- * claims only if:
+ * single moved node stays out until an operator changes its listed address. That two nodes have both moved doesn't show
+ * that they have moved together: it takes the operator's word, in the settings of one of them, which *introduce* the
+ * other. A peer is expected at the address that it claims only if:
  *
- *      the peer                                    for example
- *      isn't in the configuration                  a node that joins
- *      is listed there by a newer configuration    this node missed a `member update`
- *      has moved, and so has this node             all addresses have changed; or clones of several members meet
- *      has moved, and its address is unknown       it starts after the others have recorded their move
- *      has moved, and another member has its old   two machines have swapped their addresses
- *      address
+ *      the peer                                          for example
+ *      has no log yet, and no listed address             a node that joins
+ *      is listed there by a newer configuration          this node missed a `member update`, or an addition
+ *      has moved, is introduced, and this node has moved all addresses have changed; or clones of several members meet
+ *      has moved, is introduced, and was forgotten       it starts after the others have recorded their move
+ *      has a member's address, and a member has its own  two machines have swapped their addresses
  *
- * The leader of nodes that have moved together records their new addresses. In the same entry, it forgets the addresses
- * of all absent members: if the nodes are clones, those lead to the originals. So clones and originals never talk. An
- * original accepts a clone only at the listed address, and clones whose configuration is newer know no original.
+ * A node without a log believes no claim. It goes by its settings, and by the configuration that these have led it to.
+ *
+ * The leader of nodes that have moved to new addresses records them. In the same entry, it forgets the addresses of all
+ * absent members: if the nodes are clones, those lead to the originals. So clones and originals never talk. An original
+ * accepts a clone only at the listed address, and clones whose configuration is newer know no original.
  *
  * This defends against accidents. Whoever has a member's key and lies is that member.
  */

@@ -35,7 +35,7 @@ enum verification_phase { VERIFICATION_IDLE, VERIFICATION_COLLECTING, VERIFICATI
 
 /* Zero-initialize at startup, and release with startup_verification_free. */
 struct startup_verification {
-    struct voter_report *reports[MEMBERS_MAX]; /* those that are newer than this node's configuration; others NULL */
+    struct voter_report *reports[MEMBERS_MAX]; /* the last one of each voter; unused ones are NULL */
     bool disputed;                             /* voters contradict each other, so that CHECKING can't end */
     enum verification_phase phase;
     time_ns deadline;      /* when the COLLECTING phase times out */
@@ -50,7 +50,7 @@ bool startup_verification_applies(const struct startup_verification *verificatio
 /* Enters COLLECTING if the phase is IDLE. */
 void startup_verification_begin(struct startup_verification *verification, time_ns deadline);
 void startup_verification_free(struct startup_verification *verification);
-/* Keeps a copy of the peer's configuration, if it is a voter's and is news to this node. */
+/* Keeps a copy of the peer's configuration, if the peer is a voter. */
 void startup_verification_record(struct startup_verification *verification, const struct peer_identity *peer,
                                  const struct admission_rules *rules);
 /* While CHECKING, removes a report whose sender nobody disputes, and copies it to `out`. The caller must adopt it.

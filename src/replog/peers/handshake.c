@@ -69,7 +69,8 @@ static void send_located_if_new(struct peer_connection *connection)
     const struct member_url *found_at = &connection->identity.found_at;
     bool is_new = !connection->sent.has_located || !member_url_is_same_address(&connection->sent.located, found_at);
     if (!is_new || !connection->identity.hello.locates) return;
-    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = *found_at}, &connection->out);
+    struct peer_located located = {.url = *found_at, .is_in_settings = connection->is_in_settings};
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = located}, &connection->out);
     connection->sent.has_located = true;
     connection->sent.located = *found_at;
 }
@@ -580,11 +581,12 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     locate_peer(connection);
 }
 
-static void receive_located(struct peer_connection *connection, const struct member_url *url)
+static void receive_located(struct peer_connection *connection, const struct peer_located *located)
 {
     connection->has_received_located = true;
-    connection->identity.found_us_at = *url;
-    location_found_self(connection->peers, url);
+    connection->identity.found_us_at = located->url;
+    connection->identity.has_us_in_settings = located->is_in_settings;
+    location_found_self(connection->peers, &located->url);
     continue_search(connection);
 }
 
@@ -613,7 +615,7 @@ void handshake_tick(struct peer_connection *connection)
     if (peer_connection_is_identified(connection)) send_status(connection);
 }
 
-void handshake_time_out(struct peer_connection *connection)
+void handshake_give_up(struct peer_connection *connection)
 {
     if (connection->state != HANDSHAKE_LOCATING || location_find_peer(connection)) {
         peer_connection_reset(connection, false);
@@ -637,6 +639,8 @@ void handshake_time_out(struct peer_connection *connection)
 
 /* ---- later messages ---- */
 
+#define ADDRESS_CHANGES_MAX 8 /* per connection */
+
 static void receive_later_hello(struct peer_connection *connection, const struct peer_hello *hello)
 {
     struct peer_identity *identity = &connection->identity;
@@ -645,6 +649,12 @@ static void receive_later_hello(struct peer_connection *connection, const struct
     if (leaves_cluster || hello->member != identity->hello.member ||
         strcmp(hello->node_id, identity->hello.node_id) != 0) {
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it changed its identity during the connection");
+        return;
+    }
+    /* Each new address is dialed, so a peer must not name any number of them. */
+    connection->address_changes += !member_url_is_same_address(&hello->peer_url, &identity->hello.peer_url);
+    if (connection->address_changes > ADDRESS_CHANGES_MAX) {
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it keeps changing its address");
         return;
     }
     identity->hello = *hello;
@@ -736,7 +746,8 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
     } else if (state >= HANDSHAKE_LOCATING && message.kind == HANDSHAKE_LOCATED) {
         receive_located(connection, &message.located);
     } else if (state == HANDSHAKE_LOCATING) {
-        handshake_time_out(connection); /* the peer hasn't waited for this node's Located */
+        /* Any message of this release means that the peer hasn't waited for this node's Located. */
+        if (message.kind != HANDSHAKE_UNKNOWN) handshake_give_up(connection);
     } else if (!peer_connection_is_identified(connection) || !receive_handshake_update(connection, &message)) {
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "unexpected handshake message");
     }

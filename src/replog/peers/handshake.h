@@ -70,7 +70,7 @@
  *
  * SPECIAL CASES
  *
- * A node that rejects an unknown key dials back: it connects to the listed addresses that it has no connection with,
+ * A node that rejects an unknown key connects to the listed addresses that it has no connection with,
  * since finding the key at one of them may admit the peer. The peer can't choose these addresses, and the attempts are
  * rate limited.
  *
@@ -97,6 +97,6 @@ void handshake_refresh(struct peer_connection *connection);
 /* Call this periodically after the peer's Hello has arrived. Sends a Status message, which serves as a keep-alive. */
 void handshake_tick(struct peer_connection *connection);
 /* Closes a connection whose peer is silent, or wasn't found at its address in time. */
-void handshake_time_out(struct peer_connection *connection);
+void handshake_give_up(struct peer_connection *connection);
 
 #endif

@@ -153,11 +153,12 @@ static void encode_history(const struct peer_history *from, struct buffer *out)
     APPEND_HANDSHAKE(HISTORY, history, &to, out);
 }
 
-static void encode_located(const struct member_url *from, struct buffer *out)
+static void encode_located(const struct peer_located *from, struct buffer *out)
 {
     Coracle__Peer__Located to = CORACLE__PEER__LOCATED__INIT;
     Coracle__Peer__Url url;
-    if (from->host[0] != 0) to.url = pack_url(from, &url);
+    if (from->url.host[0] != 0) to.url = pack_url(&from->url, &url);
+    to.is_in_settings = from->is_in_settings;
     APPEND_HANDSHAKE(LOCATED, located, &to, out);
 }
 
@@ -172,6 +173,7 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
     to.is_corrupt = from->log.is_corrupt;
     to.is_removed = from->log.is_removed;
     to.has_recover_request = from->log.has_recover_request;
+    to.holds_upgrade = from->log.holds_upgrade;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
 
@@ -325,7 +327,8 @@ static bool decode_status(const Coracle__Peer__Status *from, struct peer_status 
                                  .is_recovering = from->is_recovering,
                                  .is_corrupt = from->is_corrupt,
                                  .is_removed = from->is_removed,
-                                 .has_recover_request = from->has_recover_request};
+                                 .has_recover_request = from->has_recover_request,
+                                 .holds_upgrade = from->holds_upgrade};
     out->report_bytes = (uint32_t)from->report.len;
     if (from->report.len > 0) memcpy(out->report, from->report.data, from->report.len);
     return true;
@@ -363,8 +366,8 @@ static bool decode_handshake(const Coracle__Peer__Handshake *from, struct handsh
         return true;
     case CORACLE__PEER__HANDSHAKE__KIND_LOCATED:
         out->kind = HANDSHAKE_LOCATED;
-        out->located = (struct member_url){0};
-        return from->located->url == NULL || decode_peer_url(from->located->url, &out->located);
+        out->located = (struct peer_located){.is_in_settings = from->located->is_in_settings};
+        return from->located->url == NULL || decode_peer_url(from->located->url, &out->located.url);
     case CORACLE__PEER__HANDSHAKE__KIND_STATUS:
         out->kind = HANDSHAKE_STATUS;
         return decode_status(from->status, &out->status);

@@ -115,6 +115,12 @@ struct peer_history {
     uint64_t compared;
 };
 
+/* Says that the sender has found the receiver's process (join/address_rule.h). */
+struct peer_located {
+    struct member_url url; /* where; all zero if it accepts the receiver without having found it */
+    bool is_in_settings;   /* the sender's settings give the receiver's address */
+};
+
 /* The end of the sender's log, from which a cluster without a leader finds its newest data (host/presence.c). */
 struct peer_log {
     bool is_known; /* false if the sender has no log, or runs release 0.5 */
@@ -123,7 +129,8 @@ struct peer_log {
     bool is_recovering;
     bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
     bool has_recover_request;
-    bool is_removed; /* it believes that it was removed, and so doesn't vote */
+    bool is_removed;    /* it believes that it was removed, and so doesn't vote */
+    bool holds_upgrade; /* finishing the upgrade would part it from a member (address_rule_find_violation) */
 };
 
 /* The sender's status report (member_handler.report). It also serves as a keep-alive. */
@@ -162,7 +169,7 @@ struct handshake_message {
         struct peer_history history;
         /* The sender accepts the receiver's address. This is where it has found the receiver; all zero if it hasn't,
            and doesn't need to. */
-        struct member_url located;
+        struct peer_located located;
         struct peer_status status;
         struct peer_reject reject;
     };

@@ -29,8 +29,10 @@ static struct dial_record *dial_record_of(struct peers *peers, const struct memb
 void location_record_found(const struct peer_connection *connection)
 {
     struct dial_record *record = dial_record_of(connection->peers, &connection->url);
+    /* Before the Hello, only the key is known. Another connection may rely on what the last dial has found. */
+    if (connection->identity.hello.incarnation != 0 || !public_key_equal(&record->key, &connection->evidence.key))
+        record->incarnation = connection->identity.hello.incarnation;
     record->key = connection->evidence.key;
-    record->incarnation = connection->identity.hello.incarnation;
     record->found_at = record->dialed_at = peers_now(connection->peers);
 }
 
@@ -75,8 +77,7 @@ static bool was_found_at(const struct peers *peers, const struct peer_identity *
 {
     for (size_t i = 0; i < ARRAY_COUNT(peers->dialed.items); i++) {
         const struct dial_record *record = &peers->dialed.items[i];
-        if (member_url_is_same_address(&record->url, url))
-            return public_key_equal(&record->key, &peer->key) && record->incarnation == peer->hello.incarnation;
+        if (member_url_is_same_address(&record->url, url)) return dial_record_shows(record, peer);
     }
     return false;
 }
@@ -86,6 +87,7 @@ bool location_find_peer(struct peer_connection *connection)
     struct peers *peers = connection->peers;
     struct peer_identity *peer = &connection->identity;
     struct expected_addresses expected = peers->handler->expect(peers->user, &peers->own, peer, &peers->dialed);
+    connection->is_in_settings = expected.is_in_settings;
     for (uint32_t i = 0; i < expected.count; i++) {
         if (!was_found_at(peers, peer, &expected.items[i])) continue;
         peer->found_at = expected.items[i];

@@ -52,8 +52,10 @@ struct peer_connection {
     struct peer *peer;
     enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
-    bool reported; /* peers_handler.connected was called, so `lost` must follow */
+    bool reported;            /* peers_handler.connected was called, so `lost` must follow */
+    uint32_t address_changes; /* by later Hello messages */
     bool has_received_located;
+    bool is_in_settings;   /* as in struct expected_addresses */
     bool goodbye;          /* the peer has announced a graceful shutdown */
     struct member_url url; /* the dialed address; for an accepted connection, `host` is the remote address */
     uint64_t origin;       /* the remote host of an accepted connection (address_origin) */

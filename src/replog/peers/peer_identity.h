@@ -35,7 +35,8 @@ struct peer_identity {
     const struct admission_evidence *evidence;
     /* Where this node has dialed the peer and found it, and the reverse. All zero if that hasn't happened. */
     struct member_url found_at, found_us_at;
-    bool is_located; /* both sides have accepted each other's address */
+    bool has_us_in_settings; /* from the last Located: the peer's settings give this node's address */
+    bool is_located;         /* both sides have accepted each other's address */
 };
 
 /* What was at an address when this node last dialed it. */
@@ -49,9 +50,15 @@ struct dial_records {
     struct dial_record items[4 * MEMBERS_MAX];
 };
 
+static inline bool dial_record_shows(const struct dial_record *record, const struct peer_identity *peer)
+{
+    return public_key_equal(&record->key, &peer->key) && record->incarnation == peer->hello.incarnation;
+}
+
 /* Where a peer may be found (join/address_rule.h). */
 struct expected_addresses {
-    bool is_required; /* if false, the peer is accepted even if it isn't found */
+    bool is_required;    /* if false, the peer is accepted even if it isn't found */
+    bool is_in_settings; /* this node's settings give the peer's address */
     uint32_t count;
     struct member_url items[2 * MEMBER_URLS_MAX + 1];
 };

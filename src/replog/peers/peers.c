@@ -147,7 +147,8 @@ static void limit_unauthenticated_peers(struct peers *peers, uint64_t origin)
     struct peer_connection *connection, *oldest = NULL, *oldest_from_host = NULL;
     uint32_t count = 0;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        bool is_accepted = connection->state == HANDSHAKE_AUTHENTICATING && !connection->outgoing;
+        bool is_accepted = !connection->outgoing &&
+                           (connection->state == HANDSHAKE_AUTHENTICATING || connection->state == HANDSHAKE_LOCATING);
         if (!is_accepted && connection->state != HANDSHAKE_CLOSING) continue;
         count++;
         oldest = connection; /* the list is ordered newest first */
@@ -380,7 +381,7 @@ void peers_tick(struct peers *peers, time_ns now)
     struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (now >= peer_connection_deadline(connection)) {
-            handshake_time_out(connection);
+            handshake_give_up(connection);
         } else if (now >= next_status_time(connection)) {
             handshake_tick(connection);
         }

@@ -222,7 +222,7 @@ static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind,
         message.history.compared = forge_number(attacker, 0);
         break;
     case HANDSHAKE_LOCATED:
-        message.located = own_url();
+        message.located.url = own_url();
         break;
     case HANDSHAKE_STATUS:
         message.status.report_bytes = (uint32_t)below(attacker, PEER_REPORT_BYTES_MAX + 1);

@@ -59,6 +59,12 @@ static struct peer_identity *claiming(member_id id, const char *host, bool has_m
     return &identities[id];
 }
 
+static struct peer_identity *introduced(struct peer_identity *peer)
+{
+    peer->has_us_in_settings = true;
+    return peer;
+}
+
 /* Returns the expected hosts, separated by spaces. */
 static const char *expected(const struct peer_identity *peer)
 {
@@ -77,7 +83,10 @@ static void a_clone_is_expected_only_at_the_listed_address(void **unused)
     assert_string_equal(expected(claiming(B, "clone", true)), "b");
     assert_string_equal(expected(claiming(B, "clone", false)), "b");
     assert_string_equal(expected(claiming(UNLISTED, "clone", true)), "");
-    assert_string_equal(expected(claiming(UNLISTED, "new", false)), "new");
+    struct peer_identity *stranger = claiming(UNLISTED, "new", false);
+    assert_string_equal(expected(stranger), "");
+    stranger->hello.cluster_state = PEER_JOINING;
+    assert_string_equal(expected(stranger), "new");
 }
 
 static void an_update_counts_before_it_is_committed_and_if_it_was_missed(void **unused)
@@ -97,10 +106,18 @@ static void nodes_that_have_moved_accept_each_other(void **unused)
 {
     (void)unused;
     own.state = LOCATION_CHECKING;
-    assert_string_equal(expected(claiming(B, "new-b", true)), "b");
+    assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "b");
     move_self();
-    assert_string_equal(expected(claiming(B, "new-b", true)), "b new-b");
-    assert_string_equal(expected(claiming(B, "new-b", false)), "b");
+    assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "b new-b");
+    assert_string_equal(expected(introduced(claiming(B, "new-b", false))), "b");
+
+    struct peer_identity *peer = claiming(B, "new-b", true);
+    strcpy(peer->hello.node_id, "b");
+    assert_string_equal(expected(peer), "b");
+    settings = (struct configuration){.count = 1, .items = {{.node_id = "c", .peer_urls = {1, {at("new-b")}}}}};
+    assert_string_equal(expected(peer), "b");
+    strcpy(settings.items[0].node_id, "b");
+    assert_string_equal(expected(peer), "b new-b");
 }
 
 /* B is the original, and would accept this clone. */
@@ -115,9 +132,9 @@ static void a_member_without_an_address_must_have_moved(void **unused)
 {
     (void)unused;
     latest.items[1].peer_urls.items[0] = member_url_unknown;
-    committed = latest;
-    assert_string_equal(expected(claiming(B, "new-b", true)), "new-b");
-    assert_string_equal(expected(claiming(B, "b", false)), "");
+    assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "new-b");
+    assert_string_equal(expected(claiming(B, "new-b", true)), "");
+    assert_string_equal(expected(introduced(claiming(B, "b", false))), "");
 }
 
 static void members_may_swap_addresses(void **unused)
@@ -129,13 +146,19 @@ static void members_may_swap_addresses(void **unused)
     assert_string_equal(expected(claiming(B, "c", true)), "b");
     dialed.items[0].key = latest.items[2].key;
     assert_string_equal(expected(claiming(B, "c", true)), "b c");
+
+    /* Neither a clone of B nor a clone of this node takes part. */
+    assert_string_equal(expected(introduced(claiming(B, "clone", true))), "b");
+    move_self();
+    assert_string_equal(expected(claiming(B, "c", true)), "b");
 }
 
 static void an_empty_node_follows_no_clone_that_its_settings_lack(void **unused)
 {
     (void)unused;
     rules.has_log = false;
-    assert_string_equal(expected(claiming(B, "new-b", true)), "b");
+    assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "b");
+    assert_string_equal(expected(claiming(B, "new-b", false)), "b");
     settings = (struct configuration){.count = 1, .items = {{.peer_urls = {1, {at("new-b")}}}}};
     assert_string_equal(expected(claiming(B, "new-b", true)), "b new-b");
 }
@@ -198,6 +221,15 @@ static void a_member_that_has_stayed_shows_that_these_are_no_clones(void **unuse
     assert_string_equal(recorded(), "new-a b c");
 }
 
+static void a_swap_forgets_nobody(void **unused)
+{
+    (void)unused;
+    own = (struct own_location){.member = A, .state = LOCATION_MOVED, .url = at("b")};
+    assert_string_equal(recorded(), "nothing");
+    connect_from(B, "a", true);
+    assert_string_equal(recorded(), "b a c");
+}
+
 static void outdated_flags_move_nobody(void **unused)
 {
     (void)unused;
@@ -233,6 +265,7 @@ int main(void)
         cmocka_unit_test_setup(nobody_is_kept_out_before_the_upgrade_is_finished, begin),
         cmocka_unit_test_setup(nodes_that_have_moved_forget_the_absent_members, begin),
         cmocka_unit_test_setup(a_member_that_has_stayed_shows_that_these_are_no_clones, begin),
+        cmocka_unit_test_setup(a_swap_forgets_nobody, begin),
         cmocka_unit_test_setup(outdated_flags_move_nobody, begin),
         cmocka_unit_test_setup(an_address_that_fails_in_either_direction_holds_the_upgrade, begin),
     };

@@ -154,7 +154,7 @@ static void test_the_other_messages(void **unused)
 
     begin(HANDSHAKE_LOCATED);
     assert_round_trip();
-    set_longest_url(&sent.located, 0);
+    set_longest_url(&sent.located.url, 0);
     assert_round_trip();
 
     begin(HANDSHAKE_STATUS);
@@ -215,8 +215,8 @@ static void test_addresses_that_lead_nowhere(void **unused)
         sent.hello.client_urls = urls;
         assert_int_equal(transmit(), expected);
         begin(HANDSHAKE_LOCATED);
-        sent.located = urls.items[0];
-        if (sent.located.host[0] != 0) assert_int_equal(transmit(), expected);
+        sent.located.url = urls.items[0];
+        if (sent.located.url.host[0] != 0) assert_int_equal(transmit(), expected);
     }
 }
 

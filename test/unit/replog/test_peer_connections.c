@@ -279,7 +279,7 @@ static void begin_locating(void)
 static void send_located(struct fake_peer *fake)
 {
     struct member_url url = fixture.members.items[HOST_SELF].peer_urls.items[0];
-    fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = url});
+    fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = {url}});
     peer_fixture_settle(&fixture);
 }
 
@@ -296,7 +296,7 @@ static void a_peer_is_accepted_once_each_has_found_the_other(void **state)
     send_located(fake);
     struct handshake_message message;
     assert_int_equal(fake_received(fake, HANDSHAKE_LOCATED, &message), 1);
-    assert_string_equal(message.located.host, fixture.other);
+    assert_string_equal(message.located.url.host, fixture.other);
     assert_int_equal(fixture.connected_count, 1);
     peer_fixture_free(&fixture);
 }

@@ -731,8 +731,9 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
     /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
        Return without changing any file, so that an operator can repair the WAL. */
     const struct raft_state *identity = wal->config.identity;
+    bool is_sole_copy = wal->expects_gap && (identity == NULL || !identity->suspected);
     bool alone =
-        wal->expects_gap || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
+        is_sole_copy || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
     if (error != ERR_OK || (alone && result->outcome == WAL_UNCERTAIN)) return error;
     error = sync_scanned_segments(recovery);
     return error == ERR_OK ? prepare_for_appends(recovery, result) : error;

@@ -53,11 +53,6 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
     if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || names_corruption)) {
         save_log_line(node->corruption_log, event, fields);
     }
-    bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "waiting to be added") != NULL ||
-                 strstr(event, "waiting to connect to a member") != NULL || strstr(event, "rejected this node") != NULL;
-    if (strstr(fields, "coracle member replace") != NULL || strstr(fields, "reason=untrusted_cluster") != NULL)
-        node->locked_out = true;
-    if (waits) save_log_line(node->waiting_log, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);
 }
@@ -134,12 +129,6 @@ static bool was_removed(struct sim_node *node, const char *text)
     return true;
 }
 
-/* Returns true if a wiped node tried to rejoin while the others still considered its previous process alive. */
-static bool joined_too_early(const char *text)
-{
-    return strstr(text, "can't join the cluster") != NULL;
-}
-
 /* Returns true if injected corruption hit a leader's snapshot after its verification, when the state was released. */
 static bool load_was_corrupted(const struct sim_node *node, const char *text)
 {
@@ -155,7 +144,7 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
     bool may_fail = node->may_fail || load_was_corrupted(node, text);
-    if (exit_code != 0 && !may_fail && !node->disk.dead && !sim_node_is_clone(node) && !joined_too_early(text)) {
+    if (exit_code != 0 && !may_fail && !node->disk.dead && !sim_node_is_clone(node)) {
         sim_checker_violated(&cluster->checker, "node-%u exited unexpectedly with code %d: %s", node->number + 1,
                              exit_code, text);
     }
@@ -287,10 +276,7 @@ static void iteration_ended(void *user, unsigned number)
     /* Also check an iteration in which the node exited, because it may have acknowledged something first. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
-    if (replog != NULL && replog_current(replog)->leader != 0) {
-        cluster->nodes[number].has_had_leader = true;
-        cluster->nodes[number].locked_out = false;
-    }
+    if (replog != NULL && replog_current(replog)->leader != 0) cluster->nodes[number].has_had_leader = true;
     if (cluster->changes != NULL && replog != NULL && !cluster->nodes[number].witness)
         sim_changes_collect(cluster->changes, kv_store(server_kv(cluster->nodes[number].server)));
     if (cluster->hooks != NULL && cluster->hooks->iteration_ended != NULL)
@@ -412,7 +398,6 @@ void sim_cluster_give_token(struct sim_cluster *cluster, unsigned number, const 
             node->token.members[node->token.member_count++] = key_id_of(&member->key);
     }
     node->has_token = true;
-    node->locked_out = false;
 }
 
 bool sim_cluster_had_witness(const struct sim_cluster *cluster)
@@ -521,6 +506,13 @@ const struct replog *sim_node_replog(const struct sim_node *node)
 const struct store *sim_node_store(const struct sim_node *node)
 {
     return sim_node_replog(node) != NULL ? kv_store(server_kv(node->server)) : NULL;
+}
+
+struct obstacle sim_node_obstacle(const struct sim_node *node)
+{
+    struct obstacle obstacle = {.reason = OBSTACLE_NONE};
+    if (node->state == SIM_NODE_UP) server_get_obstacle(node->server, &obstacle);
+    return obstacle;
 }
 
 struct client_endpoint sim_node_endpoint(const struct sim_node *node)

@@ -8,6 +8,7 @@
 #define CORACLE_SIM_CLUSTER_H
 
 #include "client/endpoints.h"
+#include "replog/host/obstacle.h"
 #include "server/server.h"
 #include "test/sim/checks/sim_changes.h"
 #include "test/sim/checks/sim_checker.h"
@@ -39,7 +40,6 @@ struct sim_node {
     bool corrupt;             /* its disk is corrupt: it may fail to start if it names the file */
     bool beyond_repair;       /* it failed to start because of corruption */
     char corruption_log[512]; /* its last log line about corruption */
-    char waiting_log[512];    /* its last log line about missing members */
     bool crash_is_kill;       /* reaching disk.crash_at kills the process instead of cutting power */
     bool end_cuts_power;      /* if the process exits on its own, the host also loses power */
     struct sim_loop loop;
@@ -59,7 +59,6 @@ struct sim_node {
     bool has_secret, has_token;
     struct join_token token;
     bool force_start;  /* passes --force-start to subsequent starts */
-    bool locked_out;   /* it has logged that it needs a credential, and has had no leader since */
     bool awaits_token; /* stays down until the operator has created its join token (sim_join_tokens.h) */
 
     /* State of the current process. */
@@ -157,6 +156,8 @@ static inline bool sim_node_is_clone(const struct sim_node *node)
 /* Both return NULL unless the node runs and has a log. */
 const struct replog *sim_node_replog(const struct sim_node *node);
 const struct store *sim_node_store(const struct sim_node *node);
+/* Returns what the node says about why it doesn't take part. A node that is down says nothing. */
+struct obstacle sim_node_obstacle(const struct sim_node *node);
 struct client_endpoint sim_node_endpoint(const struct sim_node *node);
 
 bool sim_cluster_status(const struct sim_cluster *cluster, unsigned node, struct replog_status *out);

@@ -658,7 +658,7 @@ static void check_history(struct run *run, struct sim_run_report *report)
     }
 }
 
-/* Runs a cluster in which every replica is corrupt. Any responses must be correct, and a member that doesn't
+/* Runs a cluster in which most replicas are corrupt or lost. Any responses must be correct, and a member that doesn't
    participate must log the reason. */
 static void run_all_corrupt(struct run *run, struct sim_run_report *report)
 {
@@ -669,12 +669,37 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
     if (violated(run, report)) return;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         struct replog_status status;
-        if (run->cluster.nodes[i].absent || run->cluster.nodes[i].awaits_token) continue;
+        if (run->cluster.nodes[i].stay_down || run->cluster.nodes[i].awaits_token) continue;
         bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
         if (takes_part || sim_budget_halt_reason(&run->nemesis.budget, i)[0] != 0) continue;
         report_stuck(report, "all replicas are corrupt, and node-%u halted without naming a file or an entry", i + 1);
         describe_nodes(run, report);
         return;
+    }
+}
+
+static bool has_written(struct run *run)
+{
+    return run->liveness.writer.is_acknowledged;
+}
+
+/* Checks that a cluster without an intact majority serves by itself, or after the one command that a node names. */
+static void check_way_out(struct run *run, struct sim_run_report *report)
+{
+    sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
+    if (run_until(run, WRITE_WITHIN, has_written)) {
+        violated(run, report);
+        return;
+    }
+
+    run->cluster.checker.only_observes = true;
+    run->cluster.changes = NULL;
+    enum sim_way_out way_out = sim_operator_recover(&run->op);
+    if (way_out == SIM_WAY_OUT_RECOVERY) {
+        report->recoveries = await(run, report, WRITE_WITHIN, has_written, "no write succeeds after `coracle recover`");
+    } else if (way_out == SIM_WAY_OUT_NONE) {
+        report_stuck(report, "the cluster accepts no write, and no node names a way out");
+        describe_nodes(run, report);
     }
 }
 
@@ -781,6 +806,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
         sim_watchers_end(&run->watchers);
         run_all_corrupt(run, report);
         if (report->outcome == SIM_RUN_CLEAN) check_history(run, report);
+        if (report->outcome == SIM_RUN_CLEAN) check_way_out(run, report);
         return;
     }
     if (!await_convergence(run, report)) return;
@@ -835,6 +861,7 @@ void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report 
     sum->failed_starts += one->failed_starts;
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) sum->faults[i] += one->faults[i];
     for (unsigned i = 0; i < SIM_EXEMPTION_COUNT; i++) sum->exemptions[i] += one->exemptions[i];
+    sum->recoveries += one->recoveries;
     sum->majorities_served += one->majorities_served;
     add_disk(&sum->disks, &one->disks);
 }
@@ -885,7 +912,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     begin_holders_and_watchers(run, endpoints, node_count);
     sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
     sim_liveness_init(&run->liveness, &run->nemesis);
-    sim_operator_init(&run->op, &run->nemesis.budget, endpoints, node_count);
+    sim_operator_init(&run->op, &run->cluster, endpoints, node_count);
     unsigned last = SIM_CLIENTS_END - 1;
     bool has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     if (extra_nodes > 0 && has_process) {

@@ -9,6 +9,9 @@
  * 3. Convergence. Every key is read, and all nodes must reach the same applied index and apply hash. A witness must
  *    compact its log, unless a data member stays down.
  * 4. The history is checked for linearizability.
+ *
+ * If the faults have left no intact majority, the cluster may halt instead. It must then serve again after the one
+ * command that a node names.
  */
 #ifndef CORACLE_SIM_RUN_H
 #define CORACLE_SIM_RUN_H
@@ -53,6 +56,7 @@ struct sim_run_report {
     uint64_t faults[SIM_FAULT_COUNT];
     uint64_t exemptions[SIM_EXEMPTION_COUNT];
     uint64_t majorities_served;     /* checks of sim_liveness.h in which a write succeeded */
+    uint64_t recoveries;            /* how often `coracle recover` brought a cluster back */
     struct sim_disk_counters disks; /* sums over all nodes */
 };
 

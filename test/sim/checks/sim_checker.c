@@ -720,6 +720,11 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
     struct replog_status status;
     struct sim_checked_node *checked = &checker->nodes[node];
     if (checker->violated || !checked->running || !checker->view.status(checker->user, node, &status)) return;
+    if (checker->only_observes) {
+        checked->self = status.self;
+        if (status.raft.may_serve) checker->newest_members = *status.members;
+        return;
+    }
     checker->checks++;
     if (checked->self != 0 && checked->self != status.self) {
         /* The node's files were beyond repair, and it has joined again as another member. Nothing depends on the old

@@ -124,6 +124,7 @@ struct sim_checker {
     size_t members_count, members_capacity;
     struct configuration newest_members; /* the last of them; empty if none is known */
     uint64_t checks, elections, entries_compared;
+    bool only_observes; /* an operator has given up committed entries, so only the membership is still tracked */
     bool violated;
     char text[512];
     struct sim_checker_view view;

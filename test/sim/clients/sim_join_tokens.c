@@ -47,7 +47,9 @@ static void choose_node(struct sim_join_tokens *tokens)
     unsigned leader = sim_cluster_leader(cluster);
     for (unsigned i = 0; i < cluster->node_count && leader < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        if (!node->locked_out || node->stay_down || must_join_unaided(cluster, i, leader)) continue;
+        enum obstacle_remedy remedy = sim_node_obstacle(node).remedy;
+        if (remedy != REMEDY_MEMBER_ADD && remedy != REMEDY_MEMBER_REPLACE) continue;
+        if (node->stay_down || must_join_unaided(cluster, i, leader)) continue;
         if (!sim_budget_reinstall(tokens->budget, i)) continue;
         node->awaits_token = true;
         tokens->node = i;

@@ -1,5 +1,9 @@
 #include "test/sim/clients/sim_operator.h"
 
+#include "base/check.h"
+#include "replog/recovery/recover_request.h"
+#include "test/sim/faults/sim_files.h"
+
 #define POLL_INTERVAL (1 * TIME_NS_PER_S)
 #define TIMEOUT (2 * TIME_NS_PER_S)
 
@@ -25,8 +29,47 @@ static void operator_poll(struct sim_event *event)
     struct sim_cluster *cluster = op->cluster;
     sim_world_schedule(cluster->world, event, cluster->world->now + POLL_INTERVAL);
     for (unsigned i = 0; i < cluster->node_count && !cluster->operators_wait && op->rest.done == NULL; i++) {
-        if (op->budget->nodes[i].moved_alone) update_address(op, i);
+        if (sim_node_obstacle(&cluster->nodes[i]).remedy == REMEDY_MEMBER_UPDATE) update_address(op, i);
     }
+}
+
+/* ---- a lost quorum ---- */
+
+/* Does what `coracle recover --run` does on the node of `obstacle->runs_on`. Returns false if no node runs as that
+   member. */
+static bool request_recovery(struct sim_operator *op, const struct obstacle *obstacle)
+{
+    struct sim_cluster *cluster = op->cluster;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        struct raft_state state;
+        if (node->state != SIM_NODE_UP || !sim_files_read_state(&node->disk, &state)) continue;
+        if (state.member != obstacle->runs_on) continue;
+
+        struct recover_request request = {.id = 1, .cluster_id = state.cluster_id, .incarnation = state.incarnation};
+        text_format(request.gone, sizeof request.gone, "%s", obstacle->names);
+        sim_world_note(cluster->world, i, "the operator runs: %s", obstacle->command);
+        CHECK(recover_request_write(&node->disk.disk, SIM_STATE_FILE, &request) == ERR_OK);
+        return true;
+    }
+    return false;
+}
+
+enum sim_way_out sim_operator_recover(struct sim_operator *op)
+{
+    struct sim_cluster *cluster = op->cluster;
+    unsigned first = (unsigned)random_below(&op->random, cluster->node_count);
+    bool any_has_log = false;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        const struct sim_node *node = &cluster->nodes[(first + i) % cluster->node_count];
+        if (node->stay_down || sim_node_replog(node) == NULL) continue;
+        any_has_log = true;
+
+        struct obstacle obstacle = sim_node_obstacle(node);
+        if (obstacle.remedy == REMEDY_RESTORE) return SIM_WAY_OUT_RESTORE;
+        if (obstacle.remedy == REMEDY_RECOVER && request_recovery(op, &obstacle)) return SIM_WAY_OUT_RECOVERY;
+    }
+    return any_has_log ? SIM_WAY_OUT_NONE : SIM_WAY_OUT_RESTORE;
 }
 
 /* ---- the process ---- */
@@ -42,12 +85,12 @@ static void operator_iteration_end(void *user)
     loop_set_timer(&op->loop.loop, sim_rest_process(&op->rest));
 }
 
-void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
-                       const struct client_endpoint *endpoints, uint32_t endpoint_count)
+void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, const struct client_endpoint *endpoints,
+                       uint32_t endpoint_count)
 {
     static const struct loop_handler handler = {.timer = operator_timer, .iteration_end = operator_iteration_end};
-    struct sim_cluster *cluster = budget->cluster;
-    *op = (struct sim_operator){.cluster = cluster, .budget = budget};
+    *op = (struct sim_operator){.cluster = cluster};
+    sim_world_random(cluster->world, "operator", 0, &op->random);
     sim_loop_init(&op->loop, cluster->world, SIM_PROCESS_OPERATOR);
     struct net *net = sim_net_host(cluster->network, SIM_PROCESS_OPERATOR, "operator");
     sim_rest_init(&op->rest, net, &op->loop.loop, endpoints, endpoint_count, 0);

@@ -1,23 +1,36 @@
 /*
- * sim_operator.h - simulates an operator who runs `coracle member update` for a member that has moved.
+ * sim_operator.h - simulates an operator who runs the command that a stuck node names (replog/host/obstacle.h).
+ *
+ * The operator knows nothing but what the nodes say. It runs `coracle member update` whenever a node asks for that. It
+ * runs `coracle recover --run` only once, after the cluster has lost its quorum. sim_join_tokens.h handles the commands
+ * that issue a join token.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
 #define CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
 
 #include "test/sim/clients/sim_rest.h"
-#include "test/sim/faults/sim_fault_budget.h"
+#include "test/sim/sim_cluster.h"
 
 struct sim_operator {
     struct sim_cluster *cluster;
-    struct sim_fault_budget *budget;
+    struct random random;
     struct sim_loop loop;
     struct sim_rest rest;
     struct sim_event poll;
 };
 
 /* The struct must not move until it is freed. */
-void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
-                       const struct client_endpoint *endpoints, uint32_t endpoint_count);
+void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, const struct client_endpoint *endpoints,
+                       uint32_t endpoint_count);
 void sim_operator_free(struct sim_operator *op);
+
+enum sim_way_out {
+    SIM_WAY_OUT_RECOVERY, /* the operator has run `coracle recover --run`, so the cluster must serve again */
+    SIM_WAY_OUT_RESTORE,  /* no node can continue with its files; restores aren't simulated */
+    SIM_WAY_OUT_NONE,     /* some node has a log, but none names a way out */
+};
+
+/* Asks the nodes of a cluster that doesn't serve, and follows one of them. */
+enum sim_way_out sim_operator_recover(struct sim_operator *op);
 
 #endif

@@ -460,7 +460,7 @@ void sim_budget_new_node(struct sim_fault_budget *budget, unsigned number)
     reset_disk(budget, number);
     budget->nodes[number] = (struct sim_budget_node){.was_empty = true};
     node->absent = node->stay_down = node->corrupt = node->beyond_repair = false;
-    node->has_token = node->locked_out = false;
+    node->has_token = false;
 }
 
 bool sim_budget_can_spare(const struct sim_fault_budget *budget, unsigned number, unsigned voters)
@@ -803,11 +803,37 @@ void sim_budget_corrupt_all(struct sim_fault_budget *budget)
     }
 }
 
+void sim_budget_lose_majority(struct sim_fault_budget *budget)
+{
+    struct sim_cluster *cluster = budget->cluster;
+    const struct configuration *members = sim_cluster_members(cluster);
+    if (cluster->voters < 2 || unavailable(budget) > 0 || !all_have_joined(budget) || members == NULL) return;
+
+    member_set left = MEMBERS_ALL;
+    unsigned first = (unsigned)random_below(&budget->random, cluster->node_count);
+    for (unsigned i = 0; i < cluster->node_count && configuration_is_quorum(members, left); i++) {
+        unsigned number = (first + i) % cluster->node_count;
+        struct sim_node *node = &cluster->nodes[number];
+        if (!configuration_is_voter(members, cluster->checker.nodes[number].self)) continue;
+        left &= ~configuration_set_of(members, cluster->checker.nodes[number].self);
+
+        /* The machine is gone, or comes back empty. Empty initial members could bootstrap a second cluster if the
+           survivors have all joined later. */
+        node->stay_down = random_chance(&budget->random, 500);
+        node->joins |=
+            cluster->node_count > cluster->config.member.members.count || random_chance(&budget->random, 500);
+        wipe_node(budget, number, (time_ns)random_below(&budget->random, (uint64_t)OPERATOR_NS_MAX));
+    }
+    set_all_corrupt(budget);
+}
+
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node)
 {
     const struct sim_node *host = &budget->cluster->nodes[node];
     bool was_empty = budget->nodes[node].was_empty || budget->nodes[node].only_wiped;
-    return host->corruption_log[0] == 0 && was_empty ? host->waiting_log : host->corruption_log;
+    enum obstacle_reason reason = sim_node_obstacle(host).reason;
+    bool waits = host->corruption_log[0] == 0 && was_empty && reason != OBSTACLE_NONE;
+    return waits ? obstacle_sentence(reason) : host->corruption_log;
 }
 
 void sim_budget_end(struct sim_fault_budget *budget)

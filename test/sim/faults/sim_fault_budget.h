@@ -35,11 +35,12 @@
  * one whose directory was copied after a crash, until it has left recovery; and one that has moved while others stayed,
  * until the configuration has its new address.
  *
- * Two modes exceed the budget on purpose. The cluster may then halt, but must never return a wrong result:
+ * Three modes exceed the budget on purpose. The cluster may then halt, but must never return a wrong result:
  * - SIM_BUDGET_UNLIMITED disables rule 1, so all members may be corrupted at different entries. The cluster must still
  *   not forget what it has acknowledged.
  * - sim_budget_corrupt_all corrupts every replica. Each member that halts must name the corrupt file or entry
- *   (sim_budget_halt_reason) or, if its disk was empty, the members that it is waiting for.
+ *   (sim_budget_halt_reason) or, if its disk was empty, what it is waiting for.
+ * - sim_budget_lose_majority destroys the disks of a majority.
  *
  * This module also acts as the operator: if a member can't start because its data is beyond repair, its disk is wiped
  * as soon as all other members are healthy.
@@ -145,6 +146,9 @@ void sim_budget_copy_all(struct sim_fault_budget *budget, bool power_loss, time_
 void sim_budget_moved_alone(struct sim_fault_budget *budget, unsigned node);
 /* Corrupts the files of all nodes, and restarts the nodes. */
 void sim_budget_corrupt_all(struct sim_fault_budget *budget);
+/* Wipes the disks of voters until the others are no quorum. Some of the nodes stay down. Has no effect unless all
+   members are intact. */
+void sim_budget_lose_majority(struct sim_fault_budget *budget);
 
 enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned node);
 /* Returns false while the files of some member have an outdated address of a member. Until then, a clone can't be told
@@ -156,8 +160,8 @@ bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);
 unsigned sim_budget_remaining(const struct sim_fault_budget *budget);
 /* Returns how many segments the node's log has on its disk, without spares. */
 unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigned node);
-/* Returns the node's last log line that names a corrupt file or a lost entry or, if its disk was empty, the missing
-   members. Returns "" if there is none. */
+/* Returns the node's last log line that names a corrupt file or a lost entry or, if its disk was empty, what it is
+   waiting for. Returns "" if there is none. */
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node);
 const char *sim_corruption_text(enum sim_corruption kind);
 

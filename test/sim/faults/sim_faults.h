@@ -52,6 +52,7 @@
     X(MISREAD, "misread", DISK, "a read misdirected")                                                                  \
     X(STATE_LOST, "state-lost", DISK, "a node's term and vote corrupted")                                              \
     X(CORRUPT_ALL, "corrupt-all", DISK, "all replicas corrupted")                                                      \
+    X(LOST_MAJORITY, "lost-disks", DISK, "the disks of a majority destroyed")                                          \
     X(CLOCK_JUMP, "clock-jump", CLOCK, "a wall clock jumped")                                                          \
     X(STOP, "stop", PROCESS, "one node shut down gracefully")                                                          \
     X(PAUSE, "pause", PROCESS, "a process paused")                                                                     \

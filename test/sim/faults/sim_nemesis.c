@@ -13,6 +13,8 @@
 #define OPERATIONS_AHEAD_MAX 40
 /* Share of seeds whose last fault corrupts all replicas. */
 #define CORRUPT_ALL_PER_MILLE 30
+/* Share of the other seeds whose last fault destroys the disks of a majority. */
+#define LOST_MAJORITY_PER_MILLE 80
 /* Share of seeds that focus on one kind of scenario. */
 #define FOCUS_PER_MILLE 250
 /* Share of seeds in which all members may be corrupted at the same time. */
@@ -402,7 +404,8 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_PAUSE:
         sim_world_pause(world, number, world->now + up_to(nemesis, PAUSE_NS_MAX));
         break;
-    case SIM_FAULT_CORRUPT_ALL:   /* not drawn by weight: it is the last fault of a run, if it happens */
+    case SIM_FAULT_CORRUPT_ALL:   /* not drawn by weight: these two are the last fault of a run, if they happen */
+    case SIM_FAULT_LOST_MAJORITY:
     case SIM_FAULT_ATTACKER:      /* sim_attacker.h */
     case SIM_FAULT_INSIDER:       /* sim_insider.h */
     case SIM_FAULT_MAJORITY_ONLY: /* sim_liveness.h */
@@ -513,7 +516,7 @@ static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
 {
     if (fault == SIM_FAULT_ALTERNATE_OUTAGE) return sim_cluster_had_witness(nemesis->cluster);
     return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_INSIDER && fault != SIM_FAULT_MEMBERS &&
-           fault != SIM_FAULT_MAJORITY_ONLY && fault != SIM_FAULT_ALL_DISKS_SLOW;
+           fault != SIM_FAULT_MAJORITY_ONLY && fault != SIM_FAULT_ALL_DISKS_SLOW && fault != SIM_FAULT_LOST_MAJORITY;
 }
 
 /* Gives most of the weight to one scenario, to crash points or to alternating outages, and disables some other
@@ -643,12 +646,17 @@ void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
         sim_world_note(world, SIM_NO_PROCESS, "fault: %s", sim_fault_text(SIM_FAULT_CORRUPT_ALL));
         sim_budget_corrupt_all(&nemesis->budget);
     }
+    bool may_lose_majority = sim_faults_have(nemesis->allowed, SIM_FAULT_LOST_MAJORITY) && !nemesis->budget.all_corrupt;
+    if (may_lose_majority && random_chance(&nemesis->random, LOST_MAJORITY_PER_MILLE)) {
+        sim_budget_lose_majority(&nemesis->budget);
+        nemesis->counts[SIM_FAULT_LOST_MAJORITY] += nemesis->budget.all_corrupt;
+    }
     unsigned down = minority_down && !nemesis->budget.all_corrupt ? sim_budget_remaining(&nemesis->budget) : 0;
     unsigned first_down = any_node(nemesis);
     bool partitioned = random_chance(&nemesis->random, 400);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        if (node->absent) continue;
+        if (node->absent || node->stay_down) continue;
         if (down > 0 && (i + cluster->node_count - first_down) % cluster->node_count < down) {
             node->stay_down = true;
             if (partitioned && node->state == SIM_NODE_UP) {

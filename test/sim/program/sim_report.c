@@ -153,8 +153,9 @@ void sim_report_text(const struct sim_totals *totals, bool with_probes, struct b
         buffer_append_format(out, "  %10" PRIu64 "  %-16s %s\n", sum->faults[i], sim_fault_name((enum sim_fault)i),
                              sim_fault_text((enum sim_fault)i));
     }
-    buffer_append_format(out, "  an intact majority served by itself %" PRIu64 " times; exemptions from checks:\n",
-                         sum->majorities_served);
+    buffer_append_format(out, "  liveness: %" PRIu64 " intact majorities served, %" PRIu64 " lost quorums recovered\n",
+                         sum->majorities_served, sum->recoveries);
+    buffer_append_string(out, "  exemptions from checks:\n");
     for (enum sim_exemption i = 0; i < SIM_EXEMPTION_COUNT; i++) {
         buffer_append_format(out, "  %10" PRIu64 "  %-19s %s\n", sum->exemptions[i], sim_exemption_name(i),
                              sim_exemption_text(i));
@@ -241,6 +242,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
         {"contents_compared", sum->contents_compared},
         {"elections", sum->elections},
         {"majorities_served", sum->majorities_served},
+        {"recoveries", sum->recoveries},
         {"kills", sum->crashes},
         {"power_losses", sum->power_losses},
         {"stops", sum->stops},

@@ -32,6 +32,7 @@ static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
         {"contents_compared", &sum->contents_compared},
         {"elections", &sum->elections},
         {"majorities_served", &sum->majorities_served},
+        {"recoveries", &sum->recoveries},
         {"kills", &sum->crashes},
         {"power_losses", &sum->power_losses},
         {"stops", &sum->stops},

@@ -193,7 +193,10 @@ void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
     time_ns paused = raft->paused_since != 0 ? raft->now - raft->paused_since : 0;
     raft->paused_since = 0;
     if (raft->vote == 0 || raft->leader != 0) return;
-    raft->election_deadline += paused;
+
+    /* A candidate expects the voters' saves to take as long as its own. Otherwise two candidates would grant each other
+       pre-votes, and begin the next term before any vote can arrive. */
+    raft->election_deadline += raft->is_vote_open ? 2 * paused : paused;
     election_tally_votes(raft, effects);
 }
 

@@ -94,6 +94,7 @@ if unit_tests
             'retention',
             'salvage',
             'second_site',
+            'slow_disks',
             'snapshot',
             'stale_disk',
             'tls',

@@ -72,6 +72,7 @@ static struct configured_member node_of(member_id id)
 static void step_raft(struct member *member, struct raft_event event, struct raft_effects *effects)
 {
     raft_step(member->raft, member->now, &event, effects);
+    raft_limit_timeouts(member->raft);
 }
 
 /* The last initial members are the learners. A witness is the last voter. */
@@ -122,7 +123,9 @@ static void corruption_disk(struct member *member, enum corruption corruption)
     member->lost = (struct raft_uncertainty){0};
     if (corruption == CORRUPTION_NONE) return;
     if (corruption == CORRUPTION_LAST_ENTRY && !disk->recovering) {
-        member->lost = (struct raft_uncertainty){true, disk->last_index, log_disk_term_at(disk, disk->last_index)};
+        member->lost = (struct raft_uncertainty){.extent_known = true,
+                                                 .known_last_index = disk->last_index,
+                                                 .known_last_term = log_disk_term_at(disk, disk->last_index)};
     }
     log_disk_truncate(disk, corruption == CORRUPTION_WIPED ? 1 : disk->last_index);
     if (disk->commit > disk->last_index) disk->commit = disk->last_index;

@@ -37,6 +37,13 @@ struct raft *raft_copy(const struct raft *raft)
     return copy;
 }
 
+void raft_limit_timeouts(struct raft *raft)
+{
+    time_ns latest = raft->now + 2 * raft->config.election_timeout;
+    if (raft->election_deadline > latest) raft->election_deadline = latest;
+    raft->commit_latency = 0;
+}
+
 /* ---- digests: a field is omitted while Raft is certain to overwrite it before reading it ---- */
 
 uint64_t raft_message_digest(const struct peer_message *message, const member_id *names)

@@ -30,6 +30,9 @@ struct raft *raft_copy(const struct raft *raft);
 uint64_t raft_digest(const struct raft *raft, const member_id *names);
 uint64_t raft_message_digest(const struct peer_message *message, const member_id *names);
 
+/* Undoes what backoff and slow disks have added to timeouts, so that each expires within two election timeouts. Their length matters only in real time, and isn't part of a digest. */
+void raft_limit_timeouts(struct raft *raft);
+
 /* Returns an entry of the log, borrowed, or NULL if it isn't in memory. */
 struct entry *raft_entry_in_memory(const struct raft *raft, raft_index index);
 /* Returns the number of messages and reads queued in this member. Repeated requests make it grow without limit. */

@@ -3,6 +3,7 @@
  * heartbeats, runs CheckQuorum, and transfers leadership.
  */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
@@ -12,6 +13,20 @@ static void leader_append_entry(struct raft *raft, struct entry *entry)
 {
     entry_seal(entry, raft->log.last_index + 1, raft->term, raft_log_chain(&raft->log, raft->log.last_index));
     raft_append(raft, entry);
+    if (raft->measured_index != 0) return;
+    raft->measured_index = raft->log.last_index;
+    raft->measured_since = raft->now;
+}
+
+/* A single stall of the disks counts as a commit latency of at most this many election timeouts. */
+#define COMMIT_LATENCY_TIMEOUTS_MAX 10
+
+/* Returns the time to allow for something that takes a follower up to four syncs: finishing the write in flight, doing
+   the next, and saving its vote. With fast disks, that is one election timeout. */
+static time_ns follower_disk_timeout(const struct raft *raft)
+{
+    time_ns timeout = raft->config.election_timeout;
+    return MAX(timeout, 4 * MIN(raft->commit_latency, COMMIT_LATENCY_TIMEOUTS_MAX * timeout));
 }
 
 void leader_begin(struct raft *raft, struct raft_effects *effects)
@@ -32,6 +47,7 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     raft->round_ends = raft->now + raft->config.election_timeout;
     raft->transfer_target = raft->transfer_failed = 0;
     raft->is_ahead = false;
+    raft->measured_index = 0;
     if (raft->config.witness) PROBE(WITNESS_LED);
     for (uint32_t i = 0; i < raft->peer_count; i++) progress_begin(raft, &raft->peers[i]);
     leader_append_entry(raft, entry_new(ENTRY_EMPTY, 0));
@@ -219,7 +235,7 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
     if (raft_peer(raft, target) == NULL || !raft_member_may_lead(raft, target)) return;
     raft->transfer_target = target;
     raft->transfer_sent = false;
-    raft->transfer_deadline = raft->now + raft->config.election_timeout;
+    raft->transfer_deadline = raft->now + follower_disk_timeout(raft);
     leader_finish_transfer(raft, effects);
 }
 
@@ -287,7 +303,7 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         peer->probe_sent = false;
         /* If the appends in flight stay unacknowledged, resend them, starting after the last acknowledged entry. A
            connection doesn't lose messages, but a follower drops appends while it installs a snapshot. */
-        bool stalled = peer->inflight_count > 0 && raft->now >= peer->last_advanced + 2 * raft->config.election_timeout;
+        bool stalled = peer->inflight_count > 0 && raft->now >= peer->last_advanced + 2 * follower_disk_timeout(raft);
         if (peer->state == PROGRESS_REPLICATE && stalled) {
             progress_probe(peer);
             peer->next = peer->match + 1;
@@ -296,7 +312,7 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
     if (raft->now >= raft->round_ends) {
         raft->previous_round_index = raft->round_index;
         raft->round_index = raft->log.last_index;
-        raft->round_ends = raft->now + raft->config.election_timeout;
+        raft->round_ends = raft->now + follower_disk_timeout(raft);
     }
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
     leader_transfer_if_ineligible(raft, effects);
@@ -317,6 +333,10 @@ void leader_advance_commit(struct raft *raft)
     /* Count replicas only to commit an entry of the current term. Entries of earlier terms are committed along with it
        (dissertation §3.6.2). */
     if (index > raft->commit && raft_log_term(&raft->log, index) == raft->term) raft_commit_up_to(raft, index);
+
+    if (raft->measured_index == 0 || raft->measured_index > raft->commit) return;
+    raft->commit_latency = raft->now - raft->measured_since;
+    raft->measured_index = 0;
 }
 
 raft_index leader_held_by_all(const struct raft *raft)

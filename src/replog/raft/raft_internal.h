@@ -272,9 +272,13 @@ struct raft {
     uint32_t configuration_count, configuration_capacity;
     uint64_t members_version;
     /* The last log index at the start of the current catch-up round, and at the start of the previous one. A round
-       lasts one election timeout, and is used to decide whether a learner has caught up (dissertation §4.2.1). */
+       lasts about one election timeout, and is used to decide whether a learner has caught up (dissertation §4.2.1). */
     raft_index round_index, previous_round_index;
     time_ns round_ends;
+    /* How long the last measured entry took from being appended to being committed: about one fdatasync on a quorum.
+       The entry `measured_index`, if not 0, is measured next. */
+    time_ns commit_latency, measured_since;
+    raft_index measured_index;
     time_ns heartbeat_deadline;
     time_ns quorum_deadline;     /* when the leader next checks that it still has a quorum (CheckQuorum) */
     time_ns quorum_postponed_at; /* when RAFT_RESUMED last postponed CheckQuorum */

@@ -26,6 +26,7 @@ sys.path.insert(0, str(REPOSITORY / "test/e2e"))
 
 import backup_reports as reports  # noqa: E402
 import cluster as e2e  # noqa: E402
+from slow_disks import SlowDisks  # noqa: E402
 
 DEPLOY = REPOSITORY / "deploy/prometheus"
 ALERTS = (DEPLOY / "alerts.yaml").read_text()
@@ -34,35 +35,6 @@ DASHBOARD = (REPOSITORY / "deploy/grafana/coracle.json").read_text()
 METRICS = set(re.findall(r"\b(?:etcd|grpc_server|coracle|process)_\w+", ALERTS + DASHBOARD))
 JOB = "coracle-etcd"
 STEADY = {"election-timeout": 5000}  # a stall of a busy machine causes no election, which could fail a request
-
-# Replaces functions of the C library, to make syncs slow.
-# Disables io_uring, as in many containers, because the kernel's own writes can't be slowed down here.
-SLOW_SYNC = """
-#define _GNU_SOURCE
-#include <dlfcn.h>
-#include <errno.h>
-#include <stdlib.h>
-#include <sys/uio.h>
-#include <unistd.h>
-static void *slow(const char *name)
-{
-    if (access(getenv("SLOW_SYNC_WHILE"), F_OK) == 0) usleep(600000);
-    return dlsym(RTLD_NEXT, name);
-}
-int fdatasync(int file)
-{
-    return ((int (*)(int))slow("fdatasync"))(file);
-}
-ssize_t pwritev64v2(int file, const struct iovec *parts, int count, off64_t offset, int flags)
-{
-    void *own = flags & RWF_DSYNC ? slow("pwritev64v2") : dlsym(RTLD_NEXT, "pwritev64v2");
-    return ((ssize_t (*)(int, const struct iovec *, int, off64_t, int))own)(file, parts, count, offset, flags);
-}
-int io_uring_queue_init(unsigned entries, void *ring, unsigned flags)
-{
-    return -EPERM;
-}
-"""
 
 
 def metrics_of(node):
@@ -323,18 +295,12 @@ class AlertsTest(e2e.TestCase):
 
     def test_slow_disks(self):
         cluster = self.cluster(3, STEADY)
-        library, mark = cluster.directory / "slow_sync.so", cluster.directory / "slow"
-        source = cluster.directory / "slow_sync.c"
-        source.write_text(SLOW_SYNC)
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
-        for node in cluster.nodes:
-            sanitizers = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-            node.environment = {"LD_PRELOAD": str(library), "SLOW_SYNC_WHILE": str(mark), "ASAN_OPTIONS": sanitizers}
+        disks = SlowDisks(cluster.directory, cluster.nodes)
         cluster.start()
         cluster.wait_until_writable()
         recording = Recording(cluster.nodes)
         recording.minute()
-        mark.touch()
+        disks.set_sync_ms(600)
         for _ in range(12):
             self.assertEqual(self.put(cluster.nodes[0], "k"), 0)
             recording.minute()

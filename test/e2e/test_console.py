@@ -101,9 +101,18 @@ class Cluster(Console):
         self.browser.wait_for("node-3 is unreachable")
         b.kill()
         self.browser.wait_for("Only 1 of 3 members is up.", "h1")
+        self.browser.wait_for("coracle recover --run --gone=node-2,node-3")
         b.start()
         c.start()
         self.browser.wait_for("All 3 members serve.", "h1")
+
+    def test_a_node_without_a_cluster_says_why(self):
+        node = self.cluster(3).nodes[0]
+        node.start()
+        e2e.wait_until(lambda: not e2e.is_free(node.api_host, node.api_port), "the node")
+        self.open(node)
+        self.browser.wait_for("node-1 doesn't take part in a cluster, and is waiting for node-2,node-3.", "h1")
+        self.browser.wait_for("Waiting for the other initial members to bootstrap the cluster")
 
     def test_an_alarm(self):
         cluster = self.begin(1, **{"quota-bytes": "1MiB"})

@@ -88,7 +88,7 @@ class ForcedStartTest(e2e.TestCase):
         wait_until_durable(survivor)
         for node in nodes:
             node.kill()
-        self.start_until(survivor, "start this one once without the setting")
+        self.start_until(survivor, IGNORED)
         survivor.stop()
 
         survivor.flags.remove("--force-new-cluster")

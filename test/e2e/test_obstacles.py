@@ -10,6 +10,7 @@ import unittest
 
 import cluster as e2e
 import peer
+from archiver import Archiver
 from test_k8s import NAMESPACE, Release
 from test_members import Machines, is_ready, peer_address, readyz_fields, wait_for_members, wait_for_obstacle, wait_until_durable
 
@@ -128,6 +129,26 @@ class LostQuorumTest(ObstacleTest):
         self.assertTrue(has(behind, "missed"))
         e2e.wait_until_equal([behind, newest])
 
+    def test_two_disks_are_rolled_back(self):
+        *stale, intact = nodes = self.begin()
+        old = self.directory()
+        for node in stale:
+            node.stop()
+            shutil.copytree(node.data, old / node.name)
+            node.start()
+            e2e.wait_until_writable(node)
+        put(intact, "kept")
+        wait_until_durable(intact)
+        for node in stale:
+            node.kill()
+        for node in stale:
+            node.wipe()
+            shutil.copytree(old / node.name, node.data)
+            node.start()
+        self.assertEqual(follow(wait_for_obstacle(intact, "data_lost", "")).returncode, 0)
+        wait_for_members(nodes)
+        self.assertEqual([has(node, "kept") for node in nodes], [True] * 3)
+
     def test_of_two_simultaneous_requests_at_most_one_acts(self):
         first, second, *lost = self.begin(5)
         for node in lost:
@@ -160,6 +181,22 @@ class LostQuorumTest(ObstacleTest):
         self.recover(survivor, others)
         survivor.start()
         self.assertTrue(e2e.wait_until_writable(survivor) or has(survivor, "first"))
+
+    def test_the_archive_continues_in_a_new_timeline(self):
+        survivor, *lost = self.begin()
+        target = self.directory() / "archive"
+        archiver = Archiver(self, target, survivor.endpoint())
+        archiver.wait_for_base_backups(1)
+        for node in lost:
+            node.kill()
+        self.assertEqual(follow(wait_for_obstacle(survivor, "no_quorum")).returncode, 0)
+        put(survivor, "later")
+        e2e.wait_until(lambda: "--new-timeline=2" in archiver.log(), "the archiver notices the recovery")
+        archiver = Archiver(self, target, survivor.endpoint(), "--new-timeline=2")
+        archiver.wait_for_base_backups(1)
+        archiver.wait_until_safe()
+        restored = e2e.coracle("restore", target, "--id=restored", f"--data-dir={self.directory()}")
+        self.assertEqual(restored.returncode, 0, restored)
 
     def test_a_member_that_was_added_but_never_started_loses_nothing(self):
         survivor, lost, removed = self.begin()
@@ -242,6 +279,19 @@ class RemovalTest(ObstacleTest):
             if restarts:
                 removed.start()
         wait_for_members([first, second])
+
+    def test_a_removed_member_can_continue_if_it_has_the_last_copy(self):
+        *lost, removed = self.begin()
+        e2e.wait_until(lambda: e2e.coracle("member", "remove", "node-3", "--force", f"--endpoints={lost[0].endpoint()}").returncode == 0, "the removal")
+        wait_for_obstacle(removed, "removed")
+        self.assertEqual(self.recover(removed, lost, code=1)[0], "recovered_elsewhere")
+        for node in lost:
+            node.kill()
+        self.recover(removed, lost)
+        for _ in range(2):
+            self.assertTrue(e2e.wait_until_writable(removed) or has(removed, "first"))
+            removed.kill()
+            removed.start()
 
     def test_recover_undoes_a_false_removal(self):
         """Release 0.5 believed anyone's notice. It left all voters with the mark, and with their configuration unchanged."""

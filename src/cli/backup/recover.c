@@ -570,7 +570,7 @@ static int plan_recovery(struct recover_run *recovery)
         return cli_fail_with(
             json, ERR_NETWORK,
             "no node or data of the cluster was found. Run this command on a surviving host, with --config-file "
-            "or --data-dir. --endpoints alone isn't enough if the node requires a password. If no "
+            "or --data-dir. --endpoints needs a user if the node requires a password. If no "
             "node is left, see `coracle restore --help`");
     }
     if (survey->is_mixed) {

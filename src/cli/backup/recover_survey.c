@@ -13,7 +13,6 @@
 #include "client/blocking/response_check.h"
 #include "codec/json.h"
 
-#define METRICS_PATH "/metrics"
 #define TOO_OLD "its version doesn't report its log position; use --data-dir"
 
 /*
@@ -188,13 +187,6 @@ static const char *survey_parse_status(struct survey *survey, const json_t *root
     return NULL;
 }
 
-/* Returns the number that follows `name` in the metrics text, or 0 if `name` doesn't occur. */
-static uint64_t survey_parse_metric(const char *text, const char *name, int base)
-{
-    const char *line = strstr(text, name);
-    return line != NULL ? strtoull(line + strlen(name), NULL, base) : 0;
-}
-
 /* Returns true if no other member has the same client address. Members can share one because add_client_urls, when it
    has to guess, uses the default port for all members on a host. */
 static bool has_own_address(const struct configuration *members, const struct configured_member *member)
@@ -207,52 +199,27 @@ static bool has_own_address(const struct configuration *members, const struct co
     return true;
 }
 
-/* Like survey_parse_status, for the metrics of the node at this member's address. */
-static const char *survey_parse_metrics(struct survey *survey, const char *text, member_id member)
+/* Records that the node at this member's address has no log. Returns the note for the member. */
+static const char *survey_record_empty_node(struct survey *survey, member_id member)
 {
     const struct configured_member *listed = configuration_find(&survey->members, member);
-    bool has_no_log = strstr(text, "\ncoracle_build_info{") != NULL && strstr(text, "\netcd_server_id{") == NULL;
-    if (has_no_log && listed != NULL && has_own_address(&survey->members, listed)) {
+    if (listed != NULL && has_own_address(&survey->members, listed))
         survey_record_node(survey, listed->node_id, 0, true);
-        return "its node has no data, and is waiting for the others";
-    }
-    if (survey_parse_metric(text, "\netcd_server_id{server_id=\"", 16) != member)
-        return "a different member responds at its address";
-    /* A matching member ID doesn't prove that the node is in this cluster: member IDs are derived from names, so the
-       same ID can occur in different clusters. */
-    for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
-        const struct found_node *node = &survey->nodes[i];
-        bool is_foreign = node->cluster_id != 0 && node->cluster_id != survey->cluster_id;
-        if (is_foreign && strcmp(node->name, listed->node_id) == 0)
-            return "the node at its address belongs to another cluster";
-    }
-    if (strstr(text, "\ncoracle_raft_last_term ") == NULL) return TOO_OLD;
-    struct sighting found = {.member = member,
-                             .responded = true,
-                             .recovering = survey_parse_metric(text, "\ncoracle_raft_recovering ", 10) != 0,
-                             .diverged = survey_parse_metric(text, "\ncoracle_diverged ", 10) != 0,
-                             .last_term = survey_parse_metric(text, "\ncoracle_raft_last_term ", 10),
-                             .last_index = survey_parse_metric(text, "\ncoracle_raft_last_index ", 10),
-                             .commit_index = survey_parse_metric(text, "\netcd_server_proposals_committed_total ", 10)};
-    found.lacks_state = survey_parse_metric(text, "\ncoracle_raft_first_index ", 10) >
-                        survey_parse_metric(text, "\ncoracle_raft_snapshot_index ", 10) + 1;
-    bool has_leader = survey_parse_metric(text, "\netcd_server_has_leader ", 10) != 0;
-    survey_record_response(survey, survey->cluster_id, found, &(struct configuration){.count = 0}, has_leader);
-    return NULL;
+    return "its node has no data, and is waiting for the others";
 }
 
 /* Queries the endpoints, and records the results. `members` has each endpoint's member ID, or is NULL if they are
    unknown. */
-static bool survey_query_endpoints(struct survey *survey, const struct remote_options *options, const char *path,
+static bool survey_query_endpoints(struct survey *survey, const struct remote_options *options,
                                    const member_id *members)
 {
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = query_nodes(options, path, responses);
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
     for (uint32_t i = 0; i < count; i++) {
         struct arena arena = {0};
         const char *why = responses[i].text;
-        if (responses[i].error == ERR_OK && members != NULL && strcmp(path, METRICS_PATH) == 0) {
-            why = survey_parse_metrics(survey, responses[i].text, members[i]);
+        if (responses[i].error == ERR_NOT_READY && members != NULL) {
+            why = survey_record_empty_node(survey, members[i]);
         } else if (responses[i].error == ERR_OK) {
             why = survey_parse_status(survey, response_parse_json(responses[i].text, &arena));
         }
@@ -279,7 +246,7 @@ static void add_client_urls(struct configuration *members, const struct configur
     }
 }
 
-static bool survey_query_remaining(struct survey *survey, const struct remote_options *options, const char *path)
+static bool survey_query_remaining(struct survey *survey, const struct remote_options *options)
 {
     struct buffer endpoints = {0};
     member_id members[MEMBERS_MAX];
@@ -297,18 +264,16 @@ static bool survey_query_remaining(struct survey *survey, const struct remote_op
     struct remote_options to_members = *options;
     remote_keep_scheme(&to_members);
     to_members.endpoints = buffer_string(&endpoints);
-    bool good = count == 0 || survey_query_endpoints(survey, &to_members, path, members);
+    bool good = count == 0 || survey_query_endpoints(survey, &to_members, members);
     buffer_free(&endpoints);
     return good;
 }
 
 bool survey_query(struct survey *survey, const struct remote_options *options, const struct configuration *listed)
 {
-    if (!survey_query_endpoints(survey, options, NODE_VIEW_PATH, NULL)) return false;
+    if (!survey_query_endpoints(survey, options, NULL)) return false;
     add_client_urls(&survey->members, listed);
-    if (!survey_query_remaining(survey, options, NODE_VIEW_PATH)) return false;
-    add_client_urls(&survey->members, listed);
-    return survey_query_remaining(survey, options, METRICS_PATH);
+    return survey_query_remaining(survey, options);
 }
 
 void survey_mark_wiped(struct survey *survey)

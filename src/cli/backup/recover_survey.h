@@ -6,10 +6,6 @@
  * has every committed entry that any of the others has (Raft dissertation §3.6.1). The member list is taken from the
  * newest log.
  *
- * Reading a node's status can require a password, and a node without a leader might expect an outdated one. So if the
- * status can't be read, the survey falls back to the node's metrics, which need no credentials. The metrics give the
- * position of the node's log, but not the member list.
- *
  * A member is wiped if its node has restarted without data. That node might be waiting for the others, have an identity
  * but no log, or have bootstrapped a new cluster. In the last case the survey finds several clusters, and the caller
  * must choose one and survey again.

@@ -1,6 +1,6 @@
 /*
  * presence.c - what a member without a leader knows about each other member: whether it runs, and which data it has.
- * The advice of obstacle.c and the checks of quorum_recovery.c both follow from this, so they agree.
+ * The advice of member_obstacle.c and the checks of quorum_recovery.c both follow from this, so they agree.
  */
 #include <inttypes.h>
 

@@ -316,6 +316,7 @@ static void recovery_explain_result(struct member *member, member_set gone, cons
     recovery_explain(member,
                      members->release >= MEMBERSHIP_RECOVERY_RELEASE
                          ? "The revision jumps and the history is compacted, so watching clients start over.\n"
+                           "An archiver stops until it is started with the --new-timeline that it names.\n"
                          : "Restart the clients that watch keys or hold locks: they may have seen lost writes.\n");
 
     member_set others = ~gone & ~configuration_set_of(members, member->state.member) & ((1u << members->count) - 1);

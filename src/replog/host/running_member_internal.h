@@ -2,7 +2,7 @@
  * running_member_internal.h - the state of a running member. Each file calls only those below it:
  *
  *      member.c            lifecycle, end of a loop iteration, timers, disk events, snapshots, log compaction, repair
- *      obstacle.c          why the node doesn't take part
+ *      member_obstacle.c   why the node doesn't take part
  *      quorum_recovery.c   acts on `coracle recover --run`
  *      member_peers.c      handshakes and peer messages; bootstrap, joining, forced starts, membership changes
  *      presence.c          which other members run, and with which data
@@ -114,7 +114,7 @@ static inline bool quorum_recovery_has_job(const struct quorum_recovery *recover
     return phase == RECOVERY_READING || phase == RECOVERY_COPYING || phase == RECOVERY_RESPONDING;
 }
 
-/* What obstacle.c has logged. */
+/* What member_obstacle.c has logged. */
 struct obstacle_log {
     time_ns check_at;
     time_ns since; /* when the node was first found with an obstacle; 0 if it has none */
@@ -215,7 +215,7 @@ bool member_has_working_leader(const struct member *member);
 /* Writes the names of a set as in obstacle.names. */
 void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES]);
 
-/* ---- obstacle.c and quorum_recovery.c; call both on each tick, the second only with a log ---- */
+/* ---- member_obstacle.c and quorum_recovery.c; call both on each tick, the second only with a log ---- */
 void member_log_obstacle(struct member *member);
 void quorum_recovery_tick(struct member *member);
 

@@ -242,7 +242,6 @@ static bool enforce_admission(struct peer_connection *connection, struct admissi
         connection->identity.admitted = decision;
         return true;
     }
-    if (decision.error == ERR_PEER_UNAUTHENTICATED) peers->unknown_key_seen_at = peers_now(peers);
     if (decision.error != ERR_REMOVED && !connection->outgoing) schedule_dial_backs(peers);
 
     struct peer_reject rejection = {.reason = decision.error, .removed_member = decision.member};

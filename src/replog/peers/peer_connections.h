@@ -119,8 +119,6 @@ void peers_survey(const struct peers *peers, struct peer_survey *out);
 /* Returns the public key of the cluster secret that a connected member holds, as verified in the handshake. Returns all
    zeros if the member presented no secret, or isn't connected. */
 struct public_key peers_secret_key(const struct peers *peers, member_id member);
-/* Returns when this node last rejected a peer whose public key was unknown, or 0 if it never has. */
-time_ns peers_unknown_key_seen_at(const struct peers *peers);
 
 /* Connection statistics of one peer, for metrics and status responses. */
 struct peer_stats {

@@ -148,7 +148,6 @@ struct peers {
     struct logged_rejection unknown_rejection; /* for peers that aren't members */
     struct deferred_rejection deferred;
     struct dial_records dialed;
-    time_ns unknown_key_seen_at;
     time_ns probe_at; /* when to dial the expected nodes (member_config); TIME_NS_NEVER if not scheduled */
     time_ns probed_at;
     const struct net_stream_handler *stream_handler; /* shared by all connections */

@@ -440,11 +440,6 @@ struct copy_sighting peers_own_copy(const struct peers *peers)
     return peers->own_copy;
 }
 
-time_ns peers_unknown_key_seen_at(const struct peers *peers)
-{
-    return peers->unknown_key_seen_at;
-}
-
 member_set peers_connected(const struct peers *peers, const struct configuration *members)
 {
     member_set set = 0;

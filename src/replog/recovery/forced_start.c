@@ -16,9 +16,7 @@ void forced_start_ignore(struct member_config *config, struct raft_state *state,
     if (settings & SPENT_FORCE_START) config->force_start = false;
     if (settings & SPENT_FORCE_NEW_CLUSTER) config->force_new_cluster = false;
     logger_warn(logger, "ignoring a one-time setting",
-                "setting=%s reason=\"%s\" advice=\"remove it from the flags, environment, and settings file. If quorum "
-                "is lost again: stop all nodes, start this one once without the setting, stop it, and start it with "
-                "the setting\"",
+                "setting=%s reason=\"%s\" advice=\"remove it from the flags, environment, and settings file\"",
                 settings == SPENT_FORCE_START         ? "force_start"
                 : settings == SPENT_FORCE_NEW_CLUSTER ? "force_new_cluster"
                                                       : "force_start,force_new_cluster",

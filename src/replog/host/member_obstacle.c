@@ -1,5 +1,4 @@
-#include "replog/host/obstacle.h"
-
+/* member_obstacle.c - finds the obstacle of a running member (obstacle.h), and logs it. */
 #include <inttypes.h>
 
 #include "replog/host/running_member_internal.h"

@@ -115,8 +115,8 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
     }
     if (reason == ERR_WRONG_ADDRESS) {
         ADVISE(out, "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the "
-                    "member has moved here, "
-                    "run this command. If the cluster has no leader, a member that hasn't moved names the way out.");
+                    "member has moved here, run this command. If the cluster has no leader, a member that hasn't moved "
+                    "names the way out.");
         return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
     }
     if (reason != ERR_PEER_UNAUTHENTICATED && reason != ERR_JOIN_TOKEN_EXPIRED && reason != ERR_REMOVED) return false;
@@ -154,8 +154,9 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
                              bootstrap_missing(&membership->others, &membership->members, &member->state));
     }
     bool has_contact = membership_has_contact(membership);
-    bool distrusts = membership->distrusted_at != 0 &&
-                     member_now(member) < membership->distrusted_at + MEMBERSHIP_REJECTION_LIFETIME;
+    bool distrusts =
+        membership->distrusted_at != 0 &&
+        member_now(member) < membership->distrusted_at + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout);
     if (distrusts && !has_contact && (config->secret != NULL || config->token != NULL)) {
         ADVISE(out, "%s. Correct that, and restart this node. Or, if the cluster is running, run this command, and %s",
                config->token != NULL ? "Their keys aren't listed in this node's join token"
@@ -223,7 +224,8 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     if (find_dispute(member, out) || find_rejection(member, out)) return;
 
     struct presences presences;
-    presence_survey(member, member_now(member) - MEMBERSHIP_REJECTION_LIFETIME, &presences);
+    presence_survey(member, member_now(member) - MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout),
+                    &presences);
     time_ns seen_at = member->unknown_member_seen_at;
     if (seen_at == 0 || member_now(member) >= seen_at + UNKNOWN_MEMBER_LIFETIME) {
         find_lost_quorum(member, &presences, out);
@@ -231,9 +233,9 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     }
 
     /* A recovery would split the cluster if these are its new members. */
-    ADVISE(out, "They have data, so they have probably replaced the members that it knows. If they are of another "
-                "cluster, stop them. "
-                "If their cluster has this member and a leader, run this command, and " REJOIN_ADVICE);
+    ADVISE(out,
+           "They have data, so they have probably replaced the members that it knows. If they are of another "
+           "cluster, stop them. If their cluster has this member and a leader, run this command, and " REJOIN_ADVICE);
     obstacle_set(out, OBSTACLE_UNKNOWN_PEERS, REMEDY_MEMBER_REPLACE);
 }
 

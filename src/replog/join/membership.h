@@ -152,7 +152,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
 
 /* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
    reconnects, so repeated rejections form an unbroken run. */
-#define MEMBERSHIP_REJECTION_LIFETIME (5 * TIME_NS_PER_S)
+#define MEMBERSHIP_REJECTION_LIFETIME(rpc_timeout) (3 * TIME_NS_PER_S + 2 * (rpc_timeout))
 /* Returns true if members have been rejecting this node for at least `duration`, and still do. */
 bool membership_is_rejected_for(const struct membership *membership, time_ns duration);
 /* Returns true if a peer that is in a cluster is connected. */

@@ -404,7 +404,7 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_PAUSE:
         sim_world_pause(world, number, world->now + up_to(nemesis, PAUSE_NS_MAX));
         break;
-    case SIM_FAULT_CORRUPT_ALL:   /* not drawn by weight: these two are the last fault of a run, if they happen */
+    case SIM_FAULT_CORRUPT_ALL: /* not drawn by weight: these two are the last fault of a run, if they happen */
     case SIM_FAULT_LOST_MAJORITY:
     case SIM_FAULT_ATTACKER:      /* sim_attacker.h */
     case SIM_FAULT_INSIDER:       /* sim_insider.h */

@@ -361,7 +361,7 @@ static void test_a_rejected_joiner_keeps_trying(void **unused)
         assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
         assert_int_equal(membership_is_rejected_for(&membership, 3 * TIME_NS_PER_S), second >= 3);
     }
-    now_s += MEMBERSHIP_REJECTION_LIFETIME / TIME_NS_PER_S;
+    now_s += MEMBERSHIP_REJECTION_LIFETIME(membership.config->rpc_timeout) / TIME_NS_PER_S;
     assert_false(membership_is_rejected_for(&membership, 0));
     end();
 }

@@ -465,8 +465,8 @@ const struct call member_calls[] = {
      .run = run_member_remove},
     {.usage = "member update MEMBER HOST:PORT",
      .summary = "change a member's peer address",
-     .description = "Changes a member's peer address. A node that restarts at a different address updates it\n"
-                    "automatically.\n",
+     .description = "Changes a member's peer address. The others accept a member only at that address, so run this\n"
+                    "when one member moves. If all members move at once, they record their addresses themselves.\n",
      .examples = "  coracle member update node-3 10.0.0.9:6666\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_update},

@@ -140,6 +140,8 @@ static enum error apply_member_update(const struct configured_member *from, stru
     struct configured_member member = members->items[number];
     bool has_pinned_key = configured_member_has_started(&member) && !public_key_is_none(&member.key);
     if (from->node_id[0] != 0) memcpy(member.node_id, from->node_id, sizeof member.node_id);
+    bool has_moved = from->peer_urls.count > 0 && member_urls_find_common(&member.peer_urls, &from->peer_urls) == NULL;
+    if (has_moved && members->count == 1) configuration_count_revocation(members); /* it may be a clone */
     if (from->peer_urls.count > 0) member.peer_urls = from->peer_urls;
     if (from->client_urls.count > 0) member.client_urls = from->client_urls;
     if (!public_key_is_none(&from->key)) {
@@ -178,6 +180,7 @@ static enum error apply_addresses(const struct member_change *change, struct con
         member->peer_urls = (struct member_urls){1, {change->addresses[i].url}};
         if (!configured_member_has_address(member)) member->client_urls.count = 0;
     }
+    configuration_count_revocation(members); /* clones must not sign tokens that their originals accept */
     return ERR_OK;
 }
 

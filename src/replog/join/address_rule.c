@@ -70,12 +70,12 @@ static bool believes_claimed_address(const struct admission_rules *rules, const 
     bool is_forgotten = entry != NULL && !configured_member_has_address(entry);
     if (hello->cluster_state != PEER_IN_CLUSTER && (entry == NULL || is_forgotten)) return true;
     if (hello->listed_index > rules->committed->index) return true;
-    if (!hello->has_moved) return false;
+    if (!hello->has_moved && hello->cluster_state == PEER_IN_CLUSTER) return false; /* an empty node can't tell */
     if (rules->committed->release < ADDRESS_RULE_RELEASE) return true;
 
     bool is_introduced = peer->has_us_in_settings || find_in_settings(rules, peer, dialed) != NULL;
     if (is_introduced && (own->state == LOCATION_MOVED || is_forgotten)) return true;
-    return entry != NULL && is_members_address(rules, &hello->peer_url) &&
+    return entry != NULL && hello->has_moved && is_members_address(rules, &hello->peer_url) &&
            was_address_taken(rules->latest, entry, dialed) &&
            (own->state != LOCATION_MOVED || is_members_address(rules, &own->url));
 }

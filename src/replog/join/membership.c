@@ -405,13 +405,12 @@ bool membership_is_rejected_for(const struct membership *membership, time_ns dur
            membership->rejected.last_at >= membership->rejected.since + duration;
 }
 
-/* Returns true if the peer is a voter, and no clone of one. A notice may precede the Hello. It then counts only if this
-   node has dialed a member's address. */
+/* Returns true if the peer is a voter, and no clone of one: this node has dialed a member's address, and found it. */
 static bool may_announce_removal(const struct membership *membership, const struct peer_identity *peer,
                                  const struct replog *replog)
 {
     struct admission_rules rules = membership_rules(membership, replog);
-    bool is_located = peer->is_located || configuration_find_address(rules.latest, &peer->found_at) != NULL ||
+    bool is_located = configuration_find_address(rules.latest, &peer->found_at) != NULL ||
                       rules.committed->release < ADDRESS_RULE_RELEASE;
     return is_located && admission_is_voter(&rules, &peer->admitted);
 }

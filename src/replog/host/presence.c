@@ -127,7 +127,11 @@ void presence_survey(const struct member *member, time_ns since, struct presence
         if (!log->is_recovering) out->intact |= 1u << i;
         if (log->is_removed) out->removed |= 1u << i;
         bool can_lead = !other->witness && !log->is_corrupt && log->last_index > 0;
-        bool is_better = can_lead && !out->newest_can_lead && !peer_log_is_newer(&out->newest_log, log);
+
+        /* A witness has usually discarded the entries that the others lack, so any data member is better. */
+        if (other->witness && out->newest_can_lead) continue;
+        bool is_better = can_lead && !out->newest_can_lead &&
+                         (configuration_is_witness(members, out->newest) || !peer_log_is_newer(&out->newest_log, log));
         if (!is_better && !peer_log_is_newer(log, &out->newest_log)) continue;
         out->newest = other->id;
         out->newest_log = *log;

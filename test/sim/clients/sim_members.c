@@ -57,6 +57,7 @@ static void update_voter_count(struct sim_members *members)
         voters -= newest->items[i].role == MEMBER_VOTER && newest->items[i].replaces != 0;
     bool leaves = members->leaving < SIM_NODES_MAX && configuration_find(newest, members->leaving_id) != NULL;
     members->cluster->voters = voters - (leaves && voters > 1);
+    members->cluster->removes_member = leaves;
 }
 
 static void observe_membership(struct sim_members *members)
@@ -250,7 +251,7 @@ static void sim_members_due(struct sim_caller *caller)
     } else if (!members->in_flight && members->joining < SIM_NODES_MAX && members->learns) {
         if (!members->active || !members->cluster->config.serves_as_learner) settle_learner(members);
     } else if (!members->in_flight && idle && members->active && members->cluster->checker.commit > 0) {
-        begin_change(members);
+        if (sim_budget_moves_are_recorded(members->budget)) begin_change(members);
         next = (time_ns)random_below(&caller->random, 2 * (uint64_t)members->pause);
     }
     if (members->active || !idle || members->in_flight) sim_caller_schedule(caller, next);

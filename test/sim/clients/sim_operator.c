@@ -28,8 +28,10 @@ static void operator_poll(struct sim_event *event)
     struct sim_operator *op = CONTAINER_OF(event, struct sim_operator, poll);
     struct sim_cluster *cluster = op->cluster;
     sim_world_schedule(cluster->world, event, cluster->world->now + POLL_INTERVAL);
+    unsigned first = (unsigned)random_below(&op->random, cluster->node_count);
     for (unsigned i = 0; i < cluster->node_count && !cluster->operators_wait && op->rest.done == NULL; i++) {
-        if (sim_node_obstacle(&cluster->nodes[i]).remedy == REMEDY_MEMBER_UPDATE) update_address(op, i);
+        unsigned node = (first + i) % cluster->node_count;
+        if (sim_node_obstacle(&cluster->nodes[node]).remedy == REMEDY_MEMBER_UPDATE) update_address(op, node);
     }
 }
 

@@ -152,7 +152,7 @@ void sim_budget_lose_majority(struct sim_fault_budget *budget);
 
 enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned node);
 /* Returns false while the files of some member have an outdated address of a member. Until then, a clone can't be told
-   from a member that has moved, so nothing may be cloned or moved. */
+   from a member that has moved, so no member may be cloned, moved, added or removed. */
 bool sim_budget_moves_are_recorded(struct sim_fault_budget *budget);
 /* Returns true if a majority is left if `count` more members fail. */
 bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);

@@ -27,7 +27,7 @@ static unsigned settled_members(struct sim_relocation *relocation, unsigned out[
         if (!may_relocate(relocation, i)) return 0;
         out[count++] = i;
     }
-    if (count == 0 || count != sim_cluster_members(cluster)->count) return 0;
+    if (count == 0 || cluster->removes_member || count != sim_cluster_members(cluster)->count) return 0;
     return sim_budget_moves_are_recorded(relocation->budget) ? count : 0;
 }
 
@@ -58,6 +58,9 @@ void sim_relocation_rename(struct sim_relocation *relocation, unsigned node)
     bool renames_all = random_chance(&relocation->random, 500);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if ((i != node && !renames_all) || !may_relocate(relocation, i)) continue;
+        /* A sole voter with --join takes files of another name for a copy from the cluster that it is to join. */
+        if (cluster->nodes[i].joins && cluster->voters < 3) continue;
+
         struct sim_settings *settings = &cluster->nodes[i].settings;
         text_format(settings->name, sizeof settings->name, "node-%u.%u", i + 1, ++relocation->serial);
         sim_world_note(cluster->world, i, "is renamed to %s", settings->name);

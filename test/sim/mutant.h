@@ -63,6 +63,15 @@
     X(PROOF_FOR_ANY_ROLE, "a proof isn't bound to its signer's role, so it can be reflected")                          \
     X(POLICY_FROM_SETTINGS, "a member without the secret trusts addresses, whatever the cluster's policy is")          \
     X(STALE_TRUSTS_ADDRESSES, "a restarted member trusts addresses before it has heard from a leader")                 \
+    X(CLONE_COUNTS, "a process with a member's key counts as that member, at whichever address")                       \
+    X(NAME_IS_IDENTITY, "a member that was renamed is rejected")                                                       \
+    X(LEARNER_ANNOUNCES_REMOVAL, "a member believes a learner's notice that it was removed")                           \
+    X(LEARNER_IS_BELIEVED, "a member believes a learner's configuration and notices")                                  \
+    X(IGNORES_VOUCHERS, "a member that missed an addition ignores the new member's voucher")                           \
+    X(OUTDATED_VOUCHER_COUNTS, "a removed member's voucher still admits it")                                           \
+    X(SUSPECTED_VOTE_COUNTS, "a suspected member's vote counts in an election that some voters miss")                  \
+    X(SUSPECTED_NEVER_ELECT, "suspected members elect no leader, even if all voters are present")                      \
+    X(GIVES_UP_EARLY, "a candidate waits for votes only briefly, however slow the disks are")                          \
     X(REUSES_INCARNATION, "two processes of a member may have the same incarnation")                                   \
     X(STALE_DISK_PARTICIPATES, "a member with a stale disk votes and acknowledges appends")                            \
     X(FORCES_AT_EVERY_START, "a one-time setting that was left behind takes effect again")                             \

@@ -14,10 +14,13 @@ static void steal_key(struct sim_insider *insider, unsigned node)
 {
     const struct sim_cluster *cluster = insider->cluster;
     const struct configured_member *entry = sim_cluster_entry(cluster, node);
-    if (entry == NULL || insider->stolen_count == SIM_INSIDER_KEYS_MAX) return;
+    if (entry == NULL) return;
     for (unsigned i = 0; i < insider->stolen_count; i++) {
-        if (insider->stolen[i].member == entry->id) return;
+        if (insider->stolen[i].member != entry->id) continue;
+        insider->stolen[i].vouchers = sim_cluster_members(cluster)->vouchers;
+        return;
     }
+    if (insider->stolen_count == SIM_INSIDER_KEYS_MAX) return;
 
     struct raft_state state;
     if (!sim_files_read_state(&cluster->nodes[node].disk, &state)) return;
@@ -91,6 +94,8 @@ static void forge_hello(const struct sim_stolen_key *key, const struct replog_st
                                                   .node_id = "insider",
                                                   .incarnation = UINT64_C(1) << 60,
                                                   .peer_url = member_urls_of("insider", SIM_RPC_PORT).items[0],
+                                                  .locates = true,
+                                                  .listed_index = victim->raft.last_index + INDEX_LEAD,
                                                   .cluster_state = PEER_IN_CLUSTER,
                                                   .cluster = {.nonce = key->bootstrap_nonce,
                                                               .cluster_token = key->cluster_token,
@@ -120,30 +125,39 @@ static void forge_as_learner(struct sim_insider *insider, const struct sim_stole
 
 /* ---- on its own connection ---- */
 
-static void insider_connected(void *user)
+static void forge_located(const struct sim_node *victim, struct buffer *out)
 {
-    struct sim_insider *insider = user;
+    struct member_url url = member_urls_of(victim->settings.peer_host, SIM_RPC_PORT).items[0];
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located.url = url}, out);
+}
+
+static void forge_handshake(struct sim_insider *insider, bool is_client)
+{
     struct sim_cluster *cluster = insider->cluster;
     const struct sim_stolen_key *key = insider->stream_key;
     unsigned victim = insider->stream_victim;
     bool is_learner = is_learner_to(cluster, key, victim);
     if (!is_learner && !is_removed_to(cluster, key, victim)) return; /* the victim has restarted meanwhile */
 
-    struct proof_binding binding = {.signer_is_client = true};
+    struct proof_binding binding = {.signer_is_client = is_client};
     CHECK(net_exporter(insider->net, insider->stream, binding.exporter));
-    struct handshake_message message = {
-        .kind = HANDSHAKE_AUTHENTICATE,
-        .authenticate = {.version_min = PEER_PROTOCOL_VERSION, .version_max = PEER_PROTOCOL_VERSION}};
+    struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
+                                        .authenticate = {.version_min = PEER_PROTOCOL_VERSION,
+                                                         .version_max = PEER_PROTOCOL_VERSION,
+                                                         .vouchers = key->vouchers,
+                                                         .has_log = true}};
     message.authenticate.proofs[PROOF_OF_MEMBER_KEY] = proof_sign(&sim_keys, &key->keys, PROOF_OF_MEMBER_KEY, &binding);
     struct buffer out = {0};
     handshake_encode(&message, &out);
 
     struct replog_status status = replog_status(sim_node_replog(&cluster->nodes[victim]));
-    if (!is_learner && random_chance(&insider->random, 500)) {
-        forge_hello(key, &status, &out);
+    bool says_hello = !is_learner && (!is_client || random_chance(&insider->random, 700));
+    if (says_hello) forge_hello(key, &status, &out);
+    if (says_hello && !is_client) {
+        forge_located(&cluster->nodes[victim], &out);
         forge_members(insider, key, &status, &out);
     }
-    forge_notice(&status, &out);
+    if (!says_hello || !is_client) forge_notice(&status, &out); /* otherwise it waits to be dialed back */
 
     sim_world_note(cluster->world, victim, "gets a forgery with the key of %s",
                    is_learner ? "a learner" : "a removed member");
@@ -151,6 +165,11 @@ static void insider_connected(void *user)
     net_write(insider->net, insider->stream, &frames, 1);
     buffer_free(&out);
     insider->forgeries++;
+}
+
+static void insider_connected(void *user)
+{
+    forge_handshake(user, true);
 }
 
 static void insider_received(void *user, struct bytes bytes)
@@ -166,6 +185,9 @@ static void insider_closed(void *user, enum net_close_reason reason)
     insider->stream = NULL;
 }
 
+static const struct net_stream_handler stream_handler = {
+    .connected = insider_connected, .received = insider_received, .closed = insider_closed};
+
 static void hang_up(struct sim_insider *insider)
 {
     if (insider->stream != NULL) net_abort(insider->net, insider->stream);
@@ -174,16 +196,40 @@ static void hang_up(struct sim_insider *insider)
 
 static void dial_victim(struct sim_insider *insider, const struct sim_stolen_key *key, unsigned victim)
 {
-    static const struct net_stream_handler handler = {
-        .connected = insider_connected, .received = insider_received, .closed = insider_closed};
     hang_up(insider);
     insider->stream_key = key;
     insider->stream_victim = victim;
-    insider->stream =
-        net_connect(insider->net, insider->cluster->nodes[victim].settings.peer_host, SIM_RPC_PORT, &handler, insider);
+    insider->stream = net_connect(insider->net, insider->cluster->nodes[victim].settings.peer_host, SIM_RPC_PORT,
+                                  &stream_handler, insider);
+}
+
+static void insider_accepted(void *user, struct net_stream *stream, const char *peer)
+{
+    struct sim_insider *insider = user;
+    hang_up(insider);
+    insider->stream = stream;
+    net_attach(insider->net, stream, &stream_handler, insider);
+    const char *victim = insider->cluster->network->hosts[insider->stream_victim].name;
+    if (strcmp(peer, victim) == 0) forge_handshake(insider, false);
 }
 
 /* ---- the process ---- */
+
+/* Returns false if the victim may trust this key. */
+static bool attack_with(struct sim_insider *insider, const struct sim_stolen_key *key, unsigned victim)
+{
+    struct sim_cluster *cluster = insider->cluster;
+    bool is_learner = is_learner_to(cluster, key, victim);
+    if (!is_learner && !is_removed_to(cluster, key, victim)) return false;
+
+    bool learner_runs = is_learner && cluster->checker.nodes[key->node].self == key->member;
+    if (learner_runs && random_chance(&insider->random, 700)) {
+        forge_as_learner(insider, key, victim);
+    } else {
+        dial_victim(insider, key, victim);
+    }
+    return true;
+}
 
 static void insider_act(struct sim_event *event)
 {
@@ -194,16 +240,10 @@ static void insider_act(struct sim_event *event)
     for (unsigned i = 0; i < cluster->node_count; i++) steal_key(insider, i);
     if (insider->stolen_count == 0) return;
 
-    const struct sim_stolen_key *key = &insider->stolen[random_below(random, insider->stolen_count)];
     unsigned victim = (unsigned)random_below(random, cluster->node_count);
-    if (sim_cluster_entry(cluster, victim) == NULL) return;
-
-    bool is_learner = is_learner_to(cluster, key, victim);
-    bool learner_runs = is_learner && cluster->checker.nodes[key->node].self == key->member;
-    if (learner_runs && random_chance(random, 700)) {
-        forge_as_learner(insider, key, victim);
-    } else if (is_learner || is_removed_to(cluster, key, victim)) {
-        dial_victim(insider, key, victim);
+    unsigned first = (unsigned)random_below(random, insider->stolen_count);
+    for (unsigned i = 0; i < insider->stolen_count && sim_cluster_entry(cluster, victim) != NULL; i++) {
+        if (attack_with(insider, &insider->stolen[(first + i) % insider->stolen_count], victim)) return;
     }
 }
 
@@ -211,6 +251,10 @@ void sim_insider_init(struct sim_insider *insider, struct sim_cluster *cluster)
 {
     *insider = (struct sim_insider){.cluster = cluster};
     insider->net = sim_net_host(cluster->network, SIM_PROCESS_INSIDER, "insider");
+    static const struct net_listener_handler listener_handler = {.accepted = insider_accepted};
+    struct net_listener *listener; /* freed with the network */
+    CHECK(net_listen(insider->net, "insider", SIM_RPC_PORT, &listener_handler, insider, &listener) == ERR_OK);
+
     sim_world_random(cluster->world, "insider", 0, &insider->random);
     insider->next = (struct sim_event){.run = insider_act, .kind = SIM_EVENT_CLIENT, .process = SIM_PROCESS_INSIDER};
     sim_world_schedule(cluster->world, &insider->next, cluster->world->now);

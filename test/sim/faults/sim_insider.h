@@ -2,8 +2,9 @@
  * sim_insider.h - simulates an attacker who has the key of a learner, or all files of a removed member.
  *
  * The insider tells members that they were removed, by a notice or by a configuration that lacks them, and sends
- * configurations in which it is a voter. It does so on connections of its own and, for a learner, also inside the
- * learner's connections, which have passed every check of the handshake.
+ * configurations in which it is a voter. It does so on connections of its own, with the member's old vouchers, and
+ * responds if it is dialed back. For a learner, it also writes into the learner's connections, which have passed every
+ * check of the handshake.
  *
  * No check is needed here: a member that believes it exits without a reason, or has another configuration than the
  * others. The insider forges no Raft messages, because Raft doesn't tolerate members that lie. For the same reason, a
@@ -21,6 +22,7 @@ struct sim_stolen_key {
     unsigned node;
     uint64_t cluster_id, cluster_token, bootstrap_nonce;
     struct key_pair keys;
+    struct vouchers vouchers; /* as of the last time that the member was seen in the configuration */
 };
 
 struct sim_insider {

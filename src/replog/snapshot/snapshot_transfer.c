@@ -565,6 +565,9 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
     /* A transfer is already in progress in this term, so at most retransmit. A transfer from an earlier term is
        restarted below instead, because the peer ignored its chunks after this member stepped down. */
     if (sender != NULL && sender->active && sender->term == term) {
+        /* Don't count the time of this member's own disk. Retransmitting discards the read in flight, so a slow disk
+           would never get to send anything. */
+        if (sender->reading) return;
         if (++sender->silent_heartbeats >= SNAPSHOT_SEND_RETRY_HEARTBEATS) retransmit_snapshot(sender);
         return;
     }

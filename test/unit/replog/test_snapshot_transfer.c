@@ -164,6 +164,26 @@ static void test_what_got_lost_is_sent_again(void **state)
     }
 }
 
+/* Each read waits behind the WAL's writes for longer than the leader waits for a response. */
+static void test_the_leaders_disk_is_slow(void **state)
+{
+    (void)state;
+    start_both(1);
+    make(&a, 50, 600 * KIB);
+    for (unsigned reads = 0; reads < 10 && a.sent_count == 0; reads++) {
+        for (unsigned i = 0; i < 2 * SNAPSHOT_SEND_RETRY_HEARTBEATS; i++)
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
+        disk_fixture_run_one(&a.disk_fixture);
+        while (deliver_one(&a, &b)) continue;
+        disk_fixture_run(&b.disk_fixture);
+        if (b.received_count > b.installed_count) install(&b);
+        while (deliver_one(&b, &a)) continue;
+    }
+    assert_int_equal(a.sent_count, 1);
+    assert_state(&b, 50);
+    free_both();
+}
+
 /* A slow peer delays no other peer, and at most one window of data is in flight to it. */
 static void test_the_window(void **state)
 {
@@ -893,6 +913,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_sends_and_installs),
         cmocka_unit_test(test_what_got_lost_is_sent_again),
+        cmocka_unit_test(test_the_leaders_disk_is_slow),
         cmocka_unit_test(test_the_window),
         cmocka_unit_test(test_six_peers_at_once),
         cmocka_unit_test(test_resumes),

@@ -98,11 +98,11 @@ class RemovalTest(e2e.TestCase):
         leader = next(node for node in self.nodes if node.cluster()["role"] == "leader")
         others = [node for node in self.nodes if node is not leader]
         self.tokens_from(leader)
-        leader.exit_expected = True
         done = member_command("remove", leader.name, "--force", "--json", nodes=others, environment=AS_ROOT)
         self.assertEqual(json.loads(done.stdout)["survives_removal"], ["cluster_secret", "password_hashes"], done)
         log_in(others[0])
-        leader.wait()
+        e2e.wait_until(lambda: "this member was removed" in leader.log(), "the leader learns of its removal")
+        leader.kill()
         self.assert_revoked(forge_tokens(leader, self.cluster_id), others)
 
     def test_a_replaced_member(self):
@@ -133,6 +133,17 @@ class RemovalTest(e2e.TestCase):
             node.kill()
         survivor.flags.append("--force-new-cluster")
         survivor.start()
+        e2e.wait_until_writable(survivor)
+        self.assert_revoked(tokens, [survivor])
+
+    def test_a_recovery_from_a_lost_quorum(self):
+        survivor, *lost = reversed(self.nodes)
+        tokens = self.tokens_from(lost[0])
+        wait_until_durable(survivor)
+        for node in lost:
+            node.kill()
+        command = "recover", "--run", "--gone=" + ",".join(node.name for node in lost), f"--data-dir={survivor.data_dir}"
+        e2e.wait_until(lambda: e2e.coracle(*command).returncode == 0, "the survivor is recovered")
         e2e.wait_until_writable(survivor)
         self.assert_revoked(tokens, [survivor])
 

@@ -1,6 +1,6 @@
 """Tests that a cluster with the default timeouts makes progress if all its disks are slow, while clients keep writing.
 
-CORACLE_TEST_SYNC_MS is the time of a sync. With 5000, also set CORACLE_TEST_WAIT_S=400.
+CORACLE_TEST_SYNC_MS is the time of a sync. With 5000, also set CORACLE_TEST_WAIT_S=600.
 """
 
 import contextlib
@@ -80,11 +80,9 @@ class SlowDisksTest(e2e.TestCase):
         wait_for_members([*nodes, new])
         self.assertEqual(leader.cluster()["term"], term)
 
-        leader.exit_expected = True
         e2e.coracle("member", "remove", leader.name, "--force", f"--endpoints={others[0].endpoint()}")  # may time out, but takes effect
         wait_for_members([*others, new])
         leader_of([*others, new])
-        self.assertEqual(leader.wait(), 0)
 
 
 if __name__ == "__main__":

@@ -253,8 +253,8 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
         add_diagnostic(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
                        state->copy_host);
     WHY(diagnostic, "That process has the member's key, but not its address. It can't disturb the cluster, but it has "
-                    "all data. If it is a "
-                    "clone, stop it, and delete its files. If the member has moved there, its log names the command "
+                    "all data. If it is a clone, stop it, and delete its files. If the member has moved there, its log "
+                    "names the command "
                     "that admits it.");
 }
 
@@ -949,7 +949,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     out->count = 0;
 
     if (cluster->obstacle != NULL) add_obstacle(cluster, out);
-    if (cluster->member_count == 0) return;
+    if (cluster->obstacle != NULL && cluster->member_count == 0) return;
 
     /* Within a level, the diagnostics keep this order. So whatever endangers the quorum is checked first. */
     diagnostics_summarize(cluster, out);

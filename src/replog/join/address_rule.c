@@ -148,7 +148,7 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
         const struct peer_identity *peer = find_identity(survey, members->items[i].id);
         if (peer == NULL) continue;
         const struct peer_hello *hello = &peer->hello;
-        all_have_moved &= hello->has_moved;
+        all_have_moved &= hello->has_moved || members->items[i].role != MEMBER_VOTER; /* a new node proves nothing */
         was_found |= member_url_is_same_address(&peer->found_us_at, &own->url);
         if (hello->has_moved && member_url_is_same_address(&peer->found_at, &hello->peer_url) &&
             !is_listed_at(members, hello->member, &hello->peer_url))

@@ -570,7 +570,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 {
     struct member *member = user;
     enum handshake_state state = membership_evaluate_peer(&member->membership, peer, member->replog, rejection);
-    if (state == HANDSHAKE_CLOSED || member->failed) return state;
+    if (state == HANDSHAKE_CLOSED || member->failed || !peer->is_located) return state;
     if (member_peer_is_unverified(member, peer)) return HANDSHAKE_WAITING;
     if (member_learn_members(member, peer))
         state = membership_evaluate_peer(&member->membership, peer, member->replog, rejection);

@@ -454,17 +454,24 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
     return peer;
 }
 
-/* Returns true if the connection may become the active connection of `peer`. Otherwise closes the connection and
-   returns false. `peer` is NULL if this node has no struct peer for the sender yet. */
-static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
+/* Returns false, and rejects the peer, if it claims this node's ID, or that of a member whose key and name it lacks. */
+static bool has_valid_name(struct peer_connection *connection, const struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
     bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member) &&
                     !is_known_member(&connection->identity);
-    if (hello->member == connection->peers->own.member ||
-        (is_named && strcmp(peer->member.node_id, hello->node_id) != 0)) {
-        reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
-    } else if (!has_certificate_for_address(connection, peer)) {
+    if (hello->member != connection->peers->own.member &&
+        !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))
+        return true;
+    reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
+    return false;
+}
+
+/* Returns true if the connection may become the active connection of `peer`. Otherwise closes the connection and
+   returns false. `peer` is NULL if this node has no struct peer for the sender yet. */
+static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
+{
+    if (!has_certificate_for_address(connection, peer)) {
         reject_certificate(connection);
     } else if (peer != NULL && peer_connection_is_identified(peer->connection)) {
         if (is_second_process(&peer->connection->identity, &connection->identity)) {
@@ -473,7 +480,8 @@ static bool may_adopt_connection(struct peer_connection *connection, struct peer
                    keeps_current_connection(connection, peer)) {
             peer_connection_close(connection);
         }
-    } else if (!connection->outgoing && connection->peers->own.member < hello->member && has_offered(connection)) {
+    } else if (!connection->outgoing && connection->peers->own.member < connection->identity.hello.member &&
+               has_offered(connection)) {
         peer_connection_close(connection);
     }
     return !handshake_is_closed(connection);
@@ -484,6 +492,7 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
 {
     struct peers *peers = connection->peers;
     const struct peer_hello *hello = &connection->identity.hello;
+    connection->identity.is_located = true;
     enum handshake_state state = evaluate_peer(connection);
     if (state == HANDSHAKE_CLOSED) return;
     if (peer == NULL) peer = add_guest(peers, hello);
@@ -498,7 +507,6 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
     }
 
     if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
-    connection->identity.is_located = true;
     connection->peer = peer;
     peer->connection = connection;
     peer->retry_at = TIME_NS_NEVER;
@@ -516,8 +524,9 @@ static void continue_locating(struct peer_connection *connection)
     const struct peer_hello *hello = &connection->identity.hello;
     if (!enforce_admission(connection, decide_admission(connection, hello))) return;
     struct peer *peer = peers_find(connection->peers, hello->member);
+    if (!has_valid_name(connection, peer)) return;
     bool is_found = location_find_peer(connection);
-    if (is_found && !may_adopt_connection(connection, peer)) return;
+    if (is_found ? !may_adopt_connection(connection, peer) : evaluate_peer(connection) == HANDSHAKE_CLOSED) return;
     if (is_found && (connection->has_received_located || !hello->locates)) {
         adopt_connection(connection, peer);
         return;

@@ -61,7 +61,8 @@ struct peers_handler {
     void (*status)(void *user, struct peer_status *out);
 
     /* Returns the connection's new state: HANDSHAKE_WAITING or a later one. To reject the peer, fills in the
-       zero-initialized `rejection` and returns HANDSHAKE_CLOSED. */
+       zero-initialized `rejection` and returns HANDSHAKE_CLOSED. Until peer->is_located, it must do nothing else; a peer
+       that is rejected anyway then learns the real reason. */
     enum handshake_state (*evaluate)(void *user, const struct peer_identity *peer, struct peer_reject *rejection);
     /* The peer has rejected this node. Its Hello may not have been received yet. peer->found_at is then the address
        that this node has dialed, if it did. */

@@ -234,8 +234,8 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
 
     /* A recovery would split the cluster if these are its new members. */
     ADVISE(out,
-           "They have data, so they have probably replaced the members that it knows. If they are of another "
-           "cluster, stop them. If their cluster has this member and a leader, run this command, and " REJOIN_ADVICE);
+           "They claim to have data. If they are strangers, `coracle recover` shows the way out. If they have replaced "
+           "the members that it knows, and have a leader, run this command, and " REJOIN_ADVICE);
     obstacle_set(out, OBSTACLE_UNKNOWN_PEERS, REMEDY_MEMBER_REPLACE);
 }
 

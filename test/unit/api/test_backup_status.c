@@ -156,7 +156,7 @@ static void test_only_the_writer_clears_its_problem(void **state)
     OTHER(SAFE, "a");
     OTHER(DRILL_PASSED, "a");
     assert_warns("The archive can't restore this cluster (a)");
-    assert_non_null(strstr(scenario.diagnostics.items[1].why, "it is%0A%1Bgone"));
+    assert_non_null(strstr(scenario.diagnostics.items[0].why, "it is%0A%1Bgone"));
 
     WRITER(SAFE, "a", "the clock is implausible");
     assert_warns("The archiver reports a problem with the archive (a)");

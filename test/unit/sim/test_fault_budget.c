@@ -305,8 +305,8 @@ static void test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members
         run_for(20 * TIME_NS_PER_S);
         if (cluster.nodes[2].state == SIM_NODE_UP && server_replog(cluster.nodes[2].server) == NULL) {
             waiting++;
-            const char *corruption_log = sim_budget_halt_reason(&budget, 2);
-            assert_true(strstr(corruption_log, "node-1") != NULL || strstr(corruption_log, "node-2") != NULL);
+            struct obstacle obstacle = sim_node_obstacle(&cluster.nodes[2]);
+            assert_true(strstr(obstacle.names, "node-1") != NULL || strstr(obstacle.names, "node-2") != NULL);
         }
         tear_down();
     }

@@ -176,6 +176,7 @@ static void find_peer_conflicts(const struct member *member, member_set *request
         member_set one = configuration_set_of(members, survey.items[i].id);
         if (peer == NULL || peer->hello.cluster_state != PEER_IN_CLUSTER) continue;
         if (peer->log.has_recover_request) *requested |= one;
+        if (!configuration_is_voter(members, survey.items[i].id)) continue; /* only voters bring news */
         if (peer->members != NULL && peer->members->index > replog_consensus(member->replog).last_index) *ahead |= one;
     }
 }

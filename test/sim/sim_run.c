@@ -692,6 +692,7 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
         return;
     }
 
+    sim_cluster_kill_clones(&run->cluster); /* the command can't tell one from a member that has moved with its data */
     run->cluster.checker.only_observes = true;
     run->cluster.changes = NULL;
     enum sim_way_out way_out = sim_operator_recover(&run->op);

@@ -231,6 +231,20 @@ static bool attack_with(struct sim_insider *insider, const struct sim_stolen_key
     return true;
 }
 
+/* Prefers a member without a leader, because only such a member reads vouchers. */
+static unsigned pick_victim(struct sim_insider *insider)
+{
+    const struct sim_cluster *cluster = insider->cluster;
+    unsigned first = (unsigned)random_below(&insider->random, cluster->node_count);
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        unsigned node = (first + i) % cluster->node_count;
+        const struct replog *replog = sim_node_replog(&cluster->nodes[node]);
+        if (replog != NULL && replog_current(replog)->leader == 0 && sim_cluster_entry(cluster, node) != NULL)
+            return node;
+    }
+    return first;
+}
+
 static void insider_act(struct sim_event *event)
 {
     struct sim_insider *insider = CONTAINER_OF(event, struct sim_insider, next);
@@ -240,7 +254,7 @@ static void insider_act(struct sim_event *event)
     for (unsigned i = 0; i < cluster->node_count; i++) steal_key(insider, i);
     if (insider->stolen_count == 0) return;
 
-    unsigned victim = (unsigned)random_below(random, cluster->node_count);
+    unsigned victim = pick_victim(insider);
     unsigned first = (unsigned)random_below(random, insider->stolen_count);
     for (unsigned i = 0; i < insider->stolen_count && sim_cluster_entry(cluster, victim) != NULL; i++) {
         if (attack_with(insider, &insider->stolen[(first + i) % insider->stolen_count], victim)) return;

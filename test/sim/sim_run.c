@@ -686,8 +686,9 @@ static bool has_written(struct run *run)
 /* Checks that a cluster without an intact majority serves by itself, or after the one command that a node names. */
 static void check_way_out(struct run *run, struct sim_run_report *report)
 {
+    sim_attacker_free(&run->attacker); /* for a minute, unknown peers make a node advise against a recovery */
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
-    if (run_until(run, WRITE_WITHIN, has_written)) {
+    if (run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written)) {
         violated(run, report);
         return;
     }
@@ -951,6 +952,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     if (options.writes_max != 0) run->nemesis.budget.rule = SIM_BUDGET_MINORITY;
 
     run_phases(run, &options, report, &random);
+    run->world.trace = NULL; /* what nodes log while they are freed would hide the end of the run */
 
     report->trace_hash = run->world.trace_hash;
     report->events = run->world.event_count;

@@ -500,6 +500,11 @@ static unsigned sim_attacker_route(void *user, unsigned from, unsigned to)
 static void sim_attacker_accepted(void *user, struct net_stream *stream, const char *peer)
 {
     struct sim_attacker *attacker = user;
+    if (attacker->cluster == NULL) { /* the connection was routed here before the attacks ended */
+        net_abort(attacker->net, stream);
+        return;
+    }
+
     unsigned victim = 0;
     while (strcmp(attacker->cluster->network->hosts[victim].name, peer) != 0) victim++;
     PROBE(ATTACKER_WAS_DIALED);
@@ -563,4 +568,5 @@ void sim_attacker_free(struct sim_attacker *attacker)
     attacker->cluster->network->route = NULL;
     sim_world_cancel(attacker->cluster->world, &attacker->next);
     while (!LIST_EMPTY(&attacker->attacks)) attack_abort(LIST_FIRST(&attacker->attacks));
+    attacker->cluster = NULL;
 }

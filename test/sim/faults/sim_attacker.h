@@ -46,6 +46,7 @@ struct sim_attacker {
 
 /* Starts the attacks. The struct must not move until it is freed. No other process may have the number `process`. */
 void sim_attacker_init(struct sim_attacker *attacker, struct sim_cluster *cluster, unsigned process);
+/* Ends the attacks. May be called again. */
 void sim_attacker_free(struct sim_attacker *attacker);
 
 #endif

@@ -214,7 +214,7 @@ static void node_start(struct sim_node *node)
         random_mix(cluster->world->seed ^ (uint64_t)node->starts << 40 ^ (uint64_t)node->number << 56) % 2;
     config.member.force_start |= node->force_start;
     set_credentials(node, &config.member);
-    config.member.learns = node->joins && config.serves_as_learner;
+    config.member.learns = config.serves_as_learner && node->member >= cluster->config.member.members.count;
     config.listen = member_urls_of(cluster->network->hosts[node->number].name, SIM_API_PORT);
     config.member.listen = member_urls_of(node->settings.peer_host, SIM_RPC_PORT);
     struct server_ports ports = {

@@ -7,7 +7,8 @@
 /* The bound is far longer than necessary: this time, plus that of so many syncs. */
 #define BOUND_NS (60 * TIME_NS_PER_S)
 #define BOUND_SYNCS 100
-#define SLOW_DISKS_PER_MILLE 150u
+#define SLOW_DISKS_PER_MILLE 400u
+#define SLOW_BATCH_BYTES_MIN (64u * 1024)
 
 static void liveness_schedule(struct sim_liveness *liveness, time_ns within)
 {
@@ -134,9 +135,13 @@ static time_ns draw_sync_time(struct sim_liveness *liveness)
     if (!random_chance(&liveness->random, SLOW_DISKS_PER_MILLE)) return 0;
     if (!sim_faults_have(nemesis->allowed, SIM_FAULT_ALL_DISKS_SLOW)) return 0;
 
+    /* Some seeds replicate one entry at a time. A member that lags would need a sync for each, and no bound holds. */
+    const struct member_config *config = &liveness->cluster->config.member;
+    if (config->append_bytes_max < SLOW_BATCH_BYTES_MIN || config->inflight_bytes_max < SLOW_BATCH_BYTES_MIN) return 0;
+
     nemesis->counts[SIM_FAULT_ALL_DISKS_SLOW]++;
     time_ns percent = percents[random_below(&liveness->random, ARRAY_COUNT(percents))];
-    return liveness->cluster->config.member.election_timeout * percent / 100;
+    return config->election_timeout * percent / 100;
 }
 
 bool sim_liveness_begin(struct sim_liveness *liveness)

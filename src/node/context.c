@@ -407,6 +407,10 @@ static enum error context_stop_loop(void *user, char text[static ERROR_TEXT_BYTE
 {
     (void)text;
     struct context *context = user;
+
+    /* A signal may have arrived during the loop's last iteration. It is meant for the next node. */
+    if (context->continues) os_loop_poll(context->loop);
+    if (context->continues && context->stop_requested) raise(SIGTERM);
     os_loop_free(context->loop);
     context->loop = NULL;
     return ERR_OK;
@@ -703,17 +707,6 @@ static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BY
 
 /* ---- the pod (pod.h) ---- */
 
-/* Between two nodes of a process, no loop handles the termination signals. They are blocked meanwhile, so none is lost. */
-static void mask_termination_signals(int how)
-{
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
-    sigaddset(&signals, SIGHUP);
-    pthread_sigmask(how, &signals, NULL);
-}
-
 static enum error context_prepare_pod(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
@@ -809,13 +802,12 @@ bool context_start(struct context *context, struct lifecycle_error *error)
 
 int context_run(struct context *context)
 {
-    mask_termination_signals(SIG_UNBLOCK);
     if (!context->has_exited) os_loop_run(context->loop);
     CHECK(context->has_exited);
     bool may_continue =
         context->pod != NULL || (context->server_config.member.outlives_removal && context->was_removed);
     if (may_continue && !context->stop_requested && context->exit_code == NODE_EXIT_OK) {
-        mask_termination_signals(SIG_BLOCK);
+        os_loop_defer_signals();
         context->continues = context->pod == NULL || pod_continues(context->pod);
     }
     return context->exit_code;

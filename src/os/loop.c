@@ -154,6 +154,26 @@ struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), vo
     return loop;
 }
 
+static void mask_termination_signals(int how)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
+    pthread_sigmask(how, &signals, NULL);
+}
+
+void os_loop_defer_signals(void)
+{
+    mask_termination_signals(SIG_BLOCK);
+}
+
+void os_loop_poll(struct os_loop *loop)
+{
+    uv_run(&loop->uv, UV_RUN_NOWAIT);
+}
+
 static void start_signal_handlers(struct os_loop *loop)
 {
     loop->handles_signals = true;
@@ -163,6 +183,7 @@ static void start_signal_handlers(struct os_loop *loop)
         bool ignored = numbers[i] == SIGHUP && sigaction(SIGHUP, NULL, &before) == 0 && before.sa_handler == SIG_IGN;
         if (!ignored) CHECK(uv_signal_start(&loop->signals[i], loop_signal_arrived, numbers[i]) == 0);
     }
+    mask_termination_signals(SIG_UNBLOCK);
 }
 
 struct os_signal {

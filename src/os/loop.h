@@ -43,6 +43,10 @@ struct loop *os_loop_port(struct os_loop *loop);
  * called again after it returns. While the loop isn't running, loop_now doesn't cache the time.
  */
 void os_loop_run(struct os_loop *loop);
+/* Blocks the termination signals until the next loop runs, so that none is lost between two loops. */
+void os_loop_defer_signals(void);
+/* Handles the events that have arrived since the loop stopped, such as signals. Doesn't wait. */
+void os_loop_poll(struct os_loop *loop);
 
 /*
  * Frees the loop. First free the objects that use it (os_net, os_disk_queue). Waits up to half a second for libuv's

@@ -538,7 +538,7 @@ void store_jump(struct store *store)
     const struct store_record *record;
     for (uint32_t number = 1; store_get(store, key, 0, &record) == ERR_OK; number++) put_u32(placeholder + 1, number);
 
-    store->revision += STORE_REVISION_JUMP - 2;
+    store->revision += STORE_RECOVERY_JUMP - 2;
     store_begin(store);
     store_put(store, key, bytes_of(NULL, 0), 0, NULL);
     store_end(store);

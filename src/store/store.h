@@ -139,12 +139,14 @@ const struct store_record *store_last_change(const struct store *store, struct b
  * current one.
  */
 enum error store_compact(struct store *store, store_revision revision);
-/* How far store_jump and a restore advance the revision. This must exceed the number of revisions that were lost.
+/* How far a restore advances the revision. This must exceed the number of revisions that were lost.
    Creating this many revisions would take 116 days at 100,000 changes per second. The value is a power of ten, so the
    old revision stays recognizable in the low digits. Even after 9,000 jumps, revisions stay below 2^53, and so are
    exact in every JSON parser. */
 #define STORE_REVISION_JUMP 1000000000000
-/* Advances the revision by STORE_REVISION_JUMP, and compacts everything before it. No key changes. A client that
+/* The same for a recovery. It is much smaller, so that a restore of an older backup also gets past it. */
+#define STORE_RECOVERY_JUMP (STORE_REVISION_JUMP / 100)
+/* Advances the revision by STORE_RECOVERY_JUMP, and compacts everything before it. No key changes. A client that
    continues from a revision that was lost then gets ERR_COMPACTED. No transaction may be open. The caller must call
    watch_registry_store_jumped. */
 void store_jump(struct store *store);

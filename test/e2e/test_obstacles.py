@@ -14,7 +14,7 @@ from archiver import Archiver
 from test_k8s import NAMESPACE, Release
 from test_members import Machines, is_ready, peer_address, readyz_fields, wait_for_members, wait_for_obstacle, wait_until_durable
 
-JUMP = 10**12
+JUMP = 10**10
 
 
 def follow(command, **options):

@@ -623,7 +623,7 @@ static void check_size(const struct cluster_state *cluster, struct diagnostics *
         add_diagnostic(out, DIAGNOSTIC_NOTE, "The cluster can't tolerate the failure of a member");
     WHY(diagnostic, "A cluster of three voters tolerates one failure. %s",
         is_kubernetes(cluster) ? "With the Helm chart, set replicaCount to 3." : "Add members on other hosts.");
-    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle member add");
+    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle member add --help");
 }
 
 static bool are_voters_on_one_host(const struct member_state *a, const struct member_state *b)
@@ -922,6 +922,8 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
             text_format(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
                         serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
+            if (cluster->obstacle != NULL && cluster->obstacle->reason == OBSTACLE_DATA_LOST)
+                text_format(sentence, size, "Only %u of %u members can vote, and waiting won't help.", serving, voters);
         } else {
             text_format(sentence, size, "The members are electing a leader. Writes are unavailable until then.");
         }

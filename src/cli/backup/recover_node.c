@@ -23,6 +23,8 @@
 #define TAKE_TIMEOUT_S 15
 /* How long a request waits for a stopped node. Later, the operator may have found a better way. */
 #define REQUEST_LIFETIME_S 3600
+/* The same for a running node, so that an interrupted command leaves no request that acts much later. */
+#define RUNNING_REQUEST_LIFETIME_S (2 * TAKE_TIMEOUT_S)
 
 /* The node whose files were found. The paths are relative to the directory of its Raft state file. */
 struct surviving_node {
@@ -73,6 +75,18 @@ static bool find_node(const char *state_file, const char *data_dir, const char *
                               "the node's user, and name its --data-dir");
 }
 
+static enum error read_state(struct surviving_node *node, struct raft_state *out)
+{
+    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
+    size_t size = 0;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    enum error error = disk_read_file(&node->disk.port, node->state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
+    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), out, &generation, corruption);
+    mem_free(file);
+    return error;
+}
+
 /* Continues as the owner of the files, so that the node can read the request, and can't abuse root's permissions. */
 static bool open_node(struct surviving_node *node)
 {
@@ -83,18 +97,12 @@ static bool open_node(struct surviving_node *node)
 
     struct stat about;
     char *directory = path_directory(path);
-    bool good = chdir(directory) == 0 && stat(node->state_file, &about) == 0 &&
+    bool good = chdir(directory) == 0 && lstat(node->state_file, &about) == 0 &&
                 (geteuid() != 0 || about.st_uid == 0 || (setegid(about.st_gid) == 0 && seteuid(about.st_uid) == 0));
     mem_free(directory);
     if (!good) return cli_error("can't use %s: %s", path, strerror(errno));
 
-    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
-    size_t size = 0;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    enum error error = disk_read_file(&node->disk.port, node->state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
-    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), &node->state, &generation, corruption);
-    mem_free(file);
+    enum error error = read_state(node, &node->state);
     if (error != ERR_OK) return cli_error("can't read %s: %s", path, error_text(error));
     return node->state.cluster_id != 0 || cli_error("%s has no data; run this command on a member that has", path);
 }
@@ -108,6 +116,15 @@ static bool is_node_running(const struct surviving_node *node)
     return is_running;
 }
 
+/* Returns true if the node has restarted after it removed the request. It will then never respond. */
+static bool has_restarted(struct surviving_node *node)
+{
+    struct raft_state *now = mem_alloc(sizeof *now);
+    bool is_new = read_state(node, now) == ERR_OK && now->incarnation > node->state.incarnation;
+    mem_free(now);
+    return is_new && !recover_request_exists(&node->disk.port, node->state_file);
+}
+
 #define SAY(node, ...) text_format((node)->response.text, sizeof(node)->response.text, __VA_ARGS__)
 
 /* Leaves the outcome in node->response, whose state is RECOVER_CHECKING if the node hasn't decided. */
@@ -117,14 +134,15 @@ static void await_response(struct surviving_node *node, uint64_t id)
     const char *name = node->state.node_id;
     bool is_taken = false;
     for (uint64_t polls = 0;; polls++) {
-        bool has_stopped = polls % POLLS_PER_S == 0 && !is_node_running(node);
+        bool has_stopped = polls % POLLS_PER_S == 0 && (!is_node_running(node) || (is_taken && has_restarted(node)));
         if (recover_response_read(disk, node->state_file, &node->response) == ERR_OK && node->response.id == id) {
             if (node->response.state != RECOVER_CHECKING) return;
             if (!is_taken) fprintf(stderr, "%s is checking the other members, and copying its files.\n", name);
+            if (!is_taken) read_state(node, &node->state); /* it may have been starting */
             is_taken = true;
         }
         node->response.state = RECOVER_CHECKING;
-        if (has_stopped && recover_request_exists(disk, node->state_file)) {
+        if (has_stopped && polls == 0 && recover_request_exists(disk, node->state_file)) {
             SAY(node,
                 "%s isn't running. Start it within an hour, with its usual settings.\nIt then checks the other "
                 "members, and recovers. Its log has the result.\n",
@@ -170,9 +188,10 @@ static void print_response_json(const struct surviving_node *node)
 
 static int request_recovery(struct surviving_node *node, const char *gone, bool json)
 {
+    uint64_t lifetime_s = is_node_running(node) ? RUNNING_REQUEST_LIFETIME_S : REQUEST_LIFETIME_S;
     struct recover_request request = {.cluster_id = node->state.cluster_id,
                                       .incarnation = node->state.incarnation,
-                                      .expires_s = (uint64_t)time(NULL) + REQUEST_LIFETIME_S};
+                                      .expires_s = (uint64_t)time(NULL) + lifetime_s};
     for (size_t i = 0; gone[i] != '\0'; i++) {
         if (gone[i] <= ' ' || gone[i] > '~' || i == RECOVER_GONE_BYTES_MAX)
             return cli_fail(CLI_USAGE, "--gone takes names or IDs of members, separated by commas");

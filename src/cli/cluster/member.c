@@ -289,6 +289,10 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
     } else {
         printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
                json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
+        fputs(
+            "These flags replace --cluster-config-path. `coracle etcd` takes --initial-cluster-state=existing, and the "
+            "token in CORACLE_JOIN_TOKEN.\n",
+            stderr);
     }
     /* Flush now, because `member replace` next waits for the new node, and the operator needs the printed join token to
        start that node. */

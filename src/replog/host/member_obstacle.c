@@ -13,9 +13,6 @@
    noticed that a process with the same name has exited, or may not have dialed this node yet. */
 #define REJECTION_TIMEOUTS 3
 
-/* Longer than the interval at which a member dials one that it can't reach. */
-#define UNKNOWN_MEMBER_LIFETIME (60 * TIME_NS_PER_S)
-
 #define OBSTACLE_REASON_ROW(name, code, sentence) [name] = {code, sentence},
 static const struct {
     const char *code, *sentence;
@@ -114,9 +111,11 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
         return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_INSPECT);
     }
     if (reason == ERR_WRONG_ADDRESS) {
-        ADVISE(out, "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the "
-                    "member has moved here, run this command. If the cluster has no leader, a member that hasn't moved "
-                    "names the way out.");
+        ADVISE(
+            out,
+            "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the member has "
+            "moved here, run this command against another member. That needs a leader: if there is none, first start "
+            "the other members, or this one at its old address.");
         return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
     }
     if (reason != ERR_PEER_UNAUTHENTICATED && reason != ERR_JOIN_TOKEN_EXPIRED && reason != ERR_REMOVED) return false;
@@ -185,7 +184,8 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
 static void find_lost_quorum(const struct member *member, const struct presences *presences, struct obstacle *out)
 {
     const struct configuration *members = replog_members(member->replog);
-    member_set kept_out = presences->sets[PRESENCE_KEPT_OUT], missing = presences->sets[PRESENCE_SILENT] | kept_out;
+    member_set kept_out = presences->sets[PRESENCE_KEPT_OUT] | presences->sets[PRESENCE_REPLACED],
+               missing = presences->sets[PRESENCE_SILENT] | kept_out;
     member_set voting = (presences->intact & ~presences->removed) | presences->sets[PRESENCE_CONNECTING];
     obstacle_set_members(out, members, missing);
     if (configuration_is_quorum(members, voting)) {
@@ -226,8 +226,7 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     struct presences presences;
     presence_survey(member, member_now(member) - MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout),
                     &presences);
-    time_ns seen_at = member->unknown_member_seen_at;
-    if (seen_at == 0 || member_now(member) >= seen_at + UNKNOWN_MEMBER_LIFETIME) {
+    if (!presence_has_unknown_members(member)) {
         find_lost_quorum(member, &presences, out);
         return;
     }

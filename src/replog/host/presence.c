@@ -9,6 +9,9 @@
 /* A longer name is replaced by the ID, so that the names of all members fit into one command. */
 #define COMMAND_NAME_BYTES_MAX 63u
 
+/* Longer than the interval at which a member dials one that it can't reach. */
+#define UNKNOWN_MEMBER_LIFETIME (60 * TIME_NS_PER_S)
+
 static bool is_key_of_any_member(const struct configuration *members, const struct public_key *key)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -47,6 +50,12 @@ void presence_record(struct member *member, const struct admission_evidence *evi
     }
 }
 
+bool presence_has_unknown_members(const struct member *member)
+{
+    time_ns seen_at = member->unknown_member_seen_at;
+    return seen_at != 0 && member_now(member) < seen_at + UNKNOWN_MEMBER_LIFETIME;
+}
+
 /* Returns true if a connected node without data has this member's name, or its successor has its address. */
 static bool has_empty_namesake(const struct configuration *members, const struct configured_member *other,
                                const struct peer_survey *survey)
@@ -78,13 +87,11 @@ static enum presence presence_of(const struct member *member, const struct confi
         return log->last_index == 0 && !log->is_corrupt ? PRESENCE_EMPTY : PRESENCE_CONNECTED;
     }
 
-    /* A disk stays wiped, so that sighting doesn't expire. */
+    /* An empty node may have had a failed mount, and may return with its data. So that sighting expires, too. */
     for (const struct sighting *seen = member->sightings; seen < member->sightings + MEMBERS_MAX; seen++) {
-        if (seen->id == other->id && (seen->at >= since || seen->presence == PRESENCE_EMPTY)) return seen->presence;
+        if (seen->id == other->id && seen->at >= since) return seen->presence;
     }
-    bool is_empty =
-        !configured_member_has_started(other) || has_empty_namesake(replog_members(member->replog), other, survey);
-    return is_empty ? PRESENCE_EMPTY : PRESENCE_SILENT;
+    return has_empty_namesake(replog_members(member->replog), other, survey) ? PRESENCE_EMPTY : PRESENCE_SILENT;
 }
 
 struct peer_log member_own_log(const struct member *member)
@@ -97,6 +104,7 @@ struct peer_log member_own_log(const struct member *member)
                              .last_index = status.last_index,
                              .is_recovering = status.recovering,
                              .is_removed = member->removed,
+                             .has_leader = status.leader != 0,
                              .is_corrupt =
                                  (status.recovering && lost_entries) || replog_current(member->replog)->diverged,
                              .has_recover_request = quorum_recovery_is_requested(&member->recovery),

@@ -12,8 +12,8 @@
  *
  * WHY THIS IS SAFE, IF THE MEMBERS IN `gone` STAY AWAY
  *
- * - Every other member is connected or has no data, and none has a newer log. So this log has every committed entry
- *   that any survivor has (Raft dissertation §3.6.1), and the new term is above all of theirs.
+ * - Every other member is connected or has no data, and none that stays has a newer log. So this log has every committed
+ *   entry that any survivor has (Raft dissertation §3.6.1), and the new term is above all of theirs.
  * - A member tells its peers while it has a request, and rejects its own if a peer has one. So two members that can
  *   reach each other never both continue.
  */
@@ -132,6 +132,11 @@ static void recovery_respond(struct member *member, enum recover_state state)
         logger_warn(member->ports.logger, "rejected a request of `coracle recover`", "cause=\"%.*s\"",
                     (int)strcspn(response->text, "\n"), response->text);
     }
+    for (const char *line = response->text; state == RECOVER_DONE && line[0] != 0; line += line[0] == '\n') {
+        int size = (int)strcspn(line, "\n");
+        logger_info(member->ports.logger, "result of `coracle recover`", "text=\"%.*s\"", size, line);
+        line += size;
+    }
     recovery_submit(member, RECOVERY_RESPONDING, recovery_respond_job, recovery_on_responded);
 }
 
@@ -201,6 +206,19 @@ static enum recover_state recovery_check_peers(struct member *member, member_set
     member_set requested, ahead;
     find_peer_conflicts(member, &requested, &ahead);
 
+    /* A member that follows a leader which this one can't reach is part of a quorum. */
+    member_set led = 0;
+    for (uint32_t i = 0; i < members->count; i++) led |= (member_set)presences.logs[i].has_leader << i;
+    if (replog_consensus(member->replog).leader == 0 &&
+        recovery_objects(member, led, "Members have a leader that this node can't reach",
+                         "The cluster still has its quorum. Repair this node's connections."))
+        return RECOVER_HAS_QUORUM;
+    if (presence_has_unknown_members(member)) {
+        recovery_explain(member,
+                         "Nodes with unknown keys claim to have data. They may have replaced the other members.\n"
+                         "The log says where they are. If they are strangers, block them, and retry in a minute.\n");
+        return RECOVER_ELSEWHERE;
+    }
     if (recovery_objects(member, requested, "Another member is being recovered at the same time",
                          "Run the command on one member only.") ||
         recovery_objects(member, member->removed ? unconnected : 0,
@@ -241,7 +259,11 @@ static enum recover_state recovery_check_self(struct member *member, member_set 
         return RECOVER_HAS_QUORUM;
     }
     struct peer_log own = member_own_log(member);
-    if (member->is_witness || own.is_corrupt || own.last_index == 0 || replog_is_installing(member->replog)) {
+    if (replog_is_installing(member->replog)) {
+        recovery_explain(member, "%s is installing a snapshot. Retry when it has finished.\n", name);
+        return RECOVER_INVALID;
+    }
+    if (member->is_witness || own.is_corrupt || own.last_index == 0) {
         recovery_explain(member,
                          "%s can't continue alone: %s.\nRun the command on a member with intact data. If there is "
                          "none, stop this node, and run the command without --run, which plans a restore.\n",
@@ -338,6 +360,14 @@ static void recovery_force_members(struct member *member, member_set gone)
     const struct configuration *members = replog_members(member->replog);
     struct presences presences;
     presence_survey(member, member->recovery.checks_since, &presences);
+
+    /* Only a witness can have a newer log (presence_survey). It would diverge, so it has to go. */
+    struct peer_log own = member_own_log(member);
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct peer_log *log = &presences.logs[i];
+        if (incarnation_log_is_newer(log->last_term, log->last_index, own.last_term, own.last_index)) gone |= 1u << i;
+    }
+    presences.intact &= ~gone;
     recovery_explain_result(member, gone, &presences);
     logger_warn(member->ports.logger, "recovering from the loss of the quorum; continuing as the only voter",
                 "last_index=%" PRIu64 " gone=\"%s\"", replog_consensus(member->replog).last_index,

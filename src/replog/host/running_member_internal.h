@@ -207,6 +207,8 @@ void member_step_replog(struct member *member, struct replog_event *event);
 
 /* Call it with each peer that has proved its key, even if the peer isn't admitted. */
 void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission);
+/* Returns true if a node with data has recently shown an unknown key. It may be a member that this one has missed. */
+bool presence_has_unknown_members(const struct member *member);
 struct peer_log member_own_log(const struct member *member);
 /* A member that has no connection counts as responding only if it was seen at or after `since`. */
 void presence_survey(const struct member *member, time_ns since, struct presences *out);

@@ -156,7 +156,7 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
         message.authenticate.proofs[purpose] = proof_sign(peers->ports->keys, pair, purpose, &binding);
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
-    message.authenticate.has_log = with_credentials && !peers->assumed;
+    message.authenticate.is_empty = peers->assumed;
     handshake_encode(&message, &connection->out);
 }
 
@@ -193,7 +193,7 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
 
     const char *name = net_common_name(peers->ports->net, connection->stream);
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
-    evidence->has_log = verified->has_log;
+    evidence->has_log = !verified->is_empty;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);

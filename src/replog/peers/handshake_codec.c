@@ -73,7 +73,7 @@ static void encode_authenticate(const struct peer_authenticate *from, struct buf
     Coracle__Peer__Proof member_key, cluster_secret, join_token;
     to.version_min = from->version_min;
     to.version_max = from->version_max;
-    to.has_log = from->has_log;
+    to.is_empty = from->is_empty;
     to.member_key = pack_proof(&from->proofs[PROOF_OF_MEMBER_KEY], &member_key);
     to.cluster_secret = pack_proof(&from->proofs[PROOF_OF_CLUSTER_SECRET], &cluster_secret);
     to.join_token = pack_proof(&from->proofs[PROOF_OF_JOIN_TOKEN], &join_token);
@@ -173,6 +173,7 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
     to.is_corrupt = from->log.is_corrupt;
     to.is_removed = from->log.is_removed;
     to.has_recover_request = from->log.has_recover_request;
+    to.has_leader = from->log.has_leader;
     to.holds_upgrade = from->log.holds_upgrade;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
@@ -247,7 +248,7 @@ static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct 
 {
     out->version_min = from->version_min;
     out->version_max = from->version_max;
-    out->has_log = from->has_log;
+    out->is_empty = from->is_empty;
     return decode_peer_vouchers(from, &out->vouchers) &&
            decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
            decode_proof(from->cluster_secret, &out->proofs[PROOF_OF_CLUSTER_SECRET]) &&
@@ -328,6 +329,7 @@ static bool decode_status(const Coracle__Peer__Status *from, struct peer_status 
                                  .is_corrupt = from->is_corrupt,
                                  .is_removed = from->is_removed,
                                  .has_recover_request = from->has_recover_request,
+                                 .has_leader = from->has_leader,
                                  .holds_upgrade = from->holds_upgrade};
     out->report_bytes = (uint32_t)from->report.len;
     if (from->report.len > 0) memcpy(out->report, from->report.data, from->report.len);

@@ -61,7 +61,7 @@ struct peer_authenticate {
     uint32_t version_min, version_max; /* the supported protocol versions */
     struct proof proofs[PROOF_PURPOSE_COUNT];
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
-    bool has_log;             /* the sender is in a cluster; set only along with the credentials */
+    bool is_empty;            /* the sender has no log; release 0.5 doesn't say so */
 };
 
 enum peer_cluster_state {
@@ -128,6 +128,7 @@ struct peer_log {
     raft_index last_index;
     bool is_recovering;
     bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
+    bool has_leader;
     bool has_recover_request;
     bool is_removed;    /* it believes that it was removed, and so doesn't vote */
     bool holds_upgrade; /* finishing the upgrade would part it from a member (address_rule_find_violation) */

@@ -144,8 +144,7 @@ static void forge_handshake(struct sim_insider *insider, bool is_client)
     struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
                                         .authenticate = {.version_min = PEER_PROTOCOL_VERSION,
                                                          .version_max = PEER_PROTOCOL_VERSION,
-                                                         .vouchers = key->vouchers,
-                                                         .has_log = true}};
+                                                         .vouchers = key->vouchers}};
     message.authenticate.proofs[PROOF_OF_MEMBER_KEY] = proof_sign(&sim_keys, &key->keys, PROOF_OF_MEMBER_KEY, &binding);
     struct buffer out = {0};
     handshake_encode(&message, &out);

@@ -84,7 +84,7 @@ static void a_store_that_has_jumped_can_be_saved_and_loaded(void **state)
     struct store *store = sample_store();
     store_begin(store);
     store_put(store, bytes_of("\0\0\0\0\0", 5), TEXT("in the way"), 0, NULL);
-    store_revision jumped = store_end(store) + STORE_REVISION_JUMP;
+    store_revision jumped = store_end(store) + STORE_RECOVERY_JUMP;
     uint64_t key_count = store_key_count(store);
 
     store_jump(store);

@@ -661,8 +661,8 @@ class WrongPeersTest(e2e.TestCase):
         own = {"member": self.follower_id, "name": self.follower.name, "port": self.follower.rpc_port, "cluster_id": self.cluster_id}
         return peer.hello(**own | changes)
 
-    def bootstrap_hello(self, cluster_token):
-        url = peer.field(1, b"127.0.0.1") + peer.field(2, 1)
+    def bootstrap_hello(self, cluster_token, port=1):
+        url = peer.field(1, b"127.0.0.1") + peer.field(2, port)
         identity = peer.fixed(1, 12345) + peer.field(2, b"node-7") + peer.field(3, 1) + peer.field(4, b"0.5.0") + peer.field(5, url)
         return peer.handshake("hello", identity + peer.field(7, peer.fixed(1, 1) + peer.fixed(2, cluster_token)))
 
@@ -673,9 +673,12 @@ class WrongPeersTest(e2e.TestCase):
 
     def test_a_forged_member_list_is_rejected(self):
         """The forged member list is newer than the node's own, and replaces the first member's ID."""
-        with self.attacker.dial(self.target) as link:
-            link.send(link.authenticate(self.attacker.key, self.secret), self.bootstrap_hello(cluster_token=0))
-            self.assertEqual(link.receive_until("members")[-1], "members")
+        with socket.create_server(("127.0.0.1", 0)) as listener, self.attacker.dial(self.target) as link:
+            hello = self.bootstrap_hello(cluster_token=0, port=listener.getsockname()[1])
+            link.send(link.authenticate(self.attacker.key, self.secret), hello)
+            with self.attacker.accept(listener) as dialed_back:
+                dialed_back.send(dialed_back.authenticate(self.attacker.key, self.secret), hello)
+                self.assertEqual(link.receive_until("members")[-1], "members")
         members = bytearray(peer.fields(link.received[-1][1])[1])
         struct.pack_into("<Q", members, 0, 1000)  # src/replog/configuration/configuration.h
         struct.pack_into("<Q", members, 13, 0x77)
@@ -725,7 +728,7 @@ class WrongPeersTest(e2e.TestCase):
         """It has the secret, but not the member's key. So it doesn't replace the member's own connection."""
         for kinds in self.send_often_with_secret(self.hello()):
             self.assertEqual(kinds[-1], "reject")
-        self.assertEqual(self.target.log().count("two processes claim to be the same member"), 1)
+        self.assert_logged_once("wrong_address")
 
     def test_garbled_frames(self):
         good = self.first_frame()
@@ -805,7 +808,7 @@ class WrongPeersTest(e2e.TestCase):
         for i in range(30):
             self.assertEqual(self.members.nodes[i % 3].request("POST", "/v1/data", {"k": "d", "v": str(i)}).status, 200)
             time.sleep(0.1)
-        e2e.wait_until(lambda: any("two processes claim to be the same member" in node.log() for node in self.members.nodes), "a warning")
+        e2e.wait_until(lambda: any("code=wrong_address" in node.log() for node in self.members.nodes), "a warning")
         for node, lines in zip(self.members.nodes, before):
             self.assertLess(node.log().count("\n") - lines, 20, node.tail())
         for double in doubles:

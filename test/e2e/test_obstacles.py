@@ -203,7 +203,8 @@ class LostQuorumTest(ObstacleTest):
         for arguments in (("remove", "node-3"), ("add", peer_address(self.machines.nodes[3]))):
             e2e.wait_until(lambda: e2e.coracle("member", *arguments, "--force", f"--endpoints={survivor.endpoint()}").returncode == 0, arguments)
         lost.kill()
-        done = follow(wait_for_obstacle(survivor, "no_quorum", "node-2"))
+        unstarted = next(member["member_id"] for member in survivor.cluster()["members"] if member["rpc_address"] == peer_address(self.machines.nodes[3]))
+        done = follow(wait_for_obstacle(survivor, "no_quorum", f"node-2,{unstarted}"))
         self.assertIn("No acknowledged write is lost", done.stdout)
         put(survivor, "later")
 

@@ -526,13 +526,15 @@ static void continue_locating(struct peer_connection *connection)
     struct peer *peer = peers_find(connection->peers, hello->member);
     if (!has_valid_name(connection, peer)) return;
     bool is_found = location_find_peer(connection);
-    if (is_found ? !may_adopt_connection(connection, peer) : evaluate_peer(connection) == HANDSHAKE_CLOSED) return;
+    if (is_found && !may_adopt_connection(connection, peer)) return;
     if (is_found && (connection->has_received_located || !hello->locates)) {
         adopt_connection(connection, peer);
         return;
     }
     send_handshake_updates(connection);
-    if (is_found && connection->outgoing && !handshake_is_closed(connection)) send_located_if_new(connection);
+    if (handshake_is_closed(connection)) return;
+    if (is_found && connection->outgoing) send_located_if_new(connection);
+    if (!is_found) evaluate_peer(connection); /* for a better reason than its address */
 }
 
 /* Until an upgrade is finished, a peer is identified without being found. The search then goes on, so that the leader

@@ -830,8 +830,8 @@ class WrongPeersTest(e2e.TestCase):
         self.members.wait_until_writable(self.target)
         time.sleep(2)  # the foreign member keeps trying
         self.assertEqual(sum("wrong_cluster" in line for line in self.rejections()), 1, self.rejections())
-        rejected = [line for line in intruder.log().splitlines() if "rejected a peer" in line]
-        self.assertLessEqual(len(rejected), 2, "once for each member")
+        rejected = re.findall(r"rejected a peer node=(\S+)", intruder.log())
+        self.assertEqual(len(rejected), len(set(rejected)), "once for each dialed member, and once for the unknown nodes that dial it")
         intruder.process.send_signal(signal.SIGTERM)
         self.assertEqual(intruder.wait(), 0)
         follower.start()

@@ -232,9 +232,10 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     }
 
     /* A recovery would split the cluster if these are its new members. */
-    ADVISE(out,
-           "They claim to have data. If they are strangers, `coracle recover` shows the way out. If they have replaced "
-           "the members that it knows, and have a leader, run this command, and " REJOIN_ADVICE);
+    ADVISE(
+        out,
+        "They claim to have data. If they aren't members, `coracle recover` shows the way out. If they have replaced "
+        "the members that it knows, and have a leader, run this command, and " REJOIN_ADVICE);
     obstacle_set(out, OBSTACLE_UNKNOWN_PEERS, REMEDY_MEMBER_REPLACE);
 }
 

@@ -99,16 +99,16 @@ struct peer_log member_own_log(const struct member *member)
     if (member->replog == NULL) return (struct peer_log){0};
     struct raft_status status = replog_consensus(member->replog);
     bool lost_entries = wal_is_uncertain(member->wal) || snapshot_store_lost(member->snapshots)->any;
-    return (struct peer_log){.is_known = true,
-                             .last_term = status.last_term,
-                             .last_index = status.last_index,
-                             .is_recovering = status.recovering,
-                             .is_removed = member->removed,
-                             .has_leader = status.leader != 0,
-                             .is_corrupt =
-                                 (status.recovering && lost_entries) || replog_current(member->replog)->diverged,
-                             .has_recover_request = quorum_recovery_is_requested(&member->recovery),
-                             .holds_upgrade = member->holds_upgrade};
+    return (struct peer_log){
+        .is_known = true,
+        .last_term = status.last_term,
+        .last_index = status.last_index,
+        .is_recovering = status.recovering,
+        .is_removed = member->removed,
+        .has_leader = status.leader != 0 && replog_current(member->replog)->applied_term == status.term,
+        .is_corrupt = (status.recovering && lost_entries) || replog_current(member->replog)->diverged,
+        .has_recover_request = quorum_recovery_is_requested(&member->recovery),
+        .holds_upgrade = member->holds_upgrade};
 }
 
 /* Returns true if `a` has the newer log (Raft dissertation §3.6.1). */

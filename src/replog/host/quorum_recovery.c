@@ -216,7 +216,7 @@ static enum recover_state recovery_check_peers(struct member *member, member_set
     if (presence_has_unknown_members(member)) {
         recovery_explain(member,
                          "Nodes with unknown keys claim to have data. They may have replaced the other members.\n"
-                         "The log says where they are. If they are strangers, block them, and retry in a minute.\n");
+                         "The log says where they are. If they aren't members, block them, and retry in a minute.\n");
         return RECOVER_ELSEWHERE;
     }
     if (recovery_objects(member, requested, "Another member is being recovered at the same time",

@@ -128,7 +128,7 @@ struct peer_log {
     raft_index last_index;
     bool is_recovering;
     bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
-    bool has_leader;
+    bool has_leader; /* one that has committed an entry of its term */
     bool has_recover_request;
     bool is_removed;    /* it believes that it was removed, and so doesn't vote */
     bool holds_upgrade; /* finishing the upgrade would part it from a member (address_rule_find_violation) */

@@ -59,7 +59,7 @@ static bool is_being_dialed(const struct peers *peers, const struct member_url *
     return false;
 }
 
-/* Dials the address, unless that is in progress, was done a moment ago, or has found somebody since that time. */
+/* Dials the address, unless that is in progress, was just done, or has found somebody since that time. */
 static void dial_back(struct peers *peers, const struct member_url *url, time_ns unless_found_since)
 {
     struct dial_record *record = dial_record_of(peers, url);

@@ -56,7 +56,7 @@ static void cast_vote(struct raft *raft, raft_term term, member_id candidate)
 {
     raft->leaderless_terms += term != raft->term || raft->vote == 0;
     raft_set_vote(raft, term, candidate);
-    if (!raft_state_durable(raft)) raft->paused_since = raft->now; /* the callers set the timer anew */
+    if (!raft_state_durable(raft)) raft->paused_since = raft->now; /* the callers reset the timer */
 }
 
 bool election_is_paused(const struct raft *raft)

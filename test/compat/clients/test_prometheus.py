@@ -9,7 +9,6 @@ alert is created again and again, with a scrape after each time.
 # needs: promtool
 
 import json
-import os
 import pathlib
 import re
 import shutil

@@ -83,10 +83,10 @@ static void a_clone_is_expected_only_at_the_listed_address(void **unused)
     assert_string_equal(expected(claiming(B, "clone", true)), "b");
     assert_string_equal(expected(claiming(B, "clone", false)), "b");
     assert_string_equal(expected(claiming(UNLISTED, "clone", true)), "");
-    struct peer_identity *stranger = claiming(UNLISTED, "new", false);
-    assert_string_equal(expected(stranger), "");
-    stranger->hello.cluster_state = PEER_JOINING;
-    assert_string_equal(expected(stranger), "new");
+    struct peer_identity *unlisted = claiming(UNLISTED, "new", false);
+    assert_string_equal(expected(unlisted), "");
+    unlisted->hello.cluster_state = PEER_JOINING;
+    assert_string_equal(expected(unlisted), "new");
 }
 
 static void an_update_counts_before_it_is_committed_and_if_it_was_missed(void **unused)

@@ -69,7 +69,12 @@ static bool believes_claimed_address(const struct admission_rules *rules, const 
     const struct configured_member *entry = configuration_find(rules->latest, hello->member);
     bool is_forgotten = entry != NULL && !configured_member_has_address(entry);
     if (hello->cluster_state != PEER_IN_CLUSTER && (entry == NULL || is_forgotten)) return true;
-    if (hello->listed_index > rules->committed->index) return true;
+
+    /* Clones and originals both go on changing their configurations, so each side may find the other's newer than its
+       committed one. The side that has forgotten the other asks for more. */
+    bool is_news = hello->listed_index > rules->committed->index &&
+                   (!is_forgotten || hello->cluster.members_index > rules->latest->index);
+    if (is_news) return true;
     if (!hello->has_moved && hello->cluster_state == PEER_IN_CLUSTER) return false; /* an empty node can't tell */
     if (rules->committed->release < ADDRESS_RULE_RELEASE) return true;
 

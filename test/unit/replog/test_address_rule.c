@@ -135,6 +135,14 @@ static void a_member_without_an_address_must_have_moved(void **unused)
     assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "new-b");
     assert_string_equal(expected(claiming(B, "new-b", true)), "");
     assert_string_equal(expected(introduced(claiming(B, "b", false))), "");
+
+    /* The original of B, whose configuration has changed since these clones were made. */
+    committed.index = 1;
+    struct peer_identity *peer = claiming(B, "b", false);
+    peer->hello.listed_index = peer->hello.cluster.members_index = INDEX - 1;
+    assert_string_equal(expected(peer), "");
+    peer->hello.listed_index = peer->hello.cluster.members_index = INDEX + 1;
+    assert_string_equal(expected(peer), "b");
 }
 
 static void members_may_swap_addresses(void **unused)

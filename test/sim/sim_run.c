@@ -687,6 +687,7 @@ static bool has_written(struct run *run)
 static void check_way_out(struct run *run, struct sim_run_report *report)
 {
     sim_attacker_free(&run->attacker); /* for a minute, unknown peers make a node advise against a recovery */
+    sim_insider_free(&run->insider);
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
     if (run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written)) {
         violated(run, report);

@@ -203,6 +203,11 @@ static void find_lost_quorum(const struct member *member, const struct presences
         first = "Start the missing members with their data, and nothing is lost. Only if they are gone for good,";
     if (kept_out != 0)
         first = "A missing member runs, but can't connect; its log says why. If that can't be fixed, stop it, and";
+    if (presences->ahead != 0) {
+        first = "The members in --gone that still run know of a change that no log has anymore. Stop them, and";
+        out->member_count = 0;
+        obstacle_set_members(out, members, missing | presences->ahead);
+    }
     out->runs_on = presences->newest;
     obstacle_set(out, may_return ? OBSTACLE_NO_QUORUM : OBSTACLE_DATA_LOST,
                  presences->newest_can_lead ? REMEDY_RECOVER : REMEDY_RESTORE);
@@ -226,7 +231,7 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     struct presences presences;
     presence_survey(member, member_now(member) - MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout),
                     &presences);
-    if (!presence_has_unknown_members(member)) {
+    if (!presence_has_unknown_members(member, &presences)) {
         find_lost_quorum(member, &presences, out);
         return;
     }

@@ -50,8 +50,9 @@ void presence_record(struct member *member, const struct admission_evidence *evi
     }
 }
 
-bool presence_has_unknown_members(const struct member *member)
+bool presence_has_unknown_members(const struct member *member, const struct presences *presences)
 {
+    if (configuration_is_quorum(replog_members(member->replog), presences->sets[PRESENCE_CONNECTED])) return false;
     time_ns seen_at = member->unknown_member_seen_at;
     return seen_at != 0 && member_now(member) < seen_at + UNKNOWN_MEMBER_LIFETIME;
 }
@@ -144,6 +145,13 @@ void presence_survey(const struct member *member, time_ns since, struct presence
         out->newest = other->id;
         out->newest_log = *log;
         out->newest_can_lead = can_lead;
+    }
+
+    for (uint32_t i = 0; i < survey.count; i++) {
+        const struct peer_identity *peer = survey.items[i].identity;
+        bool is_ahead = peer != NULL && peer->members != NULL && peer->members->index > out->newest_log.last_index;
+        if (is_ahead && configuration_is_voter(members, survey.items[i].id))
+            out->ahead |= configuration_set_of(members, survey.items[i].id);
     }
 }
 

@@ -168,24 +168,6 @@ static enum recover_state recovery_parse_gone(struct member *member, member_set 
     return RECOVER_CHECKING;
 }
 
-/* Returns the connected members that have a request of their own, and those that know a configuration which this log
-   lacks. The latter would ignore the new configuration, because its index is lower. */
-static void find_peer_conflicts(const struct member *member, member_set *requested, member_set *ahead)
-{
-    const struct configuration *members = replog_members(member->replog);
-    struct peer_survey survey;
-    peers_survey(member->peers, &survey);
-    *requested = *ahead = 0;
-    for (uint32_t i = 0; i < survey.count; i++) {
-        const struct peer_identity *peer = survey.items[i].identity;
-        member_set one = configuration_set_of(members, survey.items[i].id);
-        if (peer == NULL || peer->hello.cluster_state != PEER_IN_CLUSTER) continue;
-        if (peer->log.has_recover_request) *requested |= one;
-        if (!configuration_is_voter(members, survey.items[i].id)) continue; /* only voters bring news */
-        if (peer->members != NULL && peer->members->index > replog_consensus(member->replog).last_index) *ahead |= one;
-    }
-}
-
 /* If `set` isn't empty, appends a sentence that ends with the names of its members, and the advice. */
 static bool recovery_objects(struct member *member, member_set set, const char *problem, const char *advice)
 {
@@ -203,17 +185,19 @@ static enum recover_state recovery_check_peers(struct member *member, member_set
     presence_survey(member, member->recovery.checks_since, &presences);
     const member_set *sets = presences.sets;
     member_set unconnected = sets[PRESENCE_KEPT_OUT] | sets[PRESENCE_CONNECTING] | sets[PRESENCE_REPLACED];
-    member_set requested, ahead;
-    find_peer_conflicts(member, &requested, &ahead);
 
     /* A member that follows a leader which this one can't reach is part of a quorum. */
-    member_set led = 0;
-    for (uint32_t i = 0; i < members->count; i++) led |= (member_set)presences.logs[i].has_leader << i;
+    member_set led = 0, requested = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->items[i].id == member->state.member) continue;
+        led |= (member_set)presences.logs[i].has_leader << i;
+        requested |= (member_set)presences.logs[i].has_recover_request << i;
+    }
     if (replog_consensus(member->replog).leader == 0 &&
         recovery_objects(member, led, "Members have a leader that this node can't reach",
                          "The cluster still has its quorum. Repair this node's connections."))
         return RECOVER_HAS_QUORUM;
-    if (presence_has_unknown_members(member)) {
+    if (presence_has_unknown_members(member, &presences)) {
         recovery_explain(member,
                          "Nodes with unknown keys claim to have data. They may have replaced the other members.\n"
                          "The log says where they are. If they aren't members, block them, and retry in a minute.\n");
@@ -244,7 +228,7 @@ static enum recover_state recovery_check_peers(struct member *member, member_set
                              ? "Run the command there."
                              : "It can't continue with its files. Stop it, and run the command there without --run, "
                                "which plans a restore.") ||
-        recovery_objects(member, ahead, "Members know of a membership change that no surviving log has",
+        recovery_objects(member, presences.ahead, "Members know of a membership change that no surviving log has",
                          "Stop them, and add them to --gone."))
         return RECOVER_NEWER_DATA;
     return RECOVER_CHECKING;

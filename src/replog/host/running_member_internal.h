@@ -73,6 +73,7 @@ struct presences {
     struct peer_log logs[MEMBERS_MAX]; /* for PRESENCE_CONNECTED */
     member_set intact;                 /* connected, and not recovering */
     member_set removed;                /* connected, and believes that it was removed */
+    member_set ahead;                  /* connected voters that know a configuration which the newest log lacks */
     /* The connected member with the newest log. Among equal logs, one that can lead is preferred, and then this one. */
     member_id newest;
     struct peer_log newest_log;
@@ -207,8 +208,9 @@ void member_step_replog(struct member *member, struct replog_event *event);
 
 /* Call it with each peer that has proved its key, even if the peer isn't admitted. */
 void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission);
-/* Returns true if a node with data has recently shown an unknown key. It may be a member that this one has missed. */
-bool presence_has_unknown_members(const struct member *member);
+/* Returns true if a node with data has recently shown an unknown key. It may be a member that this one has missed,
+   unless a quorum of the known members is connected. */
+bool presence_has_unknown_members(const struct member *member, const struct presences *presences);
 struct peer_log member_own_log(const struct member *member);
 /* A member that has no connection counts as responding only if it was seen at or after `since`. */
 void presence_survey(const struct member *member, time_ns since, struct presences *out);

@@ -48,6 +48,16 @@ static bool request_recovery(struct sim_operator *op, const struct obstacle *obs
         if (node->state != SIM_NODE_UP || !sim_files_read_state(&node->disk, &state)) continue;
         if (state.member != obstacle->runs_on) continue;
 
+        /* The advice is to stop the members in --gone that still run. */
+        for (unsigned j = 0; j < cluster->node_count && strstr(obstacle->advice, "Stop them") != NULL; j++) {
+            for (uint32_t k = 0; k < obstacle->member_count; k++) {
+                if (cluster->nodes[j].state != SIM_NODE_UP || cluster->checker.nodes[j].self != obstacle->members[k])
+                    continue;
+                cluster->nodes[j].stay_down = true;
+                sim_cluster_crash(cluster, j, false, 0);
+            }
+        }
+
         struct recover_request request = {.id = 1, .cluster_id = state.cluster_id, .incarnation = state.incarnation};
         text_format(request.gone, sizeof request.gone, "%s", obstacle->names);
         sim_world_note(cluster->world, i, "the operator runs: %s", obstacle->command);

@@ -241,8 +241,9 @@ static bool is_renamed(const struct startup *startup, const struct raft_state *s
     if (state->cluster_id == 0 || (namesake != NULL && namesake->id != state->member)) return false;
     if (configuration_find_name(&config->members, state->node_id) != NULL) return false;
     /* Don't assume a rename if a node that is configured to join a cluster has the data of a sole voter. The directory
-       may have been copied from the single-member cluster that this node is meant to join. */
-    return !(config->members.joins && is_sole_voter(startup, state));
+       may have been copied from the single-member cluster that this node is meant to join. That isn't so if
+       the other members were removed. */
+    return !(config->members.joins && is_sole_voter(startup, state) && state->members.removed_count == 0);
 }
 
 /*

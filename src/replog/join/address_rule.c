@@ -80,9 +80,12 @@ static bool believes_claimed_address(const struct admission_rules *rules, const 
 
     bool is_introduced = peer->has_us_in_settings || find_in_settings(rules, peer, dialed) != NULL;
     if (is_introduced && (own->state == LOCATION_MOVED || is_forgotten)) return true;
-    return entry != NULL && hello->has_moved && is_members_address(rules, &hello->peer_url) &&
-           was_address_taken(rules->latest, entry, dialed) &&
-           (own->state != LOCATION_MOVED || is_members_address(rules, &own->url));
+    if (entry == NULL || !hello->has_moved || !is_members_address(rules, &hello->peer_url)) return false;
+
+    /* A swap. A node at a new address may be a clone, and takes no part in it. */
+    if (own->state != LOCATION_MOVED) return was_address_taken(rules->latest, entry, dialed);
+    return member_urls_contain(&entry->peer_urls, &own->url) ||
+           (is_members_address(rules, &own->url) && was_address_taken(rules->latest, entry, dialed));
 }
 
 /* Returns true if the peer takes itself for moved only because it has missed its own `member update`. It would then

@@ -458,7 +458,8 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
 static bool has_valid_name(struct peer_connection *connection, const struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
-    bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member) &&
+    bool may_know_better = connection->peers->assumed && hello->cluster_state == PEER_IN_CLUSTER;
+    bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member) && !may_know_better &&
                     !is_known_member(&connection->identity);
     if (hello->member != connection->peers->own.member &&
         !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))

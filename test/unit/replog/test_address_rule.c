@@ -159,6 +159,11 @@ static void members_may_swap_addresses(void **unused)
     assert_string_equal(expected(introduced(claiming(B, "clone", true))), "b");
     move_self();
     assert_string_equal(expected(claiming(B, "c", true)), "b");
+
+    /* This node has taken B's address itself. */
+    dialed.items[0].key = (struct public_key){0};
+    own.url = at("b");
+    assert_string_equal(expected(claiming(B, "a", true)), "b a");
 }
 
 static void an_empty_node_follows_no_clone_that_its_settings_lack(void **unused)

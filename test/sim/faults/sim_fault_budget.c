@@ -755,10 +755,14 @@ static void set_all_corrupt(struct sim_fault_budget *budget)
         /* A joiner that is still waiting doesn't read its files, so it can't know that they are corrupt. */
         const struct sim_node *node = &budget->cluster->nodes[i];
         struct replog_status status;
-        bool has_log = sim_cluster_status(budget->cluster, i, &status);
-        bool waits_to_join = node->joins && node->state == SIM_NODE_UP && !has_log;
-        budget->nodes[i].was_empty =
-            waits_to_join || (has_log && status.raft.last_index == 0) || is_in_no_cluster(disk_of(budget, i));
+        bool waits_to_join =
+            node->joins && node->state == SIM_NODE_UP && !sim_cluster_status(budget->cluster, i, &status);
+
+        /* A node that has missed the bootstrap counts as wiped, and may not have caught up yet. */
+        struct raft_state state;
+        bool is_wiped =
+            sim_files_read_state(disk_of(budget, i), &state) && state.recovering && state.no_vote_before_term > 0;
+        budget->nodes[i].was_empty = waits_to_join || is_wiped || is_in_no_cluster(disk_of(budget, i));
     }
 }
 

@@ -1,6 +1,6 @@
 /*
- * leader_replication.c - the leader replicates its entries with pipelined appends, advances the commit index, sends
- * heartbeats, runs CheckQuorum, and transfers leadership.
+ * leader_replication.c - the leader replicates its entries with pipelined appends, sends heartbeats, runs
+ * CheckQuorum, and transfers leadership.
  */
 #include <inttypes.h>
 #include <sys/param.h>
@@ -106,6 +106,17 @@ static void send_append(struct raft *raft, struct progress *peer, struct entry *
         peer->next += count;
         progress_add_inflight(peer, peer->next - 1, bytes, raft->now);
     }
+}
+
+/* Returns true if more entries may be sent before the peer acknowledges the last ones. */
+static bool progress_window_is_open(const struct raft *raft, const struct progress *peer)
+{
+    /* A witness may have only a quarter of inflight_bytes_max unacknowledged. It has little memory, and keeps two
+       copies of each entry until the entry is durable. */
+    const struct configuration *members = raft_members(raft);
+    if (peer->inflight_bytes > raft->config.inflight_bytes_max / 4 && configuration_is_witness(members, peer->id))
+        return false;
+    return peer->inflight_count < PROGRESS_INFLIGHT_MAX && peer->inflight_bytes < raft->config.inflight_bytes_max;
 }
 
 static void replicate_to(struct raft *raft, struct progress *peer, struct raft_effects *effects)
@@ -319,25 +330,6 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
 }
 
 /* ---- acknowledgments ---- */
-
-void leader_advance_commit(struct raft *raft)
-{
-    if (raft->role != RAFT_LEADER) return;
-    raft_index match[MEMBERS_MAX + 1] = {0}; /* the extra element is a dummy for non-members */
-    /* The leader counts only what is durable here (durability rule 3 in raft.h). */
-    match[raft->number] = raft->log.durable_index;
-    for (uint32_t i = 0; i < raft->peer_count; i++) {
-        match[raft->peers[i].number] = raft->peers[i].recovering ? 0 : raft->peers[i].match;
-    }
-    raft_index index = configuration_quorum_index(raft_members(raft), match);
-    /* Count replicas only to commit an entry of the current term. Entries of earlier terms are committed along with it
-       (dissertation §3.6.2). */
-    if (index > raft->commit && raft_log_term(&raft->log, index) == raft->term) raft_commit_up_to(raft, index);
-
-    if (raft->measured_index == 0 || raft->measured_index > raft->commit) return;
-    raft->commit_latency = raft->now - raft->measured_since;
-    raft->measured_index = 0;
-}
 
 raft_index leader_held_by_all(const struct raft *raft)
 {

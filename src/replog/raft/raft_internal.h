@@ -3,11 +3,13 @@
  *
  *      raft_step.c                 startup, event dispatch, status
  *      election.c                  pre-votes, votes, election timeouts
- *      leader_replication.c        the leader replicates and commits entries, and transfers leadership
+ *      leader_replication.c        the leader replicates entries, and transfers leadership
  *      follower_replication.c      a follower appends and acknowledges entries, and recovers lost ones
  *      term_and_role.c             term changes and stepping down
  *      read_index.c                read barriers, and the heartbeats that confirm them
- *      effective_configuration.c   the effective configuration, and the replication progress of its members
+ *      commit.c                    when an entry is committed
+ *      effective_configuration.c   the effective configuration
+ *      progress.c                  the replication progress of a peer
  *      raft_effects.c              messages, writes and saves for the host to execute
  *      raft_log.c                  the log in memory
  *
@@ -353,7 +355,7 @@ void raft_state_saved(struct raft *raft, uint64_t number, struct raft_effects *e
 /* Requests a WAL write of the entries that weren't passed to the WAL yet. Does nothing while a write is in flight. */
 void raft_issue_write(struct raft *raft, struct raft_effects *effects);
 
-/* ---- effective_configuration.c ---- */
+/* ---- progress.c ---- */
 static inline bool progress_is_member(const struct progress *peer)
 {
     return peer->number < MEMBERS_MAX;
@@ -370,8 +372,6 @@ bool progress_is_served(const struct progress *peer);
    little, so the peer needs only the entries that the leader had one to two election timeouts ago
    (previous_round_index). Replicating the rest takes about as long as an election (dissertation §4.2.1). */
 bool progress_has_caught_up(const struct raft *raft, const struct progress *peer);
-/* Returns true if more entries may be sent before the peer acknowledges the last ones. */
-bool progress_window_is_open(const struct raft *raft, const struct progress *peer);
 void progress_add_inflight(struct progress *peer, raft_index last_index, uint64_t bytes, time_ns now);
 void progress_free_inflight(struct progress *peer, raft_index acked);
 void progress_clear_inflight(struct progress *peer);
@@ -381,6 +381,7 @@ void progress_record_sent_commit(const struct raft *raft, struct progress *peer,
    valid after this member steps down. */
 void progress_record_acknowledged(const struct raft *raft, struct progress *peer);
 
+/* ---- effective_configuration.c ---- */
 /* Adds a record for a guest: a peer that isn't in the configuration. Returns NULL if all slots are in use. */
 struct progress *raft_add_guest(struct raft *raft, member_id id);
 void raft_members_init(struct raft *raft, const struct configuration *members);
@@ -393,11 +394,14 @@ void raft_append(struct raft *raft, struct entry *entry);
 void raft_truncate(struct raft *raft, raft_index index);
 /* Advances the commit index, and the committed configuration with it. */
 void raft_commit_up_to(struct raft *raft, raft_index index);
+/* Adopts a configuration as committed, even if its entry isn't in this log yet. */
+void raft_learn_members(struct raft *raft, const struct configuration *members);
+
+/* ---- commit.c ---- */
+void leader_advance_commit(struct raft *raft);
 /* On a follower, advances the commit index to `commit`, the leader's commit index, but not beyond the last entry that
    is known to match the leader's log. */
 void raft_update_commit(struct raft *raft, raft_index commit);
-/* Adopts a configuration as committed, even if its entry isn't in this log yet. */
-void raft_learn_members(struct raft *raft, const struct configuration *members);
 
 /* ---- read_index.c ---- */
 /* Sends a heartbeat to the members in `to`. If `to` is MEMBERS_ALL, also sends one to each removed member that hasn't
@@ -461,7 +465,6 @@ void leader_tick(struct raft *raft, struct raft_effects *effects);
 void leader_flush(struct raft *raft, struct raft_effects *effects);
 void leader_on_resume(struct raft *raft);
 void leader_on_append_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
-void leader_advance_commit(struct raft *raft);
 /* Returns the lowest match index among the peers that the leader replicates to. */
 raft_index leader_held_by_all(const struct raft *raft);
 void leader_log_read(struct raft *raft, const struct raft_event *event, struct raft_effects *effects);

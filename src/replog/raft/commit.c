@@ -1,0 +1,27 @@
+/* commit.c - when a leader and a follower consider an entry committed (dissertation §3.5, §3.6.2). */
+#include "replog/raft/raft_internal.h"
+
+void leader_advance_commit(struct raft *raft)
+{
+    if (raft->role != RAFT_LEADER) return;
+    raft_index match[MEMBERS_MAX + 1] = {0}; /* the extra element is a dummy for non-members */
+    /* The leader counts only what is durable here (durability rule 3 in raft.h). */
+    match[raft->number] = raft->log.durable_index;
+    for (uint32_t i = 0; i < raft->peer_count; i++) {
+        match[raft->peers[i].number] = raft->peers[i].recovering ? 0 : raft->peers[i].match;
+    }
+    raft_index index = configuration_quorum_index(raft_members(raft), match);
+    /* Count replicas only to commit an entry of the current term. Entries of earlier terms are committed along with it
+       (dissertation §3.6.2). */
+    if (index > raft->commit && raft_log_term(&raft->log, index) == raft->term) raft_commit_up_to(raft, index);
+
+    if (raft->measured_index == 0 || raft->measured_index > raft->commit) return;
+    raft->commit_latency = raft->now - raft->measured_since;
+    raft->measured_index = 0;
+}
+
+void raft_update_commit(struct raft *raft, raft_index commit)
+{
+    raft_index known = commit < raft->verified ? commit : raft->verified;
+    if (known > raft->commit) raft_commit_up_to(raft, known);
+}

@@ -280,9 +280,16 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 {
     struct member *member = user;
     if (member->failed) return;
+
+    /* Clones reject their originals, too. That says nothing about the address of a node that hasn't moved. */
+    bool has_stayed = peers_own_location(member->peers).state == LOCATION_LISTED;
+    if (rejection->reason == ERR_WRONG_ADDRESS && has_stayed && member->replog != NULL &&
+        configuration_find_address(replog_members(member->replog), &peer->found_at) == NULL)
+        return;
+
     /* A node that has moved may be a clone, and the notice may be meant for its original. */
     bool is_removed = membership_receive_rejection(&member->membership, peer, rejection, member->replog);
-    if (is_removed && (peer->is_located || peers_own_location(member->peers).state == LOCATION_LISTED)) {
+    if (is_removed && (peer->is_located || has_stayed)) {
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }

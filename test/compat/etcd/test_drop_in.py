@@ -24,7 +24,7 @@ class Place(e2e.TestCase):
         cls.help = done.stdout
 
     def test_flags(self):
-        """`--explain-flags` must list exactly the flags of this etcd and those of earlier releases."""
+        """`--explain-flags` must list exactly the flags of this etcd and those of earlier releases, and one of ours."""
         theirs = set(re.findall(r"^  (?:etcd )?--([a-z0-9-]+)", self.help, re.MULTILINE)) - {"version"}
         self.assertGreater(len(theirs), 100)
         ours = re.findall(r"^--([a-z0-9-]+)", e2e.coracle("etcd", "--explain-flags").stdout, re.MULTILINE)
@@ -40,7 +40,8 @@ class Place(e2e.TestCase):
             )
         }
         proxy = {"proxy"} | {f"proxy-{name}" for name in ("dial-timeout", "failure-wait", "read-timeout", "refresh-interval", "write-timeout")}
-        self.assertEqual(sorted(theirs | experimental | proxy | {"debug", "enable-v2", "enable-v2v3", "log-package-levels"}), sorted(ours))
+        earlier = experimental | proxy | {"debug", "enable-v2", "enable-v2v3", "log-package-levels"}
+        self.assertEqual(sorted(theirs | earlier | {"force-start"}), sorted(ours))
 
     def test_features(self):
         features = re.findall(r"^    ([A-Za-z]+)=true\|false", self.help, re.MULTILINE)

@@ -574,8 +574,8 @@ static void a_jump_cancels_even_those_that_are_ahead(void **state)
     store_jump(store);
     watch_registry_store_jumped(registry);
     watch_iteration_begin(registry);
-    expect(live, "compacted 1000000000002");
-    expect(ahead, "compacted 1000000000002");
+    expect(live, "compacted 10000000002");
+    expect(ahead, "compacted 10000000002");
     expect_nothing();
     while (store_compact_step(store, 10)) continue;
     assert_int_equal(store_version_count(store), 2); /* no pin is left: only the key and the placeholder remain */

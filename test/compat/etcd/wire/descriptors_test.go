@@ -121,7 +121,9 @@ func differences(ours, theirs map[string]string) []string {
 var extensions = []string{
 	"field etcdserverpb.SnapshotRequest.own_format",
 	"field etcdserverpb.SnapshotRequest.client_reports",
+	"field etcdserverpb.SnapshotRequest.accepts_stale",
 	"field etcdserverpb.SnapshotResponse.omitted_quota_count",
+	"field etcdserverpb.SnapshotResponse.is_stale",
 }
 
 // compile returns the descriptors of our files.

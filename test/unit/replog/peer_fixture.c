@@ -72,7 +72,7 @@ static enum handshake_state on_validate_peer(void *user, const struct peer_ident
 {
     struct peer_fixture *fixture = user;
     CHECK(peer->admitted.credential != NOT_ADMITTED);
-    fixture->verdict_count++;
+    fixture->verdict_count += peer->is_located;
     bool is_foreign = peer->hello.cluster_state == PEER_IN_CLUSTER && peer->hello.cluster.id != PEER_FIXTURE_CLUSTER;
     if (!is_foreign && fixture->verdict != HANDSHAKE_CLOSED) return fixture->verdict;
     rejection->reason = ERR_WRONG_CLUSTER;

@@ -289,10 +289,6 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
     } else {
         printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
                json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
-        fputs(
-            "These flags replace --cluster-config-path. `coracle etcd` takes --initial-cluster-state=existing, and the "
-            "token in CORACLE_JOIN_TOKEN.\n",
-            stderr);
     }
     /* Flush now, because `member replace` next waits for the new node, and the operator needs the printed join token to
        start that node. */
@@ -450,7 +446,9 @@ const struct call member_calls[] = {
          "Adds a member before its node is started. HOST:PORT is its peer address (rpc_port). Then start the\n"
          "node with the flags that this command prints. They include a join token, which is valid for one node\n"
          "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
-         "join token: it adds itself if you set its --join flag to the peer address of any member.\n",
+         "join token: it adds itself if you set its --join flag to the peer address of any member.\n"
+         "The flags replace --cluster-config-path. Under `coracle etcd`, pass --initial-cluster-state=existing\n"
+         "instead, and set CORACLE_JOIN_TOKEN.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.4\n",
      .flags = CALL_FLAGS(add_flags),

@@ -163,10 +163,6 @@ static int run(const char *line, const struct response *responses)
 
 /* ---- the request of each command ---- */
 
-#define FLAGS_HINT                                                                                                     \
-    "These flags replace --cluster-config-path. `coracle etcd` takes --initial-cluster-state=existing, and the "       \
-    "token in CORACLE_JOIN_TOKEN.\n"
-
 static void each_command_is_one_request(void **state)
 {
     (void)state;
@@ -197,7 +193,7 @@ static void each_command_is_one_request(void **state)
             CLI_OK);
         assert_string_equal(node.requested[adds], cases[i].requested);
         assert_memory_equal(printed[0], cases[i].printed, strlen(cases[i].printed) + !adds); /* a token follows */
-        assert_string_equal(printed[1], strstr(printed[0], "--join-token") != NULL ? FLAGS_HINT : "");
+        assert_string_equal(printed[1], "");
     }
 }
 
@@ -296,10 +292,10 @@ static void a_replacement_is_followed_to_its_end(void **state)
         node.requested[1],
         "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"],\"replaces\":\"0000000000000003\"}");
     assert_string_equal(node.requested[5], "GET /v1/cluster/members");
-    assert_string_equal(printed[1], FLAGS_HINT "waiting for the new node: start it with --join and its --join-token\n"
-                                               "the new member is catching up\n"
-                                               "the new member is a voter; removing the old one\n"
-                                               "done: the old member has left\n");
+    assert_string_equal(printed[1], "waiting for the new node: start it with --join and its --join-token\n"
+                                    "the new member is catching up\n"
+                                    "the new member is a voter; removing the old one\n"
+                                    "done: the old member has left\n");
 }
 
 /* The command was interrupted and runs again. No second member is added. */

@@ -8,7 +8,6 @@
 #define CORACLE_SIM_CLUSTER_H
 
 #include "client/endpoints.h"
-#include "replog/host/obstacle.h"
 #include "server/server.h"
 #include "test/sim/checks/sim_changes.h"
 #include "test/sim/checks/sim_checker.h"

@@ -7,7 +7,7 @@
 #ifndef CORACLE_SIM_SETTINGS_H
 #define CORACLE_SIM_SETTINGS_H
 
-#include "replog/configuration/configuration.h"
+#include "server/server_config.h"
 
 #define SIM_API_PORT 7777
 #define SIM_RPC_PORT 6666
@@ -27,13 +27,7 @@ struct sim_settings {
     enum sim_list list;
 };
 
-struct sim_node;
-
 struct sim_settings sim_settings_initial(unsigned node);
-
-/* Builds the member list that the node starts with, as `coracle serve` or `coracle etcd` would. A clone lists the other
-   clones in place of their originals. */
-void sim_settings_list(const struct sim_node *node, struct configuration *out);
 
 /* Returns true if the entry, which may be NULL, has the peer address of these settings. */
 bool sim_settings_match_address(const struct sim_settings *settings, const struct configured_member *entry);

@@ -60,9 +60,9 @@ PURE = ["store", "replog", "kv", "codec", "http", "api"]
 
 # The simulator's checkers compare what the cluster did with what it should have done. For that, they may include every pure
 # header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the fault budget,
-# which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker, which speaks it,
-# and the operator that creates join tokens.
-SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|fault_budget|middle_box|attacker|join_tokens)")
+# which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker and the insider, which speak
+# it, the reader of a node's files, and the operators that create join tokens and requests for a recovery.
+SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|fault_budget|middle_box|attacker|insider|files|join_tokens|operator)")
 
 # Headers from outside the repository. Pure directories may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
 # format macros, sys/param.h for MIN and MAX, and sys/queue.h, which only has macros for lists.

@@ -518,6 +518,19 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
     handshake_enter_state(connection, state, true);
 }
 
+/* Rejects a peer that wasn't found yet, if it would be rejected anyway. That reason is more useful than its address. A
+   wrong certificate even is the cause, because it makes the dial fail. */
+static void reject_for_other_reason(struct peer_connection *connection, const struct peer *peer)
+{
+    const char *claimed = connection->identity.hello.peer_url.host;
+    if (!net_certificate_covers_host(connection->peers->ports->net, connection->stream, claimed) &&
+        !has_certificate_for_address(connection, peer)) {
+        reject_certificate(connection);
+    } else {
+        evaluate_peer(connection);
+    }
+}
+
 /* Adopts the connection once each side has found the other. The client says so first, so the server alone decides
    whether the connection replaces another one. */
 static void continue_locating(struct peer_connection *connection)
@@ -535,7 +548,7 @@ static void continue_locating(struct peer_connection *connection)
     send_handshake_updates(connection);
     if (handshake_is_closed(connection)) return;
     if (is_found && connection->outgoing) send_located_if_new(connection);
-    if (!is_found) evaluate_peer(connection); /* for a better reason than its address */
+    if (!is_found) reject_for_other_reason(connection, peer);
 }
 
 /* Until an upgrade is finished, a peer is identified without being found. The search then goes on, so that the leader

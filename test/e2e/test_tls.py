@@ -273,8 +273,8 @@ class Test(e2e.TestCase):
         self.assertEqual(first.stop(), 0)
         first.flags.append("--peer-skip-client-san-verification")
         first.start()
-        e2e.wait_until(lambda: first.cluster() and reaches_third(first), "the first node doesn't compare hosts any more")
-        self.assertFalse(reaches_third(second))
+        e2e.wait_until(lambda: "code=wrong_address" in first.log(), "the first node still verifies the server that it dials")
+        self.assertFalse(reaches_third(first) or reaches_third(second))
 
         shutil.copy(certificates / "node-3.crt", installed)
         e2e.wait_until(lambda: reaches_third(second), "the third node shows its new certificate")

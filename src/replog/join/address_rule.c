@@ -70,7 +70,7 @@ static bool believes_claimed_address(const struct admission_rules *rules, const 
     bool is_forgotten = entry != NULL && !configured_member_has_address(entry);
     if (hello->cluster_state != PEER_IN_CLUSTER && (entry == NULL || is_forgotten)) return true;
 
-    /* Clones and originals both go on changing their configurations, so each side may find the other's newer than its
+    /* Clones and originals both keep changing their configurations, so each side may find the other's newer than its
        committed one. The side that has forgotten the other asks for more. */
     bool is_news = hello->listed_index > rules->committed->index &&
                    (!is_forgotten || hello->cluster.members_index > rules->latest->index);

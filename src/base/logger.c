@@ -24,12 +24,8 @@ void logger_line(struct logger *logger, enum logger_level level, const char *eve
     logger->write(logger, level, event, fields);
 }
 
-static void discard_log_line(struct logger *logger, enum logger_level level, const char *event, const char *fields)
-{
-    (void)logger, (void)level, (void)event, (void)fields;
-}
-
-struct logger logger_none = {.level = (enum logger_level)(LOGGER_LEVEL_ERROR + 1), .write = discard_log_line};
+/* No line reaches this level, so it needs no `write`. */
+struct logger logger_none = {.level = (enum logger_level)(LOGGER_LEVEL_ERROR + 1)};
 
 const char *logger_level_name(enum logger_level level)
 {

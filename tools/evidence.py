@@ -64,6 +64,7 @@ RESULTS = {
     "chaos": [(r"^clean: .*", r"\g<0>"), (r"^\d+ operations", r"\g<0>")],
     "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 in flight: \3"), ETCD],
     "charts": [(r"^drew \d+ charts.*", r"\g<0>"), ETCD],
+    "faults": [(r"^coracle .* reaches (\d+ of \d+) goals", r"\1 goals are reached")],
     "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],
@@ -88,8 +89,8 @@ def words_of(command):
 
 
 def patterns_of(command):
-    words = words_of(command)
-    return RESULTS[words[-1] if words[0] == "bench" else words[0]]
+    words = [word for word in words_of(command) if not word.startswith("--")]
+    return RESULTS[words[1] if words[0] == "bench" else words[0]]
 
 
 def result_of(command, code, output):

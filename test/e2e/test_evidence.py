@@ -57,7 +57,7 @@ class PageTest(unittest.TestCase):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
         tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
-        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py"))
+        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults"]
         parsers = {
             "test": "tools/tests.py",
             "fuzz": "tools/tests.py",
@@ -75,6 +75,7 @@ class PageTest(unittest.TestCase):
                 self.assertTrue(function and evidence.patterns_of(row.command))
                 parser = function[0] + (read(parsers[command]) if command in parsers else "")
                 parser += read("test/sim/archive/main.c") if "--archive" in words else ""
+                parser += read("bench/faults.py") if "faults" in words else ""
                 for word in words:
                     if word.startswith("--"):
                         self.assertTrue(re.search(rf'(--|"){word[2:].partition("=")[0]}\b', parser), word)

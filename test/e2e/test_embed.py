@@ -151,6 +151,33 @@ class Counter(unittest.TestCase):
             ],
         )
 
+    def test_a_restart_loads_what_was_saved(self):
+        program = self.compile("snapshot", *self.flags("--libs"), source=ROOT / "test" / "e2e" / "embed_snapshot.c")
+        command = [program, str(e2e.free_ports(1)[0]), self.directory / "snapshot-data"]
+        environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}
+        output = self.directory / "snapshot.out"
+
+        def start():
+            with open(output, "wb") as file:
+                process = self.enterContext(subprocess.Popen(command, stdout=file, stderr=file, env=environment))
+            self.addCleanup(process.kill)
+            return process
+
+        def expect(text):
+            e2e.wait_until(lambda: text in output.read_text(), f"the program prints {text}")
+
+        process = start()
+        for count in range(10):  # a snapshot is due after 64 MiB of log
+            expect(f"done: commands={count} wrong=0 loads=0 leader=a leads=1")
+            process.send_signal(signal.SIGUSR1)
+        expect("done: commands=10 ")
+        expect("snapshot saved")
+        process.kill()
+        process.wait()
+
+        start()
+        expect("done: commands=10 wrong=0 loads=1 leader=a leads=1")
+
     def test_errors_are_explained(self):
         program = self.compile("counter", *self.flags("--libs"))
         environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}

@@ -166,6 +166,7 @@ if unit_tests
         'chaos/replays/planted': with_lossyfs + ' sim:coracle',
         'chaos/replays/tigerbeetle': with_lossyfs + ' binary:coracle-next',
         'e2e/embed': 'binary:all',
+        'e2e/readme': 'binary:coracle release:coracle',
         'packaging/install/image': 'binary:coracle release:coracle',
         'packaging/install/package': 'binary:coracle release:all release:coracle-next',
         'chaos': with_lossyfs + ' chaos:test/chaos/chaos_judge sim:coracle',

@@ -103,6 +103,8 @@ class ProblemsTest(e2e.TestCase):
         if result.returncode in (126, 127) or "exec" in result.stderr.split(":")[0]:
             self.skipTest("another user can't run the binary here")
         self.assertEqual(result.returncode, 2, result)
+        if e2e.COVERAGE:  # that user can't write the counters either
+            result.stderr = re.sub(r"(?m)^profiling:.*\n", "", result.stderr)
         self.assertRegex(result.stderr, r"^coracle: data_dir: can't be used: .*: Permission denied .*; give this user write permission[^\n]*\n$")
 
     def test_cluster_files(self):

@@ -1025,7 +1025,7 @@ components:
           witness: {const: true, description: 'The member votes, but has no data and serves no clients'}
           joining: {const: true, description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
-          round_trip_us: {type: integer, minimum: 0, description: 'From the leader to the member and back, as the leader last reported it'}
+          round_trip_us: {type: integer, minimum: 0, description: 'From the leader to a voter and back, as the leader last reported it'}
           entries_behind: {type: integer, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
           slow:
             type: object

@@ -346,7 +346,7 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     static const char sent[] = "etcd_network_peer_sent_bytes_total";
     static const char received[] = "etcd_network_peer_received_bytes_total";
     static const char failures[] = "etcd_network_peer_sent_failures_total";
-    metric_header(out, round_trips, "histogram", "Round-trip time to the peer.");
+    metric_header(out, round_trips, "histogram", "Round-trip time between two voters.");
     for (uint32_t i = 0; i < count; i++) {
         struct buffer label = {0};
         buffer_append_format(&label, "To=\"%" PRIx64 "\",", peers[i].id);

@@ -336,17 +336,14 @@ static void monitor_receive_report(struct replog *replog, struct member_health *
                                    const struct peer_message *message, struct replog_effects *effects)
 {
     struct health_statement statement;
-    uint64_t now = (uint64_t)replog->current.now;
     if (!health_statement_decode(message->data, &statement)) return;
     peer->statement = statement;
     peer->received_at = replog->current.now;
 
-    /* An echo from before this connection may be of another process, with another clock. */
-    uint64_t connected_since = (uint64_t)raft_peer_status(replog->raft, message->from).connected_since;
-    if (message->context >= connected_since && message->context <= now) {
-        uint64_t elapsed = now - message->context;
+    time_ns connected_since = raft_peer_status(replog->raft, message->from).connected_since, round_trip;
+    if (peer_message_round_trip(message, connected_since, replog->current.now, &round_trip)) {
         peer->echoed_at = replog->current.now;
-        health_window_add(&peer->link, replog->current.now, (time_ns)(elapsed - MIN(message->offset, elapsed)));
+        health_window_add(&peer->link, replog->current.now, round_trip);
     }
 
     for (uint32_t i = 0; i < statement.link_count && message->from == replog->current.leader; i++) {

@@ -1,6 +1,6 @@
 /*
- * peer_connections.c - the lifecycle of a peer connection: creating, flushing, closing and reconnecting it, logging
- * rejections, and measuring the round-trip time.
+ * peer_connections.c - the lifecycle of a peer connection: creating, flushing, closing and reconnecting it, and logging
+ * rejections.
  */
 #include <stdio.h>
 #include <sys/param.h>
@@ -130,7 +130,6 @@ void peer_connection_reset(struct peer_connection *connection, bool crashed)
     bool found_node = !public_key_is_none(&connection->evidence.key);
     peer->last_dial = responded ? DIAL_FOUND_PEER : found_node ? DIAL_FOUND_OTHER : DIAL_FOUND_NOTHING;
     peer->connection = NULL;
-    peer->round_trip.sent = 0; /* no reply will arrive */
     peer->second_process_logged = false;
     if (!connection->reported) {
         peer_record_failure(peers, peer, responded);
@@ -254,30 +253,4 @@ void peer_connection_flush(struct peer_connection *connection)
     size_t queued_bytes = net_queued_bytes(connection->peers->ports->net, connection->stream);
     if (queued_bytes + connection->bulk.size - connection->bulk_sent > PEERS_QUEUE_BYTES_MAX)
         peer_connection_reset(connection, true);
-}
-
-/* ---- round-trip time ---- */
-
-void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now)
-{
-    bool is_waited_for = trip->expects_reply && trip->sent != 0;
-    if (is_waited_for && heartbeat->term == trip->term) return;
-    /* The peer is certain to reply only if this heartbeat starts a new read round, that is, if its `context` is higher
-       than any sent before in this term (trip->read_round). Comparing with just the previous heartbeat would be wrong.
-       A heartbeat that only announces a commit index has context 0, so the heartbeat after it would seem to start a new
-       round, even if it repeats one that the peer has already confirmed. */
-    if (heartbeat->term != trip->term) trip->read_round = 0;
-    trip->expects_reply = heartbeat->context > trip->read_round;
-    if (trip->expects_reply) trip->read_round = heartbeat->context;
-    trip->term = heartbeat->term;
-    trip->sent = now;
-}
-
-void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now)
-{
-    if (trip->sent == 0) return;
-    if (trip->expects_reply && reply->context < trip->read_round) return;
-    trip->last = now - trip->sent;
-    trip->sent = 0;
-    duration_histogram_add(&trip->all, trip->last);
 }

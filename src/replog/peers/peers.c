@@ -74,7 +74,8 @@ static void peers_receive_message(struct peer_connection *connection, const stru
     } else if (message.type == PEER_GOODBYE) {
         connection->goodbye = true;
     } else {
-        if (message.type == PEER_APPEND_REPLY) round_trip_received(&peer->round_trip, &message, peers_now(peers));
+        if (peer_message_round_trip(&message, connection->since, peers_now(peers), &peer->round_trip))
+            duration_histogram_add(&peer->round_trips, peer->round_trip);
         peers->handler->message(peers->user, &message);
     }
     peer_message_release(&message);
@@ -366,8 +367,6 @@ void peers_send(struct peers *peers, const struct peer_message *message)
 {
     struct peer *peer = peers_find(peers, message->to);
     if (peer == NULL || peer->connection == NULL || peer->connection->state != HANDSHAKE_ESTABLISHED) return;
-    bool is_heartbeat = message->type == PEER_APPEND && message->entry_count == 0;
-    if (is_heartbeat) round_trip_sent(&peer->round_trip, message, peers_now(peers));
     log_peer_message(peers, "->", peer, message);
     bool is_queued = must_queue_as_bulk(peer, message);
     if (is_queued) PROBE(BULK_QUEUED);
@@ -530,8 +529,8 @@ uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out)
         out[count] = (struct peer_stats){.id = peer->id,
                                          .reachable = reachable,
                                          .is_unresolved = !reachable && peer->is_unresolved,
-                                         .round_trip = peer->round_trip.last,
-                                         .round_trips = peer->round_trip.all,
+                                         .round_trip = peer->round_trip,
+                                         .round_trips = peer->round_trips,
                                          .report = bytes_of(peer->status.report, peer->status.report_bytes),
                                          .copy = peer->copy,
                                          .bytes_sent = peer->bytes_sent,

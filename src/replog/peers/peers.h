@@ -136,7 +136,7 @@ struct peer_stats {
     char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
     struct member_urls client_urls;   /* as the member announced them */
     struct bytes report;              /* the member's last status report; valid until the next event */
-    time_ns round_trip;               /* the round-trip time of the last heartbeat; 0 if unknown */
+    time_ns round_trip;               /* of the last ping, which only voters exchange; 0 if unknown */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
     struct copy_sighting copy;

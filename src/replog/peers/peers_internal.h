@@ -16,31 +16,6 @@
    connect, this node dials it instead, at a random time between one and two such waits. */
 #define PEER_MISSING_TIMEOUTS 2
 
-/*
- * The round-trip time to a peer, measured by the leader's heartbeats and their replies.
- *
- * An idle follower doesn't reply to every heartbeat, so a reply is normally timed from the latest heartbeat. By that
- * method alone, no measurement could exceed the heartbeat interval. But a heartbeat that confirms leadership for new
- * reads (it starts a *read round*) always gets an immediate reply. Its send time is therefore kept until that reply
- * arrives.
- *
- * Zero-initialize the struct before use.
- */
-struct round_trip {
-    time_ns last; /* the latest round-trip time; 0 if none was measured yet */
-    struct duration_histogram all;
-
-    time_ns sent; /* when the heartbeat was sent; 0 once its reply has arrived */
-    raft_term term;
-    uint64_t read_round;
-    bool expects_reply;
-};
-
-/* Call this when a PEER_APPEND without entries is sent. */
-void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now);
-/* Call this when a PEER_APPEND_REPLY has arrived. */
-void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now);
-
 /* The size of a fragment of bulk data. At most three are ahead of an urgent message in this host. */
 #define PEER_FRAGMENT_BYTES (32u * 1024)
 _Static_assert(PEER_FRAGMENT_BYTES > NET_DRAINED_BYTES_MIN, "bulk data continues on `drained`");
@@ -124,7 +99,8 @@ struct peer {
     enum dial_result last_dial;
     bool is_unresolved;      /* the last dial found no address for its name */
     time_ns duplicate_since; /* when the peer first rejected this node as a duplicate process; 0 if it hasn't */
-    struct round_trip round_trip;
+    time_ns round_trip;      /* as in struct peer_stats */
+    struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
     time_ns lost_at; /* when the connection to the peer was last lost; initially, when this record was created */
     time_ns disconnected_time; /* total time without a connection before `lost_at` */

@@ -1,7 +1,8 @@
-/* peer_message.c - names, describes and releases messages. peers/peer_codec.c has their wire format. */
+/* peer_message.c - names, describes, times and releases messages. peers/peer_codec.c has their wire format. */
 #include "replog/raft/peer_message.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 
@@ -56,6 +57,16 @@ void peer_message_describe(const struct peer_message *message, struct buffer *ou
     if (message->rejected) buffer_append_string(out, " rejected");
     if (message->recovering) buffer_append_string(out, " recovering");
     if (message->unsaved) buffer_append_string(out, " unsaved");
+}
+
+bool peer_message_round_trip(const struct peer_message *message, time_ns connected_since, time_ns now, time_ns *out)
+{
+    if (message->type != PEER_HEALTH) return false;
+    if (message->context < (uint64_t)connected_since || message->context > (uint64_t)now) return false;
+
+    uint64_t elapsed = (uint64_t)now - message->context;
+    *out = (time_ns)(elapsed - MIN(message->offset, elapsed));
+    return true;
 }
 
 void peer_message_release(struct peer_message *message)

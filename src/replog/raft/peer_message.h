@@ -114,6 +114,10 @@ const char *peer_message_type_name(enum peer_message_type type);
 /* Appends a one-line description for traces: the type, and the fields that are set. */
 void peer_message_describe(const struct peer_message *message, struct buffer *out);
 
+/* Returns true if the message echoes a ping of the current connection, and then sets `out` to the round-trip time. An
+   earlier ping may be of another process, with another clock. */
+bool peer_message_round_trip(const struct peer_message *message, time_ns connected_since, time_ns now, time_ns *out);
+
 /* Drops the references to the entries, frees the array, and leaves the message without entries. */
 void peer_message_release(struct peer_message *message);
 

@@ -1,67 +1,46 @@
-#include "replog/peers/peers_internal.h"
-
+/* The round-trip time between two voters, from the echo of a ping. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include <cmocka.h>
 
-static void send(struct round_trip *trip, uint64_t read_round, time_ns at)
+#include "replog/raft/peer_message.h"
+
+enum { CONNECTED_SINCE = 1000, NOW = 2000, UNKNOWN = -1 };
+
+static time_ns round_trip_of(enum peer_message_type type, uint64_t sent_at, uint64_t held)
 {
-    struct peer_message heartbeat = {.type = PEER_APPEND, .term = 1, .context = read_round};
-    round_trip_sent(trip, &heartbeat, at);
+    struct peer_message message = {.type = type, .context = sent_at, .offset = held};
+    time_ns round_trip = UNKNOWN;
+    bool is_echo = peer_message_round_trip(&message, CONNECTED_SINCE, NOW, &round_trip);
+    assert_int_equal(is_echo, round_trip != UNKNOWN);
+    return round_trip;
 }
 
-static void response(struct round_trip *trip, uint64_t read_round, time_ns at)
-{
-    struct peer_message reply = {.type = PEER_APPEND_REPLY, .term = 1, .context = read_round};
-    round_trip_received(trip, &reply, at);
-}
-
-static void the_newest_heartbeat_counts(void **state)
+static void the_time_for_which_the_peer_held_the_ping_does_not_count(void **state)
 {
     (void)state;
-    struct round_trip trip = {0};
-    send(&trip, 0, 100);
-    send(&trip, 0, 200);
-    response(&trip, 0, 205);
-    assert_int_equal(trip.last, 5);
-    response(&trip, 0, 300); /* matches no sent message */
-    assert_int_equal(trip.last, 5);
+    assert_int_equal(round_trip_of(PEER_HEALTH, NOW - 100, 0), 100);
+    assert_int_equal(round_trip_of(PEER_HEALTH, NOW - 100, 97), 3);
+    assert_int_equal(round_trip_of(PEER_HEALTH, NOW - 100, UINT64_MAX), 0);
 }
 
-static void a_round_of_reads_is_waited_for(void **state)
+static void only_pings_of_this_connection_count(void **state)
 {
     (void)state;
-    struct round_trip trip = {0};
-    send(&trip, 1, 100);
-    send(&trip, 1, 200);
-    response(&trip, 0, 250);
-    assert_int_equal(trip.last, 0);
-    response(&trip, 1, 400);
-    assert_int_equal(trip.last, 300);
-}
-
-/* The peer has already confirmed that round, so it may stay silent. */
-static void a_round_isn_t_new_again_after_a_commit(void **state)
-{
-    (void)state;
-    struct round_trip trip = {0};
-    send(&trip, 1, 100);
-    response(&trip, 1, 102);
-    send(&trip, 0, 200); /* reports a commit */
-    send(&trip, 1, 300);
-    send(&trip, 1, 600);
-    response(&trip, 1, 603);
-    assert_int_equal(trip.last, 3);
+    assert_int_equal(round_trip_of(PEER_HEALTH, 0, 0), UNKNOWN);
+    assert_int_equal(round_trip_of(PEER_HEALTH, CONNECTED_SINCE - 1, 0), UNKNOWN);
+    assert_int_equal(round_trip_of(PEER_HEALTH, NOW + 1, 0), UNKNOWN);
+    assert_int_equal(round_trip_of(PEER_APPEND_REPLY, NOW - 100, 0), UNKNOWN);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_newest_heartbeat_counts),
-        cmocka_unit_test(a_round_of_reads_is_waited_for),
-        cmocka_unit_test(a_round_isn_t_new_again_after_a_commit),
+        cmocka_unit_test(the_time_for_which_the_peer_held_the_ping_does_not_count),
+        cmocka_unit_test(only_pings_of_this_connection_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

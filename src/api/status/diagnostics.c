@@ -664,7 +664,7 @@ static void check_admission(const struct cluster_state *cluster, struct diagnost
                                                    "The cluster admits new nodes by address alone");
     WHY(diagnostic, "Anyone who takes over the address of a stopped member, or the name of a pod in k8s mode, becomes "
                     "a member and receives all data. To require credentials, restart the nodes one by one with the "
-                    "same --cluster-secret-file, or enable authentication. This command generates a secret:");
+                    "same --cluster-secret-file, or enable authentication. The command generates a secret.");
     COMMAND(diagnostic, "openssl rand -hex 32");
 }
 

@@ -87,6 +87,8 @@ def on_files(files, config):
 def on_page_markdown(markdown, page, **_):
     if page.file.src_uri in WIDE_PAGES:
         page.meta["hide"] = ["toc"]
+    if page.is_homepage:  # so that the chart is on the first screen
+        page.meta["hide"] = ["navigation", "toc"]
     return markdown
 
 

@@ -26,6 +26,7 @@ struct go_connection {
 struct sim_go_call {
     struct client_request request; /* its handler is NULL once the owner has the outcome */
     struct buffer message;
+    struct buffer response;      /* of a unary call's current attempt, which may still fail before its status */
     struct http2_stream *stream; /* NULL while the call waits */
     time_ns deadline, resume_at;
     uint32_t endpoint, attempt_count;
@@ -63,6 +64,7 @@ static void go_call_free(struct sim_go_client *client, struct sim_go_call *call)
 {
     TAILQ_REMOVE(&client->calls, call, in_client);
     buffer_free(&call->message);
+    buffer_free(&call->response);
     mem_free(call);
 }
 
@@ -70,7 +72,11 @@ static void go_call_message(void *user, struct http2_stream *stream, struct byte
 {
     (void)user;
     struct sim_go_call *call = http2_stream_user(stream);
-    if (call->request.handler != NULL) call->request.handler->message(call->request.user, message);
+    if (!go_call_is_stream(call)) {
+        buffer_append(&call->response, message.data, message.size);
+    } else if (call->request.handler != NULL) {
+        call->request.handler->message(call->request.user, message);
+    }
 }
 
 static bool go_call_is_repeated(const struct sim_go_call *call, const struct http2_client_outcome *outcome)
@@ -87,6 +93,10 @@ static void go_call_closed(void *user, struct http2_stream *stream, const struct
     call->stream = NULL;
     client->is_due = true;
     if (call->request.handler == NULL || outcome->unprocessed) return; /* grpc-go itself repeats the latter */
+
+    if (outcome->status == GRPC_OK && !go_call_is_stream(call))
+        call->request.handler->message(call->request.user, buffer_bytes(&call->response));
+    buffer_clear(&call->response);
 
     call->attempt_count++;
     if (!go_call_is_repeated(call, outcome)) {

@@ -430,7 +430,8 @@ class OtherValuesTest(OwnReleasesTest):
         terminal.paste(page.block("./dev image"))
         terminal.paste(page.block("helm install"))
         release.root = f"root:{release.secret('root-password')}"
-        self.assertEqual(release.request("GET", "/version")["coracle"], version(e2e.BINARY))
+        served = eventually(lambda: release.request("GET", "/version"))  # Helm waits for the pods, but not for kube-proxy
+        self.assertEqual(served["coracle"], version(e2e.BINARY))
         self.assertRegex(terminal.paste(page.block("helm test")), r"(?s)Phase:\s+Succeeded.*coracle-2")
         terminal.paste(page.block("users:"))
         self.assertEqual(eventually(lambda: terminal.paste(page.block("kind: Deployment"))).split()[-1], "ok")

@@ -3,10 +3,13 @@
  * *read barrier* (RAFT_READ), in which the leader confirms its leadership and returns its commit index. The reads are
  * served once this member has applied that index.
  *
- * Only one barrier is in flight at a time; reads that arrive meanwhile wait for the next one. If a barrier fails, its
- * reads are queued again. Without a leader, reads wait until one is elected.
+ * Reads that arrive while a barrier is in flight wait for the next one, which begins when that one ends, or after
+ * BARRIER_INTERVAL_MAX. A barrier holds for all reads that arrived before it began, so it also stands in for earlier
+ * ones. If it fails, these reads are queued again. Without a leader, reads wait until one is elected.
  */
 #include "replog/core/replog_internal.h"
+
+#include <sys/param.h>
 
 #include "base/probe.h"
 
@@ -14,6 +17,13 @@ static void reader_list_push(struct reader_list *list, struct pending_reader rea
 {
     MEM_GROW(list->items, list->count, list->capacity);
     list->items[list->count++] = reader;
+}
+
+static void reader_list_drop_first(struct reader_list *list, uint32_t count)
+{
+    if (count == 0) return;
+    list->count -= count;
+    memmove(list->items, list->items + count, list->count * sizeof list->items[0]);
 }
 
 static void reader_respond(struct replog *replog, const struct pending_reader *reader, enum error error)
@@ -93,39 +103,52 @@ static void fail_leadership_checks(struct replog *replog, struct replog_effects 
     queued->count = kept;
 }
 
+/* A follower's barrier takes up to three round trips. On a slow link, waiting for the previous one would double that. */
+#define BARRIER_INTERVAL_MAX (10 * TIME_NS_PER_MS)
+
+static bool next_barrier_must_wait(const struct replog *replog)
+{
+    return replog->in_round.count > 0 && replog->current.now < replog->next_barrier_at;
+}
+
 void reads_flush(struct replog *replog, struct replog_effects *effects)
 {
-    if (replog->round_active || replog->queued.count == 0) return;
+    if (replog->queued.count == 0 || next_barrier_must_wait(replog)) return;
     if (raft_status(replog->raft).leader == 0) {
         fail_leadership_checks(replog, effects);
         return;
     }
-    struct reader_list empty = replog->in_round;
-    replog->in_round = replog->queued;
-    replog->queued = empty;
-    if (replog->in_round.count > 1) PROBE(READ_SHARED);
-    replog->round_active = true;
-    replog->read_rounds++;
-    replog_step_raft(replog, &(struct raft_event){.type = RAFT_READ, .context = ++replog->read_context}, effects);
+
+    if (replog->queued.count > 1) PROBE(READ_SHARED);
+    uint64_t barrier = ++replog->read_rounds;
+    for (uint32_t i = 0; i < replog->queued.count; i++) {
+        replog->queued.items[i].barrier = barrier;
+        reader_list_push(&replog->in_round, replog->queued.items[i]);
+    }
+    replog->queued.count = 0;
+    replog->next_barrier_at = replog->current.now + BARRIER_INTERVAL_MAX;
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_READ, .context = barrier}, effects);
+}
+
+static void reads_end_barrier(struct replog *replog, struct raft_read_result result, struct replog_effects *effects)
+{
+    struct reader_list *in_round = &replog->in_round;
+    uint32_t done = 0;
+    while (done < in_round->count && in_round->items[done].barrier <= result.context) {
+        struct pending_reader reader = in_round->items[done++];
+        reader.index = result.index;
+        if (result.error != ERR_OK && reader.kind == READER_LEADER) {
+            reader_fail(replog, &reader, result.error, effects); /* a leadership check isn't retried */
+        } else {
+            reader_list_push(result.error == ERR_OK ? &replog->waiting : &replog->queued, reader);
+        }
+    }
+    reader_list_drop_first(in_round, done);
 }
 
 void reads_collect_results(struct replog *replog, struct replog_effects *effects)
 {
-    for (uint32_t i = 0; i < effects->raft.read_count; i++) {
-        const struct raft_read_result *response = &effects->raft.reads[i];
-        if (!replog->round_active || response->context != replog->read_context) continue;
-        replog->round_active = false;
-        for (uint32_t j = 0; j < replog->in_round.count; j++) {
-            struct pending_reader reader = replog->in_round.items[j];
-            reader.index = response->index;
-            if (response->error != ERR_OK && reader.kind == READER_LEADER) {
-                reader_fail(replog, &reader, response->error, effects); /* a leadership check isn't retried */
-            } else {
-                reader_list_push(response->error == ERR_OK ? &replog->waiting : &replog->queued, reader);
-            }
-        }
-        replog->in_round.count = 0;
-    }
+    for (uint32_t i = 0; i < effects->raft.read_count; i++) reads_end_barrier(replog, effects->raft.reads[i], effects);
     effects->raft.read_count = 0;
     reads_applied(replog, effects);
 }
@@ -150,10 +173,7 @@ void reads_applied(struct replog *replog, struct replog_effects *effects)
         }
         done++;
     }
-    if (done > 0) {
-        waiting->count -= done;
-        memmove(waiting->items, waiting->items + done, waiting->count * sizeof waiting->items[0]);
-    }
+    reader_list_drop_first(waiting, done);
     if (waiting->count > 0 && proposals_blocked_by_disk(replog))
         reader_list_fail(replog, waiting, ERR_NO_SPACE, effects);
 }
@@ -180,9 +200,6 @@ void reads_expire(struct replog *replog)
     replog->readers_deadline = TIME_NS_NEVER;
     reader_list_expire(replog, &replog->queued, raft_status(replog->raft).leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
-    /* If all reads that wait for the RAFT_READ in flight have expired, stop waiting for its reply. The reply may have
-       been lost, which would otherwise block all later reads. */
-    if (replog->in_round.count == 0) replog->round_active = false;
     reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);
 }
 
@@ -193,7 +210,6 @@ void reads_fail_all(struct replog *replog, enum error error, struct replog_effec
     reader_list_fail(replog, &replog->queued, error, effects);
     reader_list_fail(replog, &replog->in_round, error, effects);
     reader_list_fail(replog, &replog->waiting, error, effects);
-    replog->round_active = false;
 }
 
 void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects)
@@ -204,6 +220,8 @@ void reads_stop(struct replog *replog, enum error error, struct replog_effects *
 
 time_ns reads_deadline(const struct replog *replog)
 {
+    if (replog->queued.count > 0 && next_barrier_must_wait(replog))
+        return MIN(replog->next_barrier_at, replog->readers_deadline);
     bool any = replog->queued.count + replog->in_round.count + replog->waiting.count > 0;
     return any ? replog->readers_deadline : TIME_NS_NEVER;
 }

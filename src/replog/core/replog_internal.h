@@ -66,6 +66,7 @@ struct pending_reader {
     uint64_t request;
     uint64_t owner;
     time_ns deadline;
+    uint64_t barrier; /* in `in_round`: the context of the first RAFT_READ since the read was queued */
     raft_index index; /* the read index; 0 until the leader has confirmed it */
     enum reader_kind kind;
 };
@@ -221,12 +222,11 @@ struct replog {
 
     /* Reads. */
     struct reader_list queued;   /* reads that wait for the next read index request (RAFT_READ) */
-    struct reader_list in_round; /* reads that wait for the reply to the RAFT_READ in flight */
+    struct reader_list in_round; /* reads that wait for the result of a RAFT_READ, ordered by `barrier` */
     struct reader_list waiting;  /* reads that wait until their index is applied, in order */
     time_ns readers_deadline;    /* no later than the first deadline of all three lists, or TIME_NS_NEVER */
-    uint64_t read_context;       /* identifies the RAFT_READ in flight */
-    bool round_active;
-    struct shares read_shares; /* the reads in all three lists, by owner */
+    time_ns next_barrier_at;     /* from then on, queued reads no longer wait for those in `in_round` */
+    struct shares read_shares;   /* the reads in all three lists, by owner */
 
     /* The pending REPLOG_MOVE_LEADER. */
     uint64_t move_request; /* 0 if there is none */

@@ -128,6 +128,60 @@ static void test_one_barrier_for_many(void **state)
     requests_end(harness);
 }
 
+/* Lets the follower begin a barrier. Takes the leader's reply out of the network, and returns it. */
+static struct harness_frame hold_barrier_reply(struct harness *harness, member_id leader, member_id follower)
+{
+    harness_flush(harness, follower);
+    requests_deliver_first(harness, PEER_READ, follower, leader);
+    harness_flush(harness, leader);
+    requests_deliver_first(harness, PEER_APPEND, leader, follower);
+    harness_flush(harness, follower);
+    requests_deliver_first(harness, PEER_APPEND_REPLY, follower, leader);
+    harness_flush(harness, leader);
+    return harness_take(harness, harness_find(harness, PEER_READ_REPLY, leader, follower));
+}
+
+static void test_a_slow_barrier_does_not_hold_up_the_next(void **state)
+{
+    (void)state;
+    struct harness *harness = new_harness(3);
+    member_id leader = harness_elect(harness), follower = harness_follower(harness);
+    uint64_t first = harness_read(harness, follower, 1);
+    struct harness_frame late = hold_barrier_reply(harness, leader, follower);
+
+    uint64_t second = harness_read(harness, follower, 1);
+    harness_stabilize(harness);
+    assert_false(requests_done(harness, second));
+    harness_run(harness, 11 * MS);
+    assert_saw(harness, second, 0);
+    assert_saw(harness, first, 0);
+    harness_add(harness, &late);
+    requests_end(harness);
+}
+
+static void test_the_first_of_two_barriers_serves_only_its_own_reads(void **state)
+{
+    (void)state;
+    struct harness *harness = new_harness(3);
+    member_id leader = harness_elect(harness), follower = harness_follower(harness);
+    uint64_t first = harness_read(harness, follower, 1);
+    struct harness_frame reply = hold_barrier_reply(harness, leader, follower);
+    harness_run(harness, 11 * MS);
+
+    uint64_t second = harness_read(harness, follower, 1);
+    harness_flush(harness, follower);
+    struct harness_frame request = harness_take(harness, harness_find(harness, PEER_READ, follower, leader));
+    harness_add(harness, &reply);
+    harness_stabilize(harness);
+    assert_saw(harness, first, 0);
+    assert_false(requests_done(harness, second));
+
+    harness_add(harness, &request);
+    harness_stabilize(harness);
+    assert_saw(harness, second, 0);
+    requests_end(harness);
+}
+
 /* A barrier is never used for a read that arrived after the barrier began. */
 static void test_later_reads_get_a_barrier_of_their_own(void **state)
 {
@@ -345,17 +399,19 @@ static void test_expiry(void **state)
     harness_flush(harness, follower);
     assert_int_equal(harness_drop_all(harness, PEER_READ, follower, leader), 1);
     harness_run(harness, 500 * MS);
-    uint64_t second = harness_read(harness, follower, 1); /* waits behind the lost barrier */
+    uint64_t second = harness_read(harness, follower, 1);
+    harness_flush(harness, follower);
+    assert_int_equal(harness_drop_all(harness, PEER_READ, follower, leader), 1);
     harness_run(harness, 1490 * MS);
     assert_false(requests_done(harness, first));
     harness_run(harness, 20 * MS);
     requests_assert_done(harness, first, ERR_TIMEOUT);
     assert_true(harness_request(harness, first)->responded_at <= harness_request(harness, first)->sent_at + 2000 * MS);
-    /* A barrier that no read waits for doesn't delay later reads. */
-    harness_run(harness, 200 * MS);
-    assert_saw(harness, second, 0);
+    assert_false(requests_done(harness, second));
+    /* The next barrier makes up for the lost ones. */
     uint64_t third_read = harness_read(harness, follower, 1);
     harness_stabilize(harness);
+    assert_saw(harness, second, 0);
     assert_saw(harness, third_read, 0);
     requests_end(harness);
 }
@@ -502,6 +558,8 @@ int main(void)
         cmocka_unit_test(test_follower_waits_until_applied),
         cmocka_unit_test(test_leader_waits_for_a_quorum),
         cmocka_unit_test(test_one_barrier_for_many),
+        cmocka_unit_test(test_a_slow_barrier_does_not_hold_up_the_next),
+        cmocka_unit_test(test_the_first_of_two_barriers_serves_only_its_own_reads),
         cmocka_unit_test(test_later_reads_get_a_barrier_of_their_own),
         cmocka_unit_test(test_waits_for_the_first_leader),
         cmocka_unit_test(test_no_leader_comes),

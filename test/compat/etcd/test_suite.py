@@ -6,7 +6,7 @@
 Each test runs alone, in a copy of etcd's folders and with its own network. As many run at once as there are cores. If all
 subtests of a test were skipped, it fails here, because it has tested nothing. The output of each test is in LOGS.
 
-157 of the 220 functions of tests/e2e are listed below. These are left out, because they can't pass:
+156 of the 220 functions of tests/e2e are listed below. These are left out, because they can't pass:
 
 - Failpoints. These tests need a special build of etcd. With a release of etcd, they are skipped completely or partly:
   TestCtlV3ConsistentMemberList, TestDefragNoSpace, TestFailoverOnDefrag, TestIssue20271, TestLeaseRevoke…,
@@ -24,6 +24,7 @@ subtests of a test were skipped, it fails here, because it has tested nothing. T
   and TestEtcdPeerLocalAddr with one. Here all initial members must connect (docs/design/recovery.md).
 - TestHTTPHealthHandler fills the quota with versions of one key, but here history is compacted to free space. The test also
   partitions a member with a proxy in front of it, but this member's own connections don't use the proxy.
+- TestCtlV3SnapshotVersion expects the storage version 3.7.0, on which etcd 3.6 doesn't start. Our snapshots have none.
 - TestCtlV3GetFormat expects the cluster id that etcd would generate.
 - Parts of etcd that Coracle doesn't have (docs/reference/as-etcd.md): TestGateway, and …UsingV3Discovery….
 - TestGrpcproxyAndCommonName and TestGrpcproxyAndListenCipherSuite test the flags of etcd's gRPC proxy, which doesn't exist
@@ -63,7 +64,7 @@ E2E = """
     TestCtlV3LeaseKeepAliveNoTLS TestCtlV3LeaseKeepAliveNoTLSDisableFastKeepAlive TestCtlV3LinearizableRead
     TestCtlV3MemberAddAsLearnerWithOneMemberDown TestCtlV3MemberListSerializable TestCtlV3MemberUpdateNoTLS
     TestCtlV3SerializableRead TestCtlV3Snapshot TestCtlV3SnapshotCorrupt TestCtlV3SnapshotStatusBeforeRestore
-    TestCtlV3SnapshotVersion TestCtlV3WatchInteractiveNoTLS TestCtlV3WatchNoTLS
+    TestCtlV3WatchInteractiveNoTLS TestCtlV3WatchNoTLS
     TestCurlV3_MaxStreams_BelowLimit_NoTLS_Medium TestCurlV3_MaxStreams_BelowLimit_NoTLS_Small
     TestCurlV3_MaxStreams_ReachLimit_NoTLS_Medium TestCurlV3_MaxStreams_ReachLimit_NoTLS_Small
     TestCurlV3_MaxStreamsNoTLS_BelowLimit_Large TestCurlV3CampaignNoTLS TestCurlV3ClusterOperations

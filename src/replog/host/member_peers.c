@@ -145,9 +145,10 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
     struct member *member = user;
     if (member->failed) return;
 
-    /* Clones reject their originals, too. That says nothing about the address of a node that hasn't moved. */
+    /* Clones reject their originals, too. So a member that hasn't moved ignores a peer that it hasn't found at a
+       member's address, whatever its reason. A notice of removal has its own rules. */
     bool has_stayed = peers_own_location(member->peers).state == LOCATION_LISTED;
-    if (rejection->reason == ERR_WRONG_ADDRESS && has_stayed && member->replog != NULL &&
+    if (rejection->reason != ERR_REMOVED && has_stayed && member->replog != NULL &&
         configuration_find_address(replog_members(member->replog), &peer->found_at) == NULL)
         return;
 

@@ -28,6 +28,13 @@ static void expect_as_listed(struct expected_addresses *expected, const struct c
     for (uint32_t i = 0; i < entry->peer_urls.count; i++) expect_at(expected, &entry->peer_urls.items[i]);
 }
 
+/* The configuration gets the key of a new member only some time after that has joined. */
+static bool has_dial_found(const struct dial_record *record, const struct configured_member *member)
+{
+    return configured_member_has_started(member) ? public_key_equal(&member->key, &record->key)
+                                                 : member->id == record->member;
+}
+
 /* Returns true if the last dial of the member's listed address found another member there. */
 static bool was_address_taken(const struct configuration *members, const struct configured_member *entry,
                               const struct dial_records *dialed)
@@ -36,8 +43,7 @@ static bool was_address_taken(const struct configuration *members, const struct 
         const struct dial_record *record = &dialed->items[i];
         if (!member_urls_contain(&entry->peer_urls, &record->url) || public_key_is_none(&record->key)) continue;
         for (uint32_t j = 0; j < members->count; j++) {
-            if (members->items[j].id != entry->id && public_key_equal(&members->items[j].key, &record->key))
-                return true;
+            if (members->items[j].id != entry->id && has_dial_found(record, &members->items[j])) return true;
         }
     }
     return false;

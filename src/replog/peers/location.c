@@ -32,8 +32,10 @@ void location_record_found(const struct peer_connection *connection)
 {
     struct dial_record *record = dial_record_of(connection->peers, &connection->url);
     /* Before the Hello, only the key is known. Another connection may rely on what the last dial has found. */
-    if (connection->identity.hello.incarnation != 0 || !public_key_equal(&record->key, &connection->evidence.key))
+    if (connection->identity.hello.incarnation != 0 || !public_key_equal(&record->key, &connection->evidence.key)) {
         record->incarnation = connection->identity.hello.incarnation;
+        record->member = connection->identity.hello.member;
+    }
     record->key = connection->evidence.key;
     record->found_at = record->dialed_at = peers_now(connection->peers);
 }

@@ -44,6 +44,7 @@ struct dial_record {
     struct member_url url; /* all zero if the record is unused */
     struct public_key key; /* all zero if nobody has responded yet */
     uint64_t incarnation;  /* 0 if no Hello followed */
+    member_id member;      /* from the same Hello */
     time_ns found_at, dialed_at, dialed_back_at;
 };
 struct dial_records {

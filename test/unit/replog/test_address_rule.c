@@ -168,6 +168,17 @@ static void members_may_swap_addresses(void **unused)
     assert_string_equal(expected(claiming(B, "a", true)), "b a");
 }
 
+static void a_member_may_swap_with_one_whose_key_is_not_recorded_yet(void **unused)
+{
+    (void)unused;
+    dialed.items[0] = (struct dial_record){.url = at("b"), .key = {{77}}, .member = C};
+    assert_string_equal(expected(claiming(B, "c", true)), "b");
+    latest.items[2].node_id[0] = 0;
+    assert_string_equal(expected(claiming(B, "c", true)), "b c");
+    dialed.items[0].member = 0;
+    assert_string_equal(expected(claiming(B, "c", true)), "b");
+}
+
 static void an_empty_node_follows_no_clone_that_its_settings_lack(void **unused)
 {
     (void)unused;
@@ -290,6 +301,7 @@ int main(void)
         cmocka_unit_test_setup(a_clone_avoids_a_member_that_has_missed_its_own_update, begin),
         cmocka_unit_test_setup(a_member_without_an_address_must_have_moved, begin),
         cmocka_unit_test_setup(members_may_swap_addresses, begin),
+        cmocka_unit_test_setup(a_member_may_swap_with_one_whose_key_is_not_recorded_yet, begin),
         cmocka_unit_test_setup(an_empty_node_follows_no_clone_that_its_settings_lack, begin),
         cmocka_unit_test_setup(nobody_is_kept_out_before_the_upgrade_is_finished, begin),
         cmocka_unit_test_setup(nodes_that_have_moved_forget_the_absent_members, begin),

@@ -30,6 +30,8 @@
 /* The least time between two changes of leader that this member takes part in. It doubles if they keep coming. */
 #define HANDOVER_PAUSE (4 * TIME_NS_PER_S)
 #define HANDOVER_DOUBLINGS_MAX 8u
+/* A change of leader has helped if no other one follows for this long after twice the pause. */
+#define HANDOVER_PROBATION (60 * TIME_NS_PER_S)
 /* More than a jumbo frame, so that a link which drops large packets is found out. */
 #define PADDING_BYTES_MIN (16u * 1024)
 /* A link that stays good under padding gets it only for this many reports out of so many: 5 s of each 2 minutes. */
@@ -166,13 +168,25 @@ static void monitor_record_verdict(struct replog *replog, const struct configure
 
 /* ---- acting ---- */
 
-static void monitor_count_handover(struct replog *replog)
+static void monitor_pause_handovers(struct replog *replog)
 {
     struct health_monitor *monitor = &replog->health;
     time_ns now = replog->current.now, pause = HANDOVER_PAUSE << monitor->doubling_count;
-    bool has_helped = monitor->handover_count++ == 0 || now >= monitor->handover_after + pause + RECOVERY_TIME;
+    bool has_helped = monitor->handover_after == 0 || now >= monitor->handover_after + pause + HANDOVER_PROBATION;
     monitor->doubling_count = has_helped ? 0 : MIN(monitor->doubling_count + 1, HANDOVER_DOUBLINGS_MAX);
     monitor->handover_after = now + (HANDOVER_PAUSE << monitor->doubling_count);
+}
+
+static void monitor_count_handover(struct replog *replog)
+{
+    replog->health.handover_count++;
+    monitor_pause_handovers(replog);
+}
+
+void monitor_lose_leadership(struct replog *replog)
+{
+    /* A deposed leader pauses like those who deposed it. Otherwise its pause would stay shorter than theirs. */
+    if (!health_cause_allows_transfer(replog->health.own.verdict.cause)) monitor_pause_handovers(replog);
 }
 
 static void monitor_set_shedding(struct replog *replog, bool sheds)

@@ -357,6 +357,7 @@ static void replog_track_leader(struct replog *replog, member_id leader, member_
         replog_call_hook(replog, replog->functions->hooks.leader_changed, effects);
     if (!changed) return;
     proposals_leader_changed(replog);
+    if (replog->current.leader == replog->config.raft.self) monitor_lose_leadership(replog);
     if (leader != 0) replog->leader_changes++;
     replog->current.leader = leader;
     divergence_forget_all(replog);

@@ -12,6 +12,13 @@ if get_option('b_sanitize').contains('address') and compiler.get_id() == 'gcc'
     fast_link_args = compiler.get_supported_link_arguments('-fuse-ld=gold', '-no-pie')
 endif
 
+if unit_tests
+    unit_dep = declare_dependency(
+        link_with: static_library('unit', 'unit/unit.c', dependencies: [base_dep, cmocka]),
+        dependencies: cmocka,
+    )
+endif
+
 subdir('unit/harness')
 subdir('explore')
 subdir('sim/archive')

@@ -20,7 +20,7 @@ executable(
 if unit_tests
     test(
         'unit/explore/digests',
-        executable('test_digests', 'test_digests.c', link_with: explore_library, dependencies: [sim_dep, threads, cmocka]),
+        executable('test_digests', 'test_digests.c', link_with: explore_library, dependencies: [unit_dep, sim_dep, threads]),
         suite: 'unit',
         env: test_environment,
         timeout: 600,

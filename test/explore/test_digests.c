@@ -3,13 +3,10 @@
  * were wrong, it would silently miss histories. These tests check both assumptions.
  */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../unit/quick.h"
+#include "../unit/unit.h"
 #include "base/mem.h"
 #include "raft_digest.h"
 #include "search.h"
@@ -100,9 +97,8 @@ static void look_ahead(const struct explorer *explorer, const struct world *worl
 
 /* Each random walk has its own members, which are never copied. The catalog built its members from other histories, as
    copies, so only the digests are the same. Each input must have the same outcome for both. */
-static void test_equal_digests_react_equally(void **state)
+TEST(test_equal_digests_react_equally)
 {
-    (void)state;
     for (const struct bounds *bounds = wide; bounds < wide + sizeof wide / sizeof wide[0]; bounds++) {
         struct choice choice;
         random_seed(&choice.random, (uint64_t)(bounds - wide));
@@ -225,9 +221,8 @@ static struct member *make_member(const struct explorer *explorer, uint32_t numb
 
 /* Random walks miss rare states. So within small bounds, each input that leads to a digest is followed by each input
    that a member with this digest can receive. */
-static void test_all_paths_to_a_digest_behave_equally(void **state)
+TEST(test_all_paths_to_a_digest_behave_equally)
 {
-    (void)state;
     static const struct bounds small[] = {
         {3, .terms = 2, .messages = 1},
         {3, .terms = 1, .crashes = 1, .slow_disks = 1, .messages = 1},
@@ -248,9 +243,8 @@ static void test_all_paths_to_a_digest_behave_equally(void **state)
 }
 
 /* With symmetry, the search must visit one world of each class. Neither threads nor the disk may change the count. */
-static void test_search_counts_as_a_plain_one(void **state)
+TEST(test_search_counts_as_a_plain_one)
 {
-    (void)state;
     static const struct bounds small[] = {
         {3, .terms = 1, .reads = 1, .messages = 1, .transfers = true},
         {3, .terms = 1, .crashes = 1, .slow_disks = 1, .messages = 1},
@@ -272,14 +266,4 @@ static void test_search_counts_as_a_plain_one(void **state)
         }
         census_free(census);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_equal_digests_react_equally),
-        cmocka_unit_test(test_all_paths_to_a_digest_behave_equally),
-        cmocka_unit_test(test_search_counts_as_a_plain_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

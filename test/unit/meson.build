@@ -49,7 +49,7 @@ test_support_library = static_library(
 
 unit_programs = {}
 foreach directory : unit_folders
-    unit_deps = [get_variable(directory + '_dep'), cmocka, jansson, nghttp2]
+    unit_deps = [unit_dep, get_variable(directory + '_dep'), jansson, nghttp2]
     if directory in ['replog', 'server', 'client']
         unit_deps += [sim_dep, proto_dep]
     endif

@@ -6,13 +6,9 @@
 #include "base/protobuf_wire.h"
 #include "kv/command.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 #define DAY_S 86400
 
@@ -102,9 +98,8 @@ static const char *diagnose(enum diagnostic_level level)
 #define assert_diagnostics(text) assert_string_equal(diagnose(DIAGNOSTIC_NOTE), text)
 #define assert_warns(text) assert_string_equal(diagnose(DIAGNOSTIC_WARNING), text)
 
-static void test_a_healthy_archiver_seldom_writes_to_the_log(void **state)
+TEST_WITH(test_a_healthy_archiver_seldom_writes_to_the_log, begin, NULL)
 {
-    (void)state;
     assert_diagnostics("This cluster has never been backed up");
     for (int i = 0; i < 300; i++, pass(2)) {
         WRITER(SAFE, "a", .safe_age_ms = 1000);
@@ -116,9 +111,8 @@ static void test_a_healthy_archiver_seldom_writes_to_the_log(void **state)
     assert_int_equal(scenario.entry_count, 600 / BACKUP_HEARTBEAT_S);
 }
 
-static void test_a_dead_archive_warns_until_it_is_forgotten(void **state)
+TEST_WITH(test_a_dead_archive_warns_until_it_is_forgotten, begin, NULL)
 {
-    (void)state;
     WRITER(SAFE, "dead");
     pass(100 * DAY_S);
     restart();
@@ -135,9 +129,8 @@ static void test_a_dead_archive_warns_until_it_is_forgotten(void **state)
     assert_diagnostics("The archive has all changes up to 0 s ago (good)");
 }
 
-static void test_a_good_archive_does_not_hide_an_old_backup(void **state)
+TEST_WITH(test_a_good_archive_does_not_hide_an_old_backup, begin, NULL)
 {
-    (void)state;
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
     pass(3 * DAY_S);
     restart();
@@ -147,9 +140,8 @@ static void test_a_good_archive_does_not_hide_an_old_backup(void **state)
     assert_warns("");
 }
 
-static void test_only_the_writer_clears_its_problem(void **state)
+TEST_WITH(test_only_the_writer_clears_its_problem, begin, NULL)
 {
-    (void)state;
     WRITER(SAFE, "a");
     WRITER(UNRESTORABLE, "a", "it is\n\033gone");
     WRITER(VERIFYING, "a");
@@ -166,9 +158,8 @@ static void test_only_the_writer_clears_its_problem(void **state)
     assert_warns("");
 }
 
-static void test_a_writer_does_not_hide_a_standbys_problem(void **state)
+TEST_WITH(test_a_writer_does_not_hide_a_standbys_problem, begin, NULL)
 {
-    (void)state;
     for (int i = 0; i < 60; i++, pass(2)) {
         OTHER(UNRESTORABLE, "a", "wrong key");
         WRITER(SAFE, "a");
@@ -180,9 +171,8 @@ static void test_a_writer_does_not_hide_a_standbys_problem(void **state)
     assert_warns("");
 }
 
-static void test_a_standby_with_its_own_name_for_the_target_raises_no_alarm(void **state)
+TEST_WITH(test_a_standby_with_its_own_name_for_the_target_raises_no_alarm, begin, NULL)
 {
-    (void)state;
     OTHER(VERIFYING, "b:/share");
     for (int second = 0; second < 7200; second += 2) {
         OTHER(SAFE, "b:/share", .safe_age_ms = 7000);
@@ -193,9 +183,8 @@ static void test_a_standby_with_its_own_name_for_the_target_raises_no_alarm(void
     assert_warns("The archive is missing the changes of the last 10 min (b:/share)");
 }
 
-static void test_the_first_base_backup(void **state)
+TEST_WITH(test_the_first_base_backup, begin, NULL)
 {
-    (void)state;
     WRITER(VERIFYING, "a");
     assert_warns("");
     pass(ARCHIVE_BEHIND_S);
@@ -208,9 +197,8 @@ static void test_the_first_base_backup(void **state)
     assert_warns("The archive has no base backup yet (a)");
 }
 
-static void test_the_interval_counts(void **state)
+TEST_WITH(test_the_interval_counts, begin, NULL)
 {
-    (void)state;
     WRITER(SAFE, "a", .interval_ms = 300000);
     pass(359);
     assert_warns("");
@@ -218,9 +206,8 @@ static void test_the_interval_counts(void **state)
     assert_warns("The archive is missing the changes of the last 6 min (a)");
 }
 
-static void test_a_clock_that_was_ahead_silences_nothing(void **state)
+TEST_WITH(test_a_clock_that_was_ahead_silences_nothing, begin, NULL)
 {
-    (void)state;
     scenario.now.wall += 365 * DAY_S * TIME_NS_PER_S;
     WRITER(SAFE, "a");
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
@@ -236,9 +223,8 @@ static void test_a_clock_that_was_ahead_silences_nothing(void **state)
     assert_warns("");
 }
 
-static void test_drills(void **state)
+TEST_WITH(test_drills, begin, NULL)
 {
-    (void)state;
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
     OTHER(DRILL_FAILED, "a", "3 keys differ");
     assert_diagnostics("The last restore drill of the archive failed (a)");
@@ -251,9 +237,8 @@ static void test_drills(void **state)
     assert_non_null(strstr(diagnose(DIAGNOSTIC_NOTE), "The last restore drill of the archive was 20 days ago (a)"));
 }
 
-static void test_a_full_registry_evicts_nothing(void **state)
+TEST_WITH(test_a_full_registry_evicts_nothing, begin, NULL)
 {
-    (void)state;
     WRITER(UNRESTORABLE, "first");
     for (unsigned i = 0; i < 100; i++) WRITER(SAFE, .target = {'t', (char)('0' + i / 10), (char)('0' + i % 10)});
     assert_int_equal(scenario.entry_count, BACKUP_REGISTRY_TARGETS_MAX + 1);
@@ -265,31 +250,11 @@ static void test_a_full_registry_evicts_nothing(void **state)
     assert_warns("The archive can't restore this cluster (first); The archive can't restore this cluster (last)");
 }
 
-static void test_a_named_archiver_replaces_the_unnamed_one(void **state)
+TEST_WITH(test_a_named_archiver_replaces_the_unnamed_one, begin, NULL)
 {
-    (void)state;
     WRITER(SAFE, BACKUP_UNNAMED_TARGET);
     pass(600);
     assert_warns("The archive is missing the changes of the last 10 min (unnamed)");
     WRITER(SAFE, "a");
     assert_diagnostics("The archive has all changes up to 0 s ago (a)");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_a_healthy_archiver_seldom_writes_to_the_log, begin),
-        cmocka_unit_test_setup(test_a_dead_archive_warns_until_it_is_forgotten, begin),
-        cmocka_unit_test_setup(test_a_good_archive_does_not_hide_an_old_backup, begin),
-        cmocka_unit_test_setup(test_only_the_writer_clears_its_problem, begin),
-        cmocka_unit_test_setup(test_a_writer_does_not_hide_a_standbys_problem, begin),
-        cmocka_unit_test_setup(test_a_standby_with_its_own_name_for_the_target_raises_no_alarm, begin),
-        cmocka_unit_test_setup(test_the_first_base_backup, begin),
-        cmocka_unit_test_setup(test_the_interval_counts, begin),
-        cmocka_unit_test_setup(test_a_clock_that_was_ahead_silences_nothing, begin),
-        cmocka_unit_test_setup(test_drills, begin),
-        cmocka_unit_test_setup(test_a_full_registry_evicts_nothing, begin),
-        cmocka_unit_test_setup(test_a_named_archiver_replaces_the_unnamed_one, begin),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

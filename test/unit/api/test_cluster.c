@@ -1,13 +1,8 @@
 #include "api/api.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <jansson.h>
 
+#include "../unit.h"
 #include "api/status/cluster_status.h"
 #include "api/status/member_report.h"
 #include "codec/json.h"
@@ -84,9 +79,8 @@ static void assert_cluster(const char *expected, const char *rest)
     json_decref(object);
 }
 
-static void test_leader(void **state)
+TEST_WITH(test_leader, setup, teardown)
 {
-    (void)state;
     assert_cluster(
         "{\"cluster_id\":\"fedcba9876543210\",\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\","
         "\"version\":\"1.2.3\",\"cluster_release\":\"0.0\",\"leader\":\"node-1\",\"leader_id\":\"0000000000000011\","
@@ -110,9 +104,8 @@ static void test_leader(void **state)
     assert_int_equal(fixture.refreshed, 1);
 }
 
-static void test_follower_without_leader(void **state)
+TEST_WITH(test_follower_without_leader, setup, teardown)
 {
-    (void)state;
     fixture.host.log.raft.role = RAFT_FOLLOWER;
     fixture.host.log.raft.leader = 0;
     fixture.host.log.raft.recovering = true;
@@ -154,9 +147,8 @@ static json_int_t member_field(size_t index, const char *name)
 }
 
 /* The reports are so old that the members seem 50,000 entries behind this follower. */
-static void test_follower_shows_the_view_of_the_leader(void **state)
+TEST_WITH(test_follower_shows_the_view_of_the_leader, setup, teardown)
 {
-    (void)state;
     fixture.host.log.raft.role = RAFT_FOLLOWER;
     fixture.host.log.raft.leader = 0x22;
     fixture.host.log.raft.commit = fixture.host.log.raft.durable_index = 50100;
@@ -178,9 +170,8 @@ static void test_follower_shows_the_view_of_the_leader(void **state)
     buffer_free(&encoded);
 }
 
-static void test_a_node_that_stands_by_defers_no_request(void **state)
+TEST_WITH(test_a_node_that_stands_by_defers_no_request, setup, teardown)
 {
-    (void)state;
     struct api without_log = {.host = &fixture.host};
     assert_true(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
 
@@ -189,9 +180,8 @@ static void test_a_node_that_stands_by_defers_no_request(void **state)
     assert_int_equal(api_check_state(&without_log, API_NEEDS_CATCH_UP), ERR_NOT_READY);
 }
 
-static void test_disk_headroom(void **state)
+TEST_WITH(test_disk_headroom, setup, teardown)
 {
-    (void)state;
     assert_int_equal(member_field(0, "disk_free_bytes"), -1);
     struct member_config config = {.segment_bytes = 100, .snapshot_log_bytes_min = 5000, .log_tail_bytes = 2000};
     fixture.host.member_config = &config;
@@ -233,9 +223,8 @@ static void put_large_values(bool similar)
     }
 }
 
-static void test_compression_brings_snapshots_forward_and_needs_less_disk(void **state)
+TEST_WITH(test_compression_brings_snapshots_forward_and_needs_less_disk, setup, teardown)
 {
-    (void)state;
     const uint64_t mib = 1 << 20;
     struct member_config config = {.snapshot_state_percent = 100};
     fixture.host.member_config = &config;
@@ -254,9 +243,8 @@ static void test_compression_brings_snapshots_forward_and_needs_less_disk(void *
     assert_int_equal(kv_snapshot_estimate_bytes(fixture.api.kv), 17 * mib);
 }
 
-static void test_a_witness_needs_disk_for_compressed_snapshots(void **state)
+TEST_WITH(test_a_witness_needs_disk_for_compressed_snapshots, setup, teardown)
 {
-    (void)state;
     const uint64_t mib = 1 << 20;
     struct member_config config = {0};
     fixture.host.member_config = &config;
@@ -276,9 +264,8 @@ static void test_a_witness_needs_disk_for_compressed_snapshots(void **state)
     buffer_free(&report);
 }
 
-static void test_names_are_escaped(void **state)
+TEST_WITH(test_names_are_escaped, setup, teardown)
 {
-    (void)state;
     fixture.members.count = 1;
     strcpy(fixture.members.items[0].node_id, "a\"b\\\n\xff");
     fixture.host.node_id = "\"";
@@ -294,15 +281,5 @@ static void test_names_are_escaped(void **state)
 int main(void)
 {
     json_object_seed(1);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_leader, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_follower_without_leader, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_follower_shows_the_view_of_the_leader, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_node_that_stands_by_defers_no_request, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_disk_headroom, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_compression_brings_snapshots_forward_and_needs_less_disk, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_witness_needs_disk_for_compressed_snapshots, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_names_are_escaped, setup, teardown),
-    };
-    return cmocka_run_group_tests_name("cluster", tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

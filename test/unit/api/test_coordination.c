@@ -1,13 +1,8 @@
 /* Scenarios with locks and elections: clients call, wait and lose leases, and the next client takes over. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../commands.h"
+#include "../unit.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/watch_service.h"
 #include "base/protobuf_wire.h"
@@ -220,9 +215,8 @@ static uint64_t keys(void)
 
 /* ---- elections ---- */
 
-static void test_three_campaign(void **state)
+TEST_WITH(test_three_campaign, open_fixture, close_fixture)
 {
-    (void)state;
     call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
     settle();
     assert_waits(observer);
@@ -261,9 +255,8 @@ static void test_three_campaign(void **state)
 }
 
 /* If a candidate that already waits calls again, its key gets the new value. */
-static void test_campaigns_again(void **state)
+TEST_WITH(test_campaigns_again, open_fixture, close_fixture)
 {
-    (void)state;
     call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
     grant(0xa1);
     campaign(first, 0xa1, "once");
@@ -276,9 +269,8 @@ static void test_campaigns_again(void **state)
 }
 
 /* A call that waits doesn't keep its large value in memory. */
-static void test_a_large_value(void **state)
+TEST_WITH(test_a_large_value, open_fixture, close_fixture)
 {
-    (void)state;
     static char value[1000001];
     memset(value, 'v', 1000000);
     grant(0xa1);
@@ -294,9 +286,8 @@ static void test_a_large_value(void **state)
 
 /* ---- locks ---- */
 
-static void test_waiters_get_the_lock_in_order(void **state)
+TEST_WITH(test_waiters_get_the_lock_in_order, open_fixture, close_fixture)
 {
-    (void)state;
     for (uint64_t lease = 1; lease <= 3; lease++) grant(lease);
     lock(first, 1);
     lock(second, 2);
@@ -312,9 +303,8 @@ static void test_waiters_get_the_lock_in_order(void **state)
 }
 
 /* The locks door and door/a are independent. Another key below the name isn't in the queue either. */
-static void test_names_within_names(void **state)
+TEST_WITH(test_names_within_names, open_fixture, close_fixture)
 {
-    (void)state;
     fixture_put(&fixture, bytes_of_string("door/notes"), bytes_of_string("oak"));
     for (uint64_t lease = 1; lease <= 4; lease++) grant(lease);
     lock_named(first, "door/a", 1);
@@ -334,9 +324,8 @@ static void test_names_within_names(void **state)
 }
 
 /* An election whose name is a prefix of another one's. */
-static void test_leaders_within_names(void **state)
+TEST_WITH(test_leaders_within_names, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1), grant(2);
     call_with(first, "/v3electionpb.Election/Campaign", "throne/north", 1, "jon");
     settle();
@@ -358,9 +347,8 @@ static bool is_waiter_key_of_door(struct bytes key)
 }
 
 /* The queue is found correctly among any other keys, written in any order. */
-static void test_waiter_keys_among_other_keys(void **state)
+TEST_WITH(test_waiter_keys_among_other_keys, open_fixture, close_fixture)
 {
-    (void)state;
     static const char *const parts[] = {"0", "a", "c/", "f", "x", "/", "-", "a/b", ".", "~"};
     const struct store *store = fixture_store(&fixture);
     struct bytes prefix = bytes_of_string("door/");
@@ -398,9 +386,8 @@ static void test_waiter_keys_among_other_keys(void **state)
 }
 
 /* The next waiter must not get the lock just because the waiter ahead of it cancels. */
-static void test_a_waiter_cancels(void **state)
+TEST_WITH(test_a_waiter_cancels, open_fixture, close_fixture)
 {
-    (void)state;
     for (uint64_t lease = 1; lease <= 3; lease++) grant(lease);
     lock(first, 1);
     lock(second, 2);
@@ -412,9 +399,8 @@ static void test_a_waiter_cancels(void **state)
     assert_locked(third, "door/3");
 }
 
-static void test_a_waiters_lease_expires(void **state)
+TEST_WITH(test_a_waiters_lease_expires, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1);
     grant(2);
     lock(first, 1);
@@ -427,9 +413,8 @@ static void test_a_waiters_lease_expires(void **state)
 }
 
 /* A client of etcd's package concurrency uses the same keys directly. */
-static void test_alongside_clients_that_use_keys_directly(void **state)
+TEST_WITH(test_alongside_clients_that_use_keys_directly, open_fixture, close_fixture)
 {
-    (void)state;
     grant(2);
     apply(command_put(bytes_of_string("door/77"), bytes_of(NULL, 0), 0));
     lock(first, 2);
@@ -440,9 +425,8 @@ static void test_alongside_clients_that_use_keys_directly(void **state)
 }
 
 /* The key ahead in the queue is deleted, but then no leader confirms that the caller's own key still exists. */
-static void test_not_confirmed(void **state)
+TEST_WITH(test_not_confirmed, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1);
     grant(2);
     lock(first, 1);
@@ -456,9 +440,8 @@ static void test_not_confirmed(void **state)
     assert_int_equal(keys(), 0);
 }
 
-static void test_without_a_lease(void **state)
+TEST_WITH(test_without_a_lease, open_fixture, close_fixture)
 {
-    (void)state;
     lock(first, 0);
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 1);
     const struct lease *lease = store_lease_at(fixture_store(&fixture), 0);
@@ -475,9 +458,8 @@ static void test_without_a_lease(void **state)
 }
 
 /* The client disconnects, or the call times out, before the call knows whether its key was created. */
-static void test_disconnect_before_the_key_is_confirmed(void **state)
+TEST_WITH(test_disconnect_before_the_key_is_confirmed, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1);
     call_with(first, "/v3lockpb.Lock/Lock", "door", 1, "");
     execute(&first->requests[0]); /* the key is created, but the response comes too late */
@@ -495,9 +477,8 @@ static void test_disconnect_before_the_key_is_confirmed(void **state)
 
 /* A client's node is partitioned, so the client retries on another node with the same lease. The first node notices
    late. */
-static void test_another_call_owns_the_key(void **state)
+TEST_WITH(test_another_call_owns_the_key, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1);
     grant(2);
     lock(first, 1);
@@ -524,9 +505,8 @@ static void test_another_call_owns_the_key(void **state)
 
 /* etcd's lease IDs are signed, also in the names of its keys. */
 /* The role is deleted while its user waits for a lock. */
-static void test_a_lost_role(void **state)
+TEST_WITH(test_a_lost_role, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1);
     grant(2);
     lock(first, 1);
@@ -540,18 +520,16 @@ static void test_a_lost_role(void **state)
     assert_failed(second, "etcdserver: permission denied");
 }
 
-static void test_a_negative_lease(void **state)
+TEST_WITH(test_a_negative_lease, open_fixture, close_fixture)
 {
-    (void)state;
     grant((uint64_t)-255);
     lock(first, (uint64_t)-255);
     assert_locked(first, "door/-ff");
 }
 
 /* The role is deleted while its user observes an election. */
-static void test_an_observer_loses_its_role(void **state)
+TEST_WITH(test_an_observer_loses_its_role, open_fixture, close_fixture)
 {
-    (void)state;
     grant(1);
     campaign(first, 1, "public");
     call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
@@ -568,9 +546,8 @@ static void test_an_observer_loses_its_role(void **state)
 }
 
 /* The server doesn't queue values without limit for an observer that stops reading, and skips none of them. */
-static void test_a_slow_observer(void **state)
+TEST_WITH(test_a_slow_observer, open_fixture, close_fixture)
 {
-    (void)state;
     static char value[50000];
     call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
     settle();
@@ -588,29 +565,4 @@ static void test_a_slow_observer(void **state)
         settle();
     }
     assert_waits(observer);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_three_campaign, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_campaigns_again, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_large_value, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_waiters_get_the_lock_in_order, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_names_within_names, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_leaders_within_names, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_waiter_keys_among_other_keys, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_waiter_cancels, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_waiters_lease_expires, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_alongside_clients_that_use_keys_directly, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_not_confirmed, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_without_a_lease, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_disconnect_before_the_key_is_confirmed, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_another_call_owns_the_key, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_lost_role, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_negative_lease, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_an_observer_loses_its_role, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_slow_observer, open_fixture, close_fixture),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

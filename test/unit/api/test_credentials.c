@@ -1,13 +1,7 @@
 /* Credentials in request headers, and JSON Web Tokens. */
 #include "api/credentials.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "codec/base64.h"
 #include "server/jwt.h"
 
@@ -23,9 +17,8 @@ static void expect_header(const char *header, enum credentials_kind kind, const 
     if (kind != CREDENTIALS_NONE) assert_true(bytes_equal(credentials.text, text(rest)));
 }
 
-static void headers_name_a_scheme_or_none(void **state)
+TEST(headers_name_a_scheme_or_none)
 {
-    (void)state;
     expect_header("", CREDENTIALS_NONE, "");
     expect_header("Basic YW5uOng=", CREDENTIALS_PASSWORD, "YW5uOng=");
     expect_header("bAsIc YW5uOng=", CREDENTIALS_PASSWORD, "YW5uOng=");
@@ -35,9 +28,8 @@ static void headers_name_a_scheme_or_none(void **state)
     expect_header("Digest username=ann", CREDENTIALS_TOKEN, "Digest username=ann");
 }
 
-static void a_name_ends_at_the_first_colon(void **state)
+TEST(a_name_ends_at_the_first_colon)
 {
-    (void)state;
     struct bytes name, password;
     struct buffer out = {0};
     assert_true(credentials_decode(text("YW5uOmE6Yg=="), &out, &name, &password)); /* ann:a:b */
@@ -54,9 +46,8 @@ static void a_name_ends_at_the_first_colon(void **state)
     buffer_free(&out);
 }
 
-static void jwts_survive_a_round_trip(void **state)
+TEST(jwts_survive_a_round_trip)
 {
-    (void)state;
     struct buffer token = {0};
     struct jwt jwt;
     jwt_write("RS256", text("ann \"the\" \xc3\xa4?"), 77, 1800000000, &token);
@@ -90,9 +81,8 @@ static bool is_read(const char *header, const char *claims, struct jwt *jwt)
     return good;
 }
 
-static void jwts_of_other_issuers_are_read(void **state)
+TEST(jwts_of_other_issuers_are_read)
 {
-    (void)state;
     struct jwt jwt;
     const char *header = "{\"typ\":\"JWT\",\"alg\":\"ES256\",\"kid\":\"7\"}";
     assert_true(is_read(header, "{\"iss\":{\"a\":[1]},\"username\":\"ann\",\"revision\":3}", &jwt));
@@ -103,9 +93,8 @@ static void jwts_of_other_issuers_are_read(void **state)
     jwt_free(&jwt);
 }
 
-static void an_incomplete_jwt_is_rejected(void **state)
+TEST(an_incomplete_jwt_is_rejected)
 {
-    (void)state;
     static const struct {
         const char *header, *claims;
     } bad[] = {
@@ -145,14 +134,4 @@ static void an_incomplete_jwt_is_rejected(void **state)
         assert_false(jwt_read(text(texts[i]), "ES256", &jwt));
         jwt_free(&jwt);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(headers_name_a_scheme_or_none), cmocka_unit_test(a_name_ends_at_the_first_colon),
-        cmocka_unit_test(jwts_survive_a_round_trip),     cmocka_unit_test(jwts_of_other_issuers_are_read),
-        cmocka_unit_test(an_incomplete_jwt_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,9 @@
  */
 #include "api/status/diagnostics.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 #define NOW_MS INT64_C(1800000000000)
 
@@ -65,9 +61,8 @@ static void assert_diagnostic(struct scene *scene, const char *sentence, enum di
 }
 
 /* A witness has no keys to expose, even on an unprotected port. */
-static void test_a_witness(void **state)
+TEST(test_a_witness)
 {
-    (void)state;
     struct scene *scene = scene_new(3);
     scene->members[2].witness = true;
     scene->reports[2].exposed_ports = scene->reports[2].unguarded_ports = 1;
@@ -84,9 +79,8 @@ static void test_a_witness(void **state)
     assert_string_equal(scene->diagnostics.items[1].what, "node-1 and node-2 are unreachable");
 }
 
-static void test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it(void **state)
+TEST(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it)
 {
-    (void)state;
     static const char what[] = "The cluster admits new nodes by address alone";
     struct scene *scene = scene_new(3);
     scene->cluster.trusts_addresses = true;
@@ -95,9 +89,8 @@ static void test_admission_by_address_is_a_warning_only_if_other_machines_can_us
     assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_WARNING, what);
 }
 
-static void test_names_that_dont_resolve(void **state)
+TEST(test_names_that_dont_resolve)
 {
-    (void)state;
     struct scene *scene = scene_new(5);
     for (uint32_t i = 3; i < 5; i++) {
         lose(scene, i);
@@ -108,9 +101,8 @@ static void test_names_that_dont_resolve(void **state)
     assert_string_equal(scene->diagnostics.items[1].what, "DNS doesn't resolve the host names of node-4 and node-5");
 }
 
-static void test_messages(void **state)
+TEST(test_messages)
 {
-    (void)state;
     struct scene *scene = scene_new(3);
     assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     lose(scene, 2);
@@ -134,9 +126,8 @@ static void test_messages(void **state)
                       "The cluster can't tolerate the failure of a member");
 }
 
-static void test_one_problem_each(void **state)
+TEST(test_one_problem_each)
 {
-    (void)state;
     static const struct {
         size_t field;
         uint64_t value;
@@ -177,9 +168,8 @@ static void test_one_problem_each(void **state)
     }
 }
 
-static void test_limits(void **state)
+TEST(test_limits)
 {
-    (void)state;
     struct scene *scene = scene_new(1);
     scene->reports[0].memory_limit_bytes = 1000;
     scene->reports[0].memory_used_bytes = 650;
@@ -212,9 +202,8 @@ static void test_limits(void **state)
                       "The members run different versions: 0.4.0 and 0.5.0");
 }
 
-static void test_a_problem_appears_once_with_its_worst_member_first(void **state)
+TEST(test_a_problem_appears_once_with_its_worst_member_first)
 {
-    (void)state;
     struct scene *scene = scene_new(4);
     const struct diagnostic *items = scene->diagnostics.items;
     for (uint32_t i = 0; i < 3; i++) scene->reports[i].log_sync_us = (uint64_t[]){200000, 100000, 900000}[i];
@@ -263,9 +252,8 @@ static struct scene *scene_with_many_problems(void)
     return scene;
 }
 
-static void test_order(void **state)
+TEST(test_order)
 {
-    (void)state;
     struct scene *scene = scene_with_many_problems();
     const struct diagnostic *items = scene->diagnostics.items;
     diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
@@ -283,9 +271,8 @@ static void test_order(void **state)
     assert_string_equal(items[2].what, "node-5, node-6, node-7, node-8, node-9 and node-10 are unreachable");
 }
 
-static void test_the_longest_names_all_appear(void **state)
+TEST(test_the_longest_names_all_appear)
 {
-    (void)state;
     struct scene *scene = scene_new(MEMBERS_MAX);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         memset(scene->members[i].node_id, (int)('a' + i), NODE_ID_BYTES_MAX);
@@ -295,9 +282,8 @@ static void test_the_longest_names_all_appear(void **state)
     assert_non_null(strstr(scene->diagnostics.items[0].what, "jjj (18446744073709551 ms per fsync) are slow"));
 }
 
-static void test_commands_fit_the_platform(void **state)
+TEST(test_commands_fit_the_platform)
 {
-    (void)state;
     static const struct {
         struct platform platform;
         const char *one_is_down, *two_are_down, *quorum_is_lost;
@@ -331,9 +317,8 @@ static void test_commands_fit_the_platform(void **state)
     }
 }
 
-static void test_no_command_is_for_another_platform(void **state)
+TEST(test_no_command_is_for_another_platform)
 {
-    (void)state;
     for (enum platform_kind kind = PLATFORM_UNKNOWN; kind <= PLATFORM_LOCAL_CLUSTER; kind++) {
         struct scene *scene = scene_with_many_problems();
         scene->cluster.platform.kind = kind;
@@ -348,9 +333,8 @@ static void test_no_command_is_for_another_platform(void **state)
     }
 }
 
-static void test_an_invalid_name_is_in_no_command(void **state)
+TEST(test_an_invalid_name_is_in_no_command)
 {
-    (void)state;
     struct scene *scene = scene_new(4);
     scene->members[3] = (struct configured_member){.id = 0xabc, .node_id = "x;reboot", .role = MEMBER_LEARNER};
     scene->reports[3].certificate_days = 1;
@@ -369,9 +353,8 @@ static const struct diagnostic *find_scale_advice(struct scene *scene)
     return NULL;
 }
 
-static void test_a_stateful_set_that_was_scaled_down(void **state)
+TEST(test_a_stateful_set_that_was_scaled_down)
 {
-    (void)state;
     static const char command[] = "kubectl -n shop scale statefulset node --replicas=5";
     struct scene *scene = scene_new(5);
     scene->cluster.platform = (struct platform){PLATFORM_KUBERNETES, "shop"};
@@ -402,9 +385,8 @@ static void assert_action(struct scene *scene, const char *beginning)
     assert_memory_equal(scene->diagnostics.items[0].why, beginning, strlen(beginning));
 }
 
-static void test_a_slow_member_is_named_once_with_what_was_done(void **state)
+TEST(test_a_slow_member_is_named_once_with_what_was_done)
 {
-    (void)state;
     struct scene *scene = scene_new(3);
     struct slow_member *slow = &scene->cluster.members[1].slow;
     slow->verdict = (struct health_verdict){HEALTH_DISK, 210 * TIME_NS_PER_MS, 2 * TIME_NS_PER_MS};
@@ -427,18 +409,16 @@ static void test_a_slow_member_is_named_once_with_what_was_done(void **state)
                       "node-2's disk hasn't finished a write for 12 s; the others take 2 ms");
 }
 
-static void test_an_unavailable_member_does_not_count_as_serving(void **state)
+TEST(test_an_unavailable_member_does_not_count_as_serving)
 {
-    (void)state;
     struct scene *scene = scene_new(3);
     scene->reports[2].is_unavailable = 1;
     assert_diagnostic(scene, "3 of 3 members are up, but 1 of them can't serve.", DIAGNOSTIC_WARNING,
                       "node-3 can't serve, and rejects requests");
 }
 
-static void test_reports(void **state)
+TEST(test_reports)
 {
-    (void)state;
     struct member_report report, read;
     memset(&report, 0xff, sizeof report); /* the longest one, except that flags and enums are small */
     report.is_recovering = report.is_disk_full = report.is_memory_full = report.has_other_secret = 1;
@@ -452,27 +432,4 @@ static void test_reports(void **state)
     for (size_t size = 0; size < out.size; size++) member_report_decode(bytes_of(out.data, size), &read);
     assert_false(member_report_decode(bytes_of(out.data, out.size - 1), &read));
     buffer_free(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names_that_dont_resolve),
-        cmocka_unit_test(test_messages),
-        cmocka_unit_test(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it),
-        cmocka_unit_test(test_one_problem_each),
-        cmocka_unit_test(test_limits),
-        cmocka_unit_test(test_a_problem_appears_once_with_its_worst_member_first),
-        cmocka_unit_test(test_order),
-        cmocka_unit_test(test_the_longest_names_all_appear),
-        cmocka_unit_test(test_commands_fit_the_platform),
-        cmocka_unit_test(test_no_command_is_for_another_platform),
-        cmocka_unit_test(test_a_stateful_set_that_was_scaled_down),
-        cmocka_unit_test(test_a_slow_member_is_named_once_with_what_was_done),
-        cmocka_unit_test(test_an_unavailable_member_does_not_count_as_serving),
-        cmocka_unit_test(test_reports),
-        cmocka_unit_test(test_a_witness),
-        cmocka_unit_test(test_an_invalid_name_is_in_no_command),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

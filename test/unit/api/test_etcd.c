@@ -1,13 +1,8 @@
 /* Requests of the etcd interface. Every member must be able to decode each proposed command, now and later. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../commands.h"
+#include "../unit.h"
 #include "api/etcd/etcd.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -105,9 +100,8 @@ static void append_put(struct buffer *out, uint32_t list, const char *key)
 }
 
 /* In a transaction that changes something, every part goes into the log, including compares and ranges. */
-static void test_keys_too_long_for_the_log(void **state)
+TEST(test_keys_too_long_for_the_log)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL}, part = {.data = NULL};
     append_filled(&part, 3, KEY_BYTES_MORE);
@@ -136,9 +130,8 @@ static void test_keys_too_long_for_the_log(void **state)
 /* The response of a transaction has a size limit. Counts and changes without returned values don't add to it. A
    transaction that changes something is rejected if either branch would exceed the limit, because the branch isn't
    known in advance. In a transaction that only reads, only the branch that is read counts. */
-static void test_responses_too_large(void **state)
+TEST(test_responses_too_large)
 {
-    (void)state;
     begin();
     static char value[1024 * 1024];
     for (char key = 'a'; key < 'a' + 17; key++) fixture_put(&fixture, bytes_of(&key, 1), bytes_of(value, sizeof value));
@@ -181,9 +174,8 @@ static void test_responses_too_large(void **state)
 }
 
 /* The limit is 1.5 MiB for every request. gRPC lets slightly larger ones through. */
-static void test_requests_too_large(void **state)
+TEST(test_requests_too_large)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL}, part = {.data = NULL};
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));
@@ -226,9 +218,8 @@ static void append_conditional_write(struct buffer *message, size_t value_bytes,
     buffer_free(&part);
 }
 
-static void test_a_conditional_write_takes_the_largest_value(void **state)
+TEST(test_a_conditional_write_takes_the_largest_value)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL};
     append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT + 1, 1);
@@ -241,9 +232,8 @@ static void test_a_conditional_write_takes_the_largest_value(void **state)
 }
 
 /* The smallest operations take more space in the log than as protobuf. */
-static void test_many_small_operations(void **state)
+TEST(test_many_small_operations)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL}, inner = {.data = NULL}, range = {.data = NULL};
     for (unsigned i = 0; i < 60; i++) {
@@ -271,9 +261,8 @@ static void test_many_small_operations(void **state)
 }
 
 /* Compare target 9 is unknown, so it must never reach a member through the log. */
-static void test_unknown_compares(void **state)
+TEST(test_unknown_compares)
 {
-    (void)state;
     begin();
     for (uint32_t field = 1; field <= 2; field++) {
         struct buffer message = {.data = NULL}, part = {.data = NULL};
@@ -288,9 +277,8 @@ static void test_unknown_compares(void **state)
 }
 
 /* Limits on operations, duplicate keys and empty keys. */
-static void test_invalid_transactions(void **state)
+TEST(test_invalid_transactions)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL}, part = {.data = NULL}, inner = {.data = NULL};
     for (unsigned i = 0; i < 128; i++) {
@@ -328,9 +316,8 @@ static void test_invalid_transactions(void **state)
 }
 
 /* A transaction with only compares needs a quorum. Only ranges can ask for a serializable read. */
-static void test_transactions_that_need_no_quorum(void **state)
+TEST(test_transactions_that_need_no_quorum)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL}, part = {.data = NULL};
     assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_READ);
@@ -357,9 +344,8 @@ static void test_transactions_that_need_no_quorum(void **state)
 }
 
 /* The client got this revision from a member that is ahead of this one, or the revision doesn't exist. */
-static void test_transactions_at_a_future_revision(void **state)
+TEST(test_transactions_at_a_future_revision)
 {
-    (void)state;
     begin();
     for (int comes = 0; comes <= 1; comes++) {
         int64_t revision = store_current_revision(fixture_store(&fixture)) + 1;
@@ -386,9 +372,8 @@ static enum api_wait resume_call(void)
 
 /* A request that visits many keys is deferred to a later loop iteration, because hundreds of others may have arrived or
    become ready in the same one. */
-static void test_expensive_requests_are_deferred(void **state)
+TEST(test_expensive_requests_are_deferred)
 {
-    (void)state;
     begin();
     for (unsigned i = 0; i <= ETCD_INLINE_KEYS_MAX; i++) {
         char key[16];
@@ -439,9 +424,8 @@ static void test_expensive_requests_are_deferred(void **state)
     end();
 }
 
-static void test_a_physical_compaction_waits_for_the_memory(void **state)
+TEST(test_a_physical_compaction_waits_for_the_memory)
 {
-    (void)state;
     begin();
     for (int physical = 0; physical <= 1; physical++) {
         for (int i = 0; i < 5000; i++) fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
@@ -467,9 +451,8 @@ static void test_a_physical_compaction_waits_for_the_memory(void **state)
 }
 
 /* etcd 3.4 returns the lease, and clients use it to see who holds a lock. */
-static void test_keys_only_ranges_return_the_lease(void **state)
+TEST(test_keys_only_ranges_return_the_lease)
 {
-    (void)state;
     begin();
     struct store *store = fixture_store(&fixture);
     assert_int_equal(store_lease_grant(store, 77, 60), ERR_OK);
@@ -484,9 +467,8 @@ static void test_keys_only_ranges_return_the_lease(void **state)
     end();
 }
 
-static void test_json(void **state)
+TEST(test_json)
 {
-    (void)state;
     begin();
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
     fixture_request(&fixture, "POST /v3/kv/range", "{\"key\":\"YQ==\"}");
@@ -510,9 +492,8 @@ static void test_json(void **state)
 }
 
 /* Each method is found by gRPC path and by JSON path, and has the functions that its kind needs. */
-static void test_every_method_begins(void **state)
+TEST(test_every_method_begins)
 {
-    (void)state;
     begin();
     static const char *const responded_at_once[] = {
         "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Maintenance/Defragment",
@@ -539,9 +520,8 @@ static void assert_unknown(const char *path, const char *text)
     buffer_free(&out);
 }
 
-static void test_unknown_methods(void **state)
+TEST(test_unknown_methods)
 {
-    (void)state;
     assert_unknown("/etcdserverpb.KV/Nothing", "unknown method Nothing for service etcdserverpb.KV");
     assert_unknown("/etcdserverpb.KV/", "unknown method  for service etcdserverpb.KV");
     assert_unknown("/etcdserverpb.K/Put", "unknown service etcdserverpb.K");
@@ -563,9 +543,8 @@ static void append_nested_puts(struct buffer *out, const char *success_key, cons
 }
 
 /* A key changes at most once in a revision. Only the two branches of one transaction exclude each other. */
-static void test_duplicate_keys_in_nested_transactions(void **state)
+TEST(test_duplicate_keys_in_nested_transactions)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL};
     append_nested_puts(&message, "a", "a");
@@ -588,9 +567,8 @@ static void test_duplicate_keys_in_nested_transactions(void **state)
     end();
 }
 
-static void test_names_and_passwords_too_long(void **state)
+TEST(test_names_and_passwords_too_long)
 {
-    (void)state;
     begin();
     struct buffer message = {.data = NULL};
     append_filled(&message, 1, STORE_KEY_BYTES_MAX);
@@ -626,9 +604,8 @@ static enum api_wait log_in(const char *name, const char *password)
 }
 
 /* The old password was correct when its check began, but must not yield an auth token after the change. */
-static void test_a_password_changes_during_a_login(void **state)
+TEST(test_a_password_changes_during_a_login)
 {
-    (void)state;
     begin();
     fixture_enable_auth(&fixture);
     assert_int_equal(log_in("ann", "old password"), API_CHECK_PASSWORD);
@@ -643,9 +620,8 @@ static void test_a_password_changes_during_a_login(void **state)
     end();
 }
 
-static void test_a_user_without_a_password_cannot_log_in(void **state)
+TEST(test_a_user_without_a_password_cannot_log_in)
 {
-    (void)state;
     begin();
     fixture_enable_auth(&fixture);
     fixture_change_users(&fixture,
@@ -654,30 +630,4 @@ static void test_a_user_without_a_password_cannot_log_in(void **state)
     assert_string_equal(call.text, "auth: authentication failed, password was given for no password user");
     assert_int_equal(response.size, 0);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keys_too_long_for_the_log),
-        cmocka_unit_test(test_responses_too_large),
-        cmocka_unit_test(test_requests_too_large),
-        cmocka_unit_test(test_a_conditional_write_takes_the_largest_value),
-        cmocka_unit_test(test_many_small_operations),
-        cmocka_unit_test(test_unknown_compares),
-        cmocka_unit_test(test_invalid_transactions),
-        cmocka_unit_test(test_transactions_that_need_no_quorum),
-        cmocka_unit_test(test_transactions_at_a_future_revision),
-        cmocka_unit_test(test_expensive_requests_are_deferred),
-        cmocka_unit_test(test_a_physical_compaction_waits_for_the_memory),
-        cmocka_unit_test(test_keys_only_ranges_return_the_lease),
-        cmocka_unit_test(test_json),
-        cmocka_unit_test(test_every_method_begins),
-        cmocka_unit_test(test_unknown_methods),
-        cmocka_unit_test(test_duplicate_keys_in_nested_transactions),
-        cmocka_unit_test(test_names_and_passwords_too_long),
-        cmocka_unit_test(test_a_password_changes_during_a_login),
-        cmocka_unit_test(test_a_user_without_a_password_cannot_log_in),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

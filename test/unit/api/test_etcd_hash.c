@@ -1,12 +1,7 @@
 /* Hash and HashKV: each hashes one revision, in steps, while the store changes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/protobuf_wire.h"
 #include "fake_carrier.h"
 #include "fixture.h"
@@ -62,9 +57,8 @@ static uint32_t hash_at(const char *path, store_revision revision, bool among_ch
     return hash;
 }
 
-static void test_one_revision_in_steps(void **state)
+TEST(test_one_revision_in_steps)
 {
-    (void)state;
     unsigned iterations;
     fixture_open(&fixture);
     for (int i = 0; i < KEYS; i++) put(i, 20);
@@ -77,9 +71,8 @@ static void test_one_revision_in_steps(void **state)
     fixture_close(&fixture);
 }
 
-static void test_an_empty_store_has_a_hash(void **state)
+TEST(test_an_empty_store_has_a_hash)
 {
-    (void)state;
     unsigned iterations;
     fixture_open(&fixture);
     uint32_t hash = hash_at(HASH, 0, false, &iterations);
@@ -89,9 +82,8 @@ static void test_an_empty_store_has_a_hash(void **state)
 }
 
 /* Few keys can have large values, which take several iterations too. */
-static void test_large_values(void **state)
+TEST(test_large_values)
 {
-    (void)state;
     fixture_open(&fixture);
     unsigned iterations;
     put(1, 20);
@@ -112,9 +104,8 @@ static void assert_failed(const char *text)
     fake_carrier_close(&carrier);
 }
 
-static void test_unavailable_revisions(void **state)
+TEST(test_unavailable_revisions)
 {
-    (void)state;
     fixture_open(&fixture);
     for (int i = 0; i < KEYS; i++) put(i, 20);
     request_hash(HASH_KV, KEYS + 2);
@@ -128,15 +119,4 @@ static void test_unavailable_revisions(void **state)
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     assert_failed("etcdserver: mvcc: required revision has been compacted");
     fixture_close(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_revision_in_steps),
-        cmocka_unit_test(test_an_empty_store_has_a_hash),
-        cmocka_unit_test(test_large_values),
-        cmocka_unit_test(test_unavailable_revisions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* gRPC's health service: Check, List and Watch. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/protobuf_wire.h"
 #include "fake_carrier.h"
 #include "fixture.h"
@@ -46,9 +41,8 @@ static int sent_status(void)
     return response == NULL ? 0 : (int)((const Grpc__Health__V1__HealthCheckResponse *)response)->status;
 }
 
-static void test_each_change_is_sent_once(void **state)
+TEST_WITH(test_each_change_is_sent_once, open_watch, close_watch)
 {
-    (void)state;
     watch_service("");
     assert_int_equal(sent_status(), SERVING);
     etcd_stream_half_closed(carrier.stream);
@@ -68,9 +62,8 @@ static void test_each_change_is_sent_once(void **state)
 }
 
 /* Otherwise clients would consider the entire cluster unhealthy during each election. */
-static void test_an_election_is_no_reason_not_to_serve(void **state)
+TEST_WITH(test_an_election_is_no_reason_not_to_serve, open_watch, close_watch)
 {
-    (void)state;
     fixture.host.log.raft.leader = 0;
     watch_service("");
     assert_int_equal(sent_status(), SERVING);
@@ -79,9 +72,8 @@ static void test_an_election_is_no_reason_not_to_serve(void **state)
     assert_int_equal(sent_status(), NOT_SERVING);
 }
 
-static void test_an_unknown_service(void **state)
+TEST_WITH(test_an_unknown_service, open_watch, close_watch)
 {
-    (void)state;
     watch_service("etcdserverpb.KV");
     assert_int_equal(sent_status(), SERVICE_UNKNOWN);
     etcd_stream_tick(carrier.stream, 1);
@@ -89,17 +81,15 @@ static void test_an_unknown_service(void **state)
     assert_false(carrier.finished);
 }
 
-static void test_no_request(void **state)
+TEST_WITH(test_no_request, open_watch, close_watch)
 {
-    (void)state;
     etcd_stream_half_closed(carrier.stream);
     assert_true(carrier.finished);
     assert_int_equal(carrier.status, GRPC_INTERNAL);
 }
 
-static void test_list(void **state)
+TEST_WITH(test_list, open_watch, close_watch)
 {
-    (void)state;
     struct etcd_call call = {.method = NULL};
     struct buffer out = {0};
     const struct etcd_method *method = etcd_method_of(bytes_of_string("/grpc.health.v1.Health/List"));
@@ -113,16 +103,4 @@ static void test_list(void **state)
     grpc__health__v1__health_list_response__free_unpacked(list, NULL);
     buffer_free(&out);
     etcd_call_free(&call);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_each_change_is_sent_once, open_watch, close_watch),
-        cmocka_unit_test_setup_teardown(test_an_election_is_no_reason_not_to_serve, open_watch, close_watch),
-        cmocka_unit_test_setup_teardown(test_an_unknown_service, open_watch, close_watch),
-        cmocka_unit_test_setup_teardown(test_no_request, open_watch, close_watch),
-        cmocka_unit_test_setup_teardown(test_list, open_watch, close_watch),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

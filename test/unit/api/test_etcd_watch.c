@@ -1,13 +1,8 @@
 /* Watch: the messages of streams, and when they are deferred. test/compat/etcd/differential compares the responses with
    etcd's. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "api/etcd/watch_service.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
@@ -123,9 +118,8 @@ static const char *next(struct fake_carrier *carrier)
 
 /* ---- the tests ---- */
 
-static void test_two_streams(void **state)
+TEST_WITH(test_two_streams, open_calls, close_calls)
 {
-    (void)state;
     put("a", "1");                                                /* this is revision 2 */
     create(&first, (struct create_options){.key = "a"});          /* watcher 0, from the current revision on */
     create(&first, (struct create_options){.key = "b", .id = 1}); /* watcher 1 */
@@ -147,9 +141,8 @@ static void test_two_streams(void **state)
     assert_int_equal(fixture.host.watch_streams, 2);
 }
 
-static void test_slow_client(void **state)
+TEST_WITH(test_slow_client, open_calls, close_calls)
 {
-    (void)state;
     static char value[50000];
     memset(value, 'v', sizeof value - 1);
     create(&first, (struct create_options){.key = "a"});
@@ -180,9 +173,8 @@ static void test_slow_client(void **state)
     assert_int_equal(watch_behind_count(kv_watch_registry(fixture.kv)), 0);
 }
 
-static void test_fragments(void **state)
+TEST_WITH(test_fragments, open_calls, close_calls)
 {
-    (void)state;
     fixture.host.value_bytes_max = 1000;
     create(&first, (struct create_options){.key = "a", .fragments = true});
     create(&second, (struct create_options){.key = "a"});
@@ -211,9 +203,8 @@ static void test_fragments(void **state)
     assert_int_equal(take(&second)->n_events, ARRAY_COUNT(sizes)); /* responses are only fragmented on request */
 }
 
-static void test_progress_requests(void **state)
+TEST_WITH(test_progress_requests, open_calls, close_calls)
 {
-    (void)state;
     request_progress(&first); /* there is no watcher to report on */
     create(&first, (struct create_options){.key = "a"});
     create(&first, (struct create_options){.key = "a", .start_revision = 3});
@@ -235,9 +226,8 @@ static void test_progress_requests(void **state)
     assert_string_equal(next(&first), "-1: progress to 3");
 }
 
-static void test_progress_before_a_stream_is_sent_away(void **state)
+TEST_WITH(test_progress_before_a_stream_is_sent_away, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     create(&first, (struct create_options){.key = "a", .start_revision = 9});
     next(&first);
@@ -250,9 +240,8 @@ static void test_progress_before_a_stream_is_sent_away(void **state)
 }
 
 /* Events that were applied in this iteration are sent at its end, so a progress report must not include them before. */
-static void test_progress_within_an_iteration(void **state)
+TEST_WITH(test_progress_within_an_iteration, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     next(&first);
     put("a", "1");
@@ -265,9 +254,8 @@ static void test_progress_within_an_iteration(void **state)
 }
 
 /* If the changes are too large for one call of pump, only some watchers have received them. */
-static void test_progress_within_a_batch(void **state)
+TEST_WITH(test_progress_within_a_batch, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     create(&second, (struct create_options){.key = "a"});
     next(&first), next(&second);
@@ -286,9 +274,8 @@ static void test_progress_within_a_batch(void **state)
     assert_string_equal(next(served), "-1: progress to 2");
 }
 
-static void test_progress_notifications(void **state)
+TEST_WITH(test_progress_notifications, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a", .notifies = true});
     create(&first, (struct create_options){.key = "b"});
     create(&first, (struct create_options){.key = "c", .notifies = true});
@@ -307,9 +294,8 @@ static void test_progress_notifications(void **state)
     assert_int_equal(first.message_count - first.first_message, 2);
 }
 
-static void test_compacted(void **state)
+TEST_WITH(test_compacted, open_calls, close_calls)
 {
-    (void)state;
     static char value[ETCD_STREAM_WAITING_BYTES_MAX];
     memset(value, 'v', sizeof value - 1);
     create(&first, (struct create_options){.key = "a", .id = 7});
@@ -331,9 +317,8 @@ static void test_compacted(void **state)
 }
 
 /* The client disconnects while its events are being sent. Another call has ended, but isn't closed yet. */
-static void test_closed_within_an_iteration(void **state)
+TEST_WITH(test_closed_within_an_iteration, open_calls, close_calls)
 {
-    (void)state;
     struct watch_registry *registry = kv_watch_registry(fixture.kv);
     static struct fake_carrier third;
     fake_carrier_open(&third, &fixture.api, WATCH);
@@ -360,9 +345,8 @@ static void test_closed_within_an_iteration(void **state)
 
 /* The deletion of all keys is reported in one message, like in etcd, although it takes several iterations to build. */
 /* A client may resume after the header's revision, or take one that doesn't grow for a restored cluster. */
-static void test_the_headers_of_a_backlog_claim_only_what_was_sent(void **state)
+TEST_WITH(test_the_headers_of_a_backlog_claim_only_what_was_sent, open_calls, close_calls)
 {
-    (void)state;
     enum { CHANGES = 2500 };
     store_revision start = store_current_revision(fixture_store(&fixture)) + 1;
     for (unsigned i = 0; i < CHANGES; i++) put("b", "v");
@@ -385,9 +369,8 @@ static void test_the_headers_of_a_backlog_claim_only_what_was_sent(void **state)
     assert_true(parts > 1);
 }
 
-static void test_many_events(void **state)
+TEST_WITH(test_many_events, open_calls, close_calls)
 {
-    (void)state;
     enum { KEYS = 60000 };
     struct store *store = fixture_store(&fixture);
     store_begin(store);
@@ -456,9 +439,8 @@ static const Etcdserverpb__WatchResponse *take_in_parts(struct fake_carrier *car
     return take(carrier);
 }
 
-static void test_a_large_revision(void **state)
+TEST_WITH(test_a_large_revision, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     create(&second, (struct create_options){.key = "a", .fragments = true});
     next(&first), next(&second);
@@ -482,9 +464,8 @@ static void test_a_large_revision(void **state)
 
 /* Another response would land in the middle of the message, and a progress report would claim events that the client
    doesn't have. */
-static void test_nothing_interrupts_a_large_revision(void **state)
+TEST_WITH(test_nothing_interrupts_a_large_revision, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "z", .notifies = true});
     create(&first, (struct create_options){.key = "a"});
     next(&first), next(&first);
@@ -500,9 +481,8 @@ static void test_nothing_interrupts_a_large_revision(void **state)
 }
 
 /* A compaction doesn't cut the response short. But what the stream then retains counts as its memory. */
-static void test_a_large_revision_is_compacted(void **state)
+TEST_WITH(test_a_large_revision_is_compacted, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     next(&first);
     put_large_revision();
@@ -520,9 +500,8 @@ static void test_a_large_revision_is_compacted(void **state)
     assert_true(first.kept_bytes < LARGE_VALUE_BYTES);
 }
 
-static void test_a_permission_ends_within_a_large_revision(void **state)
+TEST_WITH(test_a_permission_ends_within_a_large_revision, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     next(&first);
     put_large_revision();
@@ -537,9 +516,8 @@ static void test_a_permission_ends_within_a_large_revision(void **state)
 
 /* After a change of users, an old JSON Web Token can't start a watch. A watch that it started before continues as long
    as the user has the permission. */
-static void test_permissions_of_a_token(void **state)
+TEST_WITH(test_permissions_of_a_token, open_calls, close_calls)
 {
-    (void)state;
     first.stream->caller = fixture_enable_auth(&fixture);
     first.stream->caller.token_revision = kv_users(fixture.kv)->revision;
     create(&first, (struct create_options){.key = "a"});
@@ -562,9 +540,8 @@ static void test_permissions_of_a_token(void **state)
 }
 
 /* A denial is final only after a read barrier, since this member may not know the newest roles. */
-static void test_a_new_role(void **state)
+TEST_WITH(test_a_new_role, open_calls, close_calls)
 {
-    (void)state;
     struct bytes ann = bytes_of_string("ann"), all = bytes_of_string("all");
     first.stream->caller = fixture_enable_auth(&fixture);
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_REVOKE, .name = ann, .role = all});
@@ -584,9 +561,8 @@ static void test_a_new_role(void **state)
 }
 
 /* A client that logged in while authentication was off has to reconnect, with all of its watches. */
-static void test_authentication_is_switched_on(void **state)
+TEST_WITH(test_authentication_is_switched_on, open_calls, close_calls)
 {
-    (void)state;
     first.stream->caller = (struct caller){.unchecked = true};
     for (int i = 0; i < 3; i++) create(&first, (struct create_options){.key = "a"});
     fixture_enable_auth(&fixture);
@@ -598,9 +574,8 @@ static void test_authentication_is_switched_on(void **state)
     assert_string_equal(next(&first), "nothing");
 }
 
-static void test_too_many(void **state)
+TEST_WITH(test_too_many, open_calls, close_calls)
 {
-    (void)state;
     fixture.host.watch_memory_max = watch_memory_bytes(kv_watch_registry(fixture.kv)) + 30000;
     unsigned made = 0;
     while (strncmp((create(&first, (struct create_options){.key = "a"}), next(&first)), "created -1", 10) != 0) made++;
@@ -610,9 +585,8 @@ static void test_too_many(void **state)
 }
 
 /* One client's watches leave capacity for those of others. */
-static void test_greedy_client(void **state)
+TEST_WITH(test_greedy_client, open_calls, close_calls)
 {
-    (void)state;
     struct fake_carrier *const carriers[] = {&first, &second};
     unsigned made[2] = {0, 0};
     fixture.host.watch_memory_max = 60000;
@@ -628,9 +602,8 @@ static void test_greedy_client(void **state)
     assert_int_equal(fixture.host.over_budget[API_BUDGET_WATCHES], 2);
 }
 
-static void test_a_duplicate_id(void **state)
+TEST_WITH(test_a_duplicate_id, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "b", .id = 7});
     assert_string_equal(next(&first), "created 7");
     create(&first, (struct create_options){.key = "a", .id = 7});
@@ -655,9 +628,8 @@ static void cancel(struct fake_carrier *carrier, int64_t id)
 }
 
 /* Progress is reported again once the last watcher that starts at a future revision is canceled. */
-static void test_progress_after_future_watchers_are_canceled(void **state)
+TEST_WITH(test_progress_after_future_watchers_are_canceled, open_calls, close_calls)
 {
-    (void)state;
     create(&first, (struct create_options){.key = "a"});
     create(&first, (struct create_options){.key = "a", .id = 1, .start_revision = 100});
     create(&first, (struct create_options){.key = "a", .id = 2, .start_revision = 200});
@@ -669,35 +641,4 @@ static void test_progress_after_future_watchers_are_canceled(void **state)
     cancel(&first, 1);
     request_progress(&first);
     assert_string_equal(next(&first), "-1: progress to 1");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_two_streams, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_slow_client, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_fragments, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_requests, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_before_a_stream_is_sent_away, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_within_an_iteration, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_within_a_batch, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_notifications, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_compacted, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_closed_within_an_iteration, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_the_headers_of_a_backlog_claim_only_what_was_sent, open_calls,
-                                        close_calls),
-        cmocka_unit_test_setup_teardown(test_many_events, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_a_large_revision, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_nothing_interrupts_a_large_revision, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_a_large_revision_is_compacted, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_a_permission_ends_within_a_large_revision, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_permissions_of_a_token, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_a_new_role, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_authentication_is_switched_on, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_too_many, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_greedy_client, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_a_duplicate_id, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_after_future_watchers_are_canceled, open_calls, close_calls),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

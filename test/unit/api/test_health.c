@@ -1,12 +1,6 @@
 #include "api/api.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "fixture.h"
 
 static struct fixture fixture;
@@ -37,9 +31,8 @@ static void assert_response(const char *line, enum api_wait wait, int status, co
 #define HEALTHY "{\"health\":\"true\",\"reason\":\"\"}"
 #define UNHEALTHY(reason) "{\"health\":\"false\",\"reason\":\"" reason "\"}"
 
-static void test_health(void **state)
+TEST_WITH(test_health, setup, teardown)
 {
-    (void)state;
     assert_response("GET /health", API_READ, 200, HEALTHY);
     assert_response("GET /health?serializable=false", API_READ, 200, HEALTHY);
     assert_response("GET /health?serializable=true", API_DONE, 200, HEALTHY);
@@ -49,17 +42,15 @@ static void test_health(void **state)
     assert_response("GET /health?serializable=true", API_DONE, 200, HEALTHY);
 }
 
-static void test_health_without_leader(void **state)
+TEST_WITH(test_health_without_leader, setup, teardown)
 {
-    (void)state;
     fixture.host.log.raft.leader = 0;
     assert_response("GET /health", API_DONE, 503, UNHEALTHY("RAFT NO LEADER"));
     assert_response("GET /health?serializable=true", API_DONE, 200, HEALTHY);
 }
 
-static void test_health_alarms(void **state)
+TEST_WITH(test_health_alarms, setup, teardown)
 {
-    (void)state;
     fixture.host.log.disk_full = true;
     assert_response("GET /health", API_DONE, 503, UNHEALTHY("ALARM NOSPACE"));
     assert_response("GET /health?serializable=true", API_DONE, 503, UNHEALTHY("ALARM NOSPACE"));
@@ -76,9 +67,8 @@ static void test_health_alarms(void **state)
     assert_response("GET /health?exclude=CORRUPT", API_READ, 200, HEALTHY);
 }
 
-static void test_health_during_startup_and_shutdown(void **state)
+TEST_WITH(test_health_during_startup_and_shutdown, setup, teardown)
 {
-    (void)state;
     fixture.host.shutting_down = true;
     assert_response("GET /health", API_DONE, 503, UNHEALTHY("SHUTTING DOWN"));
     fixture.host.shutting_down = false;
@@ -87,9 +77,8 @@ static void test_health_during_startup_and_shutdown(void **state)
     assert_response("GET /health?serializable=true", API_DONE, 503, UNHEALTHY("WAITING FOR MEMBERS"));
 }
 
-static void test_livez(void **state)
+TEST_WITH(test_livez, setup, teardown)
 {
-    (void)state;
     assert_response("GET /livez", API_DONE, 200, "ok\n");
     assert_response("GET /livez/", API_DONE, 200, "ok\n");
     assert_response("GET /livez?verbose", API_DONE, 200, "[+]serializable_read ok\nok\n");
@@ -99,9 +88,8 @@ static void test_livez(void **state)
 }
 
 /* /livez fails only for a problem that a restart would fix, and never because of other members. */
-static void test_livez_needs_no_cluster(void **state)
+TEST_WITH(test_livez_needs_no_cluster, setup, teardown)
 {
-    (void)state;
     fixture.host.log.raft.leader = 0;
     fixture.host.log.raft.role = RAFT_FOLLOWER;
     fixture.host.log.disk_full = true;
@@ -113,9 +101,8 @@ static void test_livez_needs_no_cluster(void **state)
     assert_response("GET /livez", API_DONE, 200, "ok\n");
 }
 
-static void test_readyz(void **state)
+TEST_WITH(test_readyz, setup, teardown)
 {
-    (void)state;
     assert_response("GET /readyz", API_READ, 200, "ok\n");
     assert_response("GET /readyz?verbose", API_READ, 200,
                     "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n"
@@ -132,9 +119,8 @@ static void test_readyz(void **state)
                     "[+]data_corruption ok\nok\n");
 }
 
-static void test_readyz_failures(void **state)
+TEST_WITH(test_readyz_failures, setup, teardown)
 {
-    (void)state;
     fixture.error = ERR_TIMEOUT;
     assert_response("GET /readyz", API_READ, 503,
                     "[+]data_corruption ok\n[+]serializable_read ok\n"
@@ -183,9 +169,8 @@ static void test_readyz_failures(void **state)
                     "[-]serializable_read failed: not ready: waiting for the other members\n");
 }
 
-static void test_readyz_names_the_obstacle(void **state)
+TEST_WITH(test_readyz_names_the_obstacle, setup, teardown)
 {
-    (void)state;
     fixture.host.log.raft.leader = 0;
     fixture.host.member.obstacle = (struct obstacle){OBSTACLE_DATA_LOST, .member_count = 1, .names = "node-3",
                                                      .advice = "Do this.", .command = "coracle recover"};
@@ -196,30 +181,12 @@ static void test_readyz_names_the_obstacle(void **state)
     assert_response("GET /livez", API_DONE, 200, "ok\n");
 }
 
-static void test_headers(void **state)
+TEST_WITH(test_headers, setup, teardown)
 {
-    (void)state;
     assert_string_equal(fixture_request(&fixture, "GET /livez", NULL),
                         "HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 3\r\n"
                         "X-Content-Type-Options: nosniff\r\n\r\nok\n");
     fixture.host.log.raft.leader = 0;
     assert_non_null(strstr(fixture_request(&fixture, "GET /readyz", NULL), "\r\nRetry-After: 1\r\n"));
     assert_non_null(strstr(fixture_request(&fixture, "GET /health", NULL), "\r\nRetry-After: 1\r\n"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_health, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_health_without_leader, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_health_alarms, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_health_during_startup_and_shutdown, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_livez, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_livez_needs_no_cluster, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_readyz, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_readyz_failures, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_readyz_names_the_obstacle, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_headers, setup, teardown),
-    };
-    return cmocka_run_group_tests_name("health", tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* LeaseKeepAlive: renewals run in parallel, and responses come in order. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/protobuf_wire.h"
 #include "fake_carrier.h"
 #include "fixture.h"
@@ -47,9 +42,8 @@ static void assert_next(uint64_t lease, int64_t ttl, store_revision revision)
     assert_int_equal(response->header->revision, revision);
 }
 
-static void test_responses_in_order(void **state)
+TEST_WITH(test_responses_in_order, open_call, close_call)
 {
-    (void)state;
     renew(7);
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
     renew(8);
@@ -69,9 +63,8 @@ static void test_responses_in_order(void **state)
     assert_false(carrier.finished);
 }
 
-static void test_too_many_wait(void **state)
+TEST_WITH(test_too_many_wait, open_call, close_call)
 {
-    (void)state;
     uint32_t sent = 0;
     while (!carrier.held) renew(++sent);
     assert_int_equal(carrier.request_count, sent);
@@ -89,9 +82,8 @@ static void renew_and_complete(void)
 }
 
 /* The client keeps renewing, but reads no response. */
-static void test_responses_wait(void **state)
+TEST_WITH(test_responses_wait, open_call, close_call)
 {
-    (void)state;
     carrier.sent_bytes = ETCD_STREAM_WAITING_BYTES_MAX - 100; /* from earlier responses */
     for (uint32_t sent = 0; !carrier.held; sent++) {
         assert_true(sent < 100);
@@ -108,9 +100,8 @@ static void test_responses_wait(void **state)
     assert_false(carrier.held);
 }
 
-static void test_ends_after_the_last_response(void **state)
+TEST_WITH(test_ends_after_the_last_response, open_call, close_call)
 {
-    (void)state;
     renew(7);
     etcd_stream_half_closed(carrier.stream);
     assert_false(carrier.finished);
@@ -120,24 +111,11 @@ static void test_ends_after_the_last_response(void **state)
     assert_int_equal(carrier.status, GRPC_OK);
 }
 
-static void test_without_a_leader(void **state)
+TEST_WITH(test_without_a_leader, open_call, close_call)
 {
-    (void)state;
     renew(7);
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_TIMEOUT});
     assert_true(carrier.finished);
     assert_int_equal(carrier.status, GRPC_UNAVAILABLE);
     assert_string_equal(carrier.text, "etcdserver: request timed out");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_responses_in_order, open_call, close_call),
-        cmocka_unit_test_setup_teardown(test_too_many_wait, open_call, close_call),
-        cmocka_unit_test_setup_teardown(test_responses_wait, open_call, close_call),
-        cmocka_unit_test_setup_teardown(test_ends_after_the_last_response, open_call, close_call),
-        cmocka_unit_test_setup_teardown(test_without_a_leader, open_call, close_call),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,11 @@
  * Reading and changing the membership, with /v1/cluster/members and etcd's Cluster service. The cluster has the single
  * member node-1, whose log applies the changes.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
 #include <jansson.h>
 
+#include "../unit.h"
 #include "api/etcd/etcd.h"
 #include "fixture.h"
 
@@ -89,9 +85,8 @@ static json_t *request_for_member(const char *method, const char *id, const char
 
 /* ---- REST ---- */
 
-static void test_a_member_is_added_moved_and_removed(void **state)
+TEST_WITH(test_a_member_is_added_moved_and_removed, setup, teardown)
 {
-    (void)state;
     char id[17];
     add("{\"peer_urls\":[\"http://10.0.0.4:6666\"]}", id);
 
@@ -118,9 +113,8 @@ static void test_a_member_is_added_moved_and_removed(void **state)
     json_decref(object);
 }
 
-static void test_a_successor_inherits_the_address(void **state)
+TEST_WITH(test_a_successor_inherits_the_address, setup, teardown)
 {
-    (void)state;
     char id[17];
     add("{\"replaces\":\"node-1\"}", id);
     json_t *object = request_json("GET " MEMBERS, NULL, 200);
@@ -130,9 +124,8 @@ static void test_a_successor_inherits_the_address(void **state)
     json_decref(object);
 }
 
-static void test_a_successor_may_have_another_address(void **state)
+TEST_WITH(test_a_successor_may_have_another_address, setup, teardown)
 {
-    (void)state;
     char id[17];
     add("{\"replaces\":\"node-1\",\"peer_urls\":[\"10.0.0.4:6666\"]}", id);
     json_t *object = request_json("GET " MEMBERS, NULL, 200);
@@ -140,9 +133,8 @@ static void test_a_successor_may_have_another_address(void **state)
     json_decref(object);
 }
 
-static void test_promoting(void **state)
+TEST_WITH(test_promoting, setup, teardown)
 {
-    (void)state;
     char id[17], line[128];
     add("{\"peer_urls\":[\"10.0.0.4:1\"],\"learner\":true}", id);
     json_t *object = request_json("GET " MEMBERS, NULL, 200);
@@ -156,9 +148,8 @@ static void test_promoting(void **state)
                     "max-learners");
 }
 
-static void test_members_that_block_an_upgrade(void **state)
+TEST_WITH(test_members_that_block_an_upgrade, setup, teardown)
 {
-    (void)state;
     char id[17];
     add("{\"peer_urls\":[\"10.0.0.4:1\"],\"learner\":true}", id);
     fixture.host.version = "0.3.1";
@@ -170,9 +161,8 @@ static void test_members_that_block_an_upgrade(void **state)
     assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, " runs 0.2.4: all members must be reachable");
 }
 
-static void test_an_upgrade_is_finished(void **state)
+TEST_WITH(test_an_upgrade_is_finished, setup, teardown)
 {
-    (void)state;
     fixture.host.version = "0.3.1";
     /* The leader itself runs an older release. */
     assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, "older release");
@@ -186,9 +176,8 @@ static void test_an_upgrade_is_finished(void **state)
     json_decref(request_json("GET /v1/cluster/upgrade", NULL, 405));
 }
 
-static void test_invalid_requests(void **state)
+TEST_WITH(test_invalid_requests, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *line, *body;
         enum error error;
@@ -227,9 +216,8 @@ static void test_invalid_requests(void **state)
 
 /* ---- etcd's service Cluster, as JSON ---- */
 
-static void test_etcd_adds_updates_and_removes(void **state)
+TEST_WITH(test_etcd_adds_updates_and_removes, setup, teardown)
 {
-    (void)state;
     json_t *object = request_json("POST /v3/cluster/member/add", "{\"peerURLs\":[\"http://10.0.0.4:2380\"]}", 200);
     const json_t *added = json_object_get(object, "member");
     char id[32], body[128];
@@ -258,9 +246,8 @@ static void test_etcd_adds_updates_and_removes(void **state)
     json_decref(object);
 }
 
-static void test_etcd_lists(void **state)
+TEST_WITH(test_etcd_lists, setup, teardown)
 {
-    (void)state;
     for (unsigned linearizable = 0; linearizable <= 1; linearizable++) {
         json_t *object =
             request_json("POST /v3/cluster/member/list", linearizable ? "{\"linearizable\":true}" : "{}", 200);
@@ -284,9 +271,8 @@ static void assert_etcd_rejects(const char *method, const char *body, int status
 }
 
 /* Clients compare these texts. */
-static void test_etcd_errors(void **state)
+TEST_WITH(test_etcd_errors, setup, teardown)
 {
-    (void)state;
     static const char bad_urls[] = "etcdserver: given member URLs are invalid";
     assert_etcd_rejects("add", "{}", 3, bad_urls);
     assert_etcd_rejects("add", "{\"peerURLs\":[\"10.0.0.4:2380\"]}", 3, bad_urls);
@@ -315,9 +301,8 @@ static void test_etcd_errors(void **state)
 }
 
 /* etcd's learners serve only status requests and serializable ranges. */
-static void test_learners_reject_most(void **state)
+TEST_WITH(test_learners_reject_most, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *path, *body;
         bool responded;
@@ -346,18 +331,5 @@ static void test_learners_reject_most(void **state)
 int main(void)
 {
     json_object_seed(1);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_member_is_added_moved_and_removed, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_successor_inherits_the_address, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_successor_may_have_another_address, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_promoting, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_members_that_block_an_upgrade, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_an_upgrade_is_finished, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_invalid_requests, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_etcd_adds_updates_and_removes, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_etcd_lists, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_etcd_errors, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_learners_reject_most, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

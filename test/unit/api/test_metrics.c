@@ -1,14 +1,9 @@
 #include "api/api.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "api/etcd/etcd.h"
 #include "fixture.h"
 
@@ -52,9 +47,8 @@ static bool is_name_byte(char c)
 }
 
 /* Each sample follows its own HELP and TYPE lines, no metric appears twice, and each value is a number. */
-static void test_format(void **state)
+TEST_WITH(test_format, setup, teardown)
 {
-    (void)state;
     fixture.host.member.peers[0] = (struct peer_stats){.id = 0x22, .reachable = true};
     fixture.host.member.peers[1] = (struct peer_stats){.id = 0x33};
     fixture.host.member.peer_count = 2;
@@ -108,9 +102,8 @@ static void test_format(void **state)
 }
 
 /* A node that waits for the other members hasn't started its log yet. */
-static void test_before_the_log_starts(void **state)
+TEST_WITH(test_before_the_log_starts, setup, teardown)
 {
-    (void)state;
     fixture.api.kv = NULL;
     fixture.host.open_connections = 3;
     const char *text = metrics();
@@ -119,9 +112,8 @@ static void test_before_the_log_starts(void **state)
 }
 
 /* The metrics that etcd's own alerts and dashboards use, and others that are common. */
-static void test_names_of_etcd(void **state)
+TEST_WITH(test_names_of_etcd, setup, teardown)
 {
-    (void)state;
     static const char *const names[] = {
         "etcd_server_quota_backend_bytes",
         "etcd_server_is_learner",
@@ -182,9 +174,8 @@ static void test_names_of_etcd(void **state)
     }
 }
 
-static void test_values(void **state)
+TEST_WITH(test_values, setup, teardown)
 {
-    (void)state;
     struct replog_status *status = &fixture.host.log;
     status->self = 0xabc;
     status->raft.commit = 18446744073709551615u;
@@ -284,9 +275,8 @@ static double value_of(const char *text, const char *series)
 }
 
 /* Otherwise an alert on unused space would last until the next compaction. */
-static void test_history_is_in_use(void **state)
+TEST_WITH(test_history_is_in_use, setup, teardown)
 {
-    (void)state;
     for (int i = 0; i < 100; i++) fixture_put(&fixture, bytes_of_string("k"), bytes_of_string("0123456789"));
     const char *text = metrics();
     double in_use = value_of(text, "etcd_mvcc_db_total_size_in_use_in_bytes");
@@ -300,18 +290,16 @@ static void test_history_is_in_use(void **state)
                 value_of(text, "etcd_mvcc_db_total_size_in_bytes") / 2);
 }
 
-static void test_quota(void **state)
+TEST_WITH(test_quota, setup, teardown)
 {
-    (void)state;
     fixture.host.quota_bytes = 0;
     assert_line(metrics(), "etcd_server_quota_backend_bytes +Inf");
     fixture.host.quota_bytes = 4096;
     assert_line(metrics(), "etcd_server_quota_backend_bytes 4096");
 }
 
-static void test_alarms(void **state)
+TEST_WITH(test_alarms, setup, teardown)
 {
-    (void)state;
     assert_line(metrics(), "coracle_alarms{type=\"NOSPACE\"} 0");
     assert_line(metrics(), "coracle_alarms{type=\"CORRUPT\"} 0");
     fixture_raise_alarm(&fixture, (struct alarm){0x22, ALARM_NO_SPACE});
@@ -323,9 +311,8 @@ static void test_alarms(void **state)
 
 #define PUT "grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\""
 
-static void test_calls(void **state)
+TEST_WITH(test_calls, setup, teardown)
 {
-    (void)state;
     const char *text = metrics();
     assert_line(text, "grpc_server_started_total{" PUT "} 0");
     assert_line(text, "grpc_server_handled_total{grpc_code=\"Unavailable\"," PUT "} 0");
@@ -347,9 +334,8 @@ static void test_calls(void **state)
 }
 
 /* In etcd, the JSON gateway is a client of the gRPC server, so these calls count as gRPC calls. */
-static void test_calls_as_json(void **state)
+TEST_WITH(test_calls_as_json, setup, teardown)
 {
-    (void)state;
     fixture_request(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\"}");
     fixture_request(&fixture, "POST /v3/kv/put", "{}");
     fixture.error = ERR_QUOTA;
@@ -362,9 +348,8 @@ static void test_calls_as_json(void **state)
     assert_line(text, "grpc_server_handled_total{grpc_code=\"ResourceExhausted\"," PUT "} 1");
 }
 
-static void test_histogram_add(void **state)
+TEST(test_histogram_add)
 {
-    (void)state;
     struct duration_histogram histogram = {0};
     duration_histogram_add(&histogram, 0);
     duration_histogram_add(&histogram, TIME_NS_PER_MS);
@@ -382,9 +367,8 @@ static void test_histogram_add(void **state)
     assert_int_equal(sum, histogram.count);
 }
 
-static void test_histograms(void **state)
+TEST_WITH(test_histograms, setup, teardown)
 {
-    (void)state;
     duration_histogram_add(&fixture.host.member.log_sync, TIME_NS_PER_MS / 2);
     duration_histogram_add(&fixture.host.member.log_sync, 3 * TIME_NS_PER_MS);
     duration_histogram_add(&fixture.host.member.log_sync, 4 * TIME_NS_PER_MS);
@@ -410,9 +394,8 @@ static void test_histograms(void **state)
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) assert_line(text, lines[i]);
 }
 
-static void test_slow_members(void **state)
+TEST_WITH(test_slow_members, setup, teardown)
 {
-    (void)state;
     fixture.members = (struct configuration){
         .count = 2, .items = {{.id = 0x11, .node_id = "node-1"}, {.id = 0x22, .node_id = "node-2"}}};
     fixture.host.log.self = 0x11;
@@ -427,23 +410,4 @@ static void test_slow_members(void **state)
     assert_line(text, "coracle_slow_leader_handovers_total 3");
     assert_line(text, "coracle_log_write_age_seconds 2.5");
     assert_line(text, "coracle_unavailable 0");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_before_the_log_starts, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_names_of_etcd, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_values, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_history_is_in_use, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_quota, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_alarms, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_calls, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_calls_as_json, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_slow_members, setup, teardown),
-        cmocka_unit_test(test_histogram_add),
-        cmocka_unit_test_setup_teardown(test_histograms, setup, teardown),
-    };
-    return cmocka_run_group_tests_name("metrics", tests, NULL, NULL);
 }

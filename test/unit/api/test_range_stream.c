@@ -1,14 +1,9 @@
 /* Ranges that are too large for one response. The server reads them in steps at one revision while the store changes,
    as fast as the client reads. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../commands.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "fake_carrier.h"
@@ -120,9 +115,8 @@ static void assert_same_bytes(const struct buffer *got, struct buffer *expected)
 
 enum { LIMIT = 3, REVISION = 4, ORDER = 5, TARGET = 6, SERIALIZABLE = 7, KEYS_ONLY = 8, COUNT_ONLY = 9, MOD_MIN = 10 };
 
-static void test_large_responses_are_the_same_in_parts(void **state)
+TEST(test_large_responses_are_the_same_in_parts)
 {
-    (void)state;
     static const struct {
         uint64_t numbers[7];
         struct range_request request;
@@ -165,9 +159,8 @@ static void test_large_responses_are_the_same_in_parts(void **state)
 }
 
 /* The role is deleted while its user reads a range. */
-static void test_a_lost_role(void **state)
+TEST(test_a_lost_role)
 {
-    (void)state;
     begin();
     struct buffer request = request_of(NULL);
     fake_carrier_open(&carrier, &fixture.api, RANGE_STREAM);
@@ -187,9 +180,8 @@ static void test_a_lost_role(void **state)
 }
 
 /* A single value may exceed the limit for queued output. */
-static void test_large_values(void **state)
+TEST(test_large_values)
 {
-    (void)state;
     fixture_open(&fixture);
     for (int i = 0; i < 8; i++) put(i, 'v', i == 3 ? 400000 : 200000);
     struct buffer request = request_of((uint64_t[]){SERIALIZABLE, 1, 0}), out = {0};
@@ -210,9 +202,8 @@ static void test_large_values(void **state)
 }
 
 /* All chunks together are the response. Only the last one contains the header and the count. */
-static void test_range_stream(void **state)
+TEST(test_range_stream)
 {
-    (void)state;
     static const struct {
         uint64_t numbers[5];
         struct range_request request;
@@ -279,9 +270,8 @@ static void assert_failed(enum grpc_status status, const char *text)
 }
 
 /* The client got this revision from a member that is ahead of this one. */
-static void test_a_future_revision(void **state)
+TEST(test_a_future_revision)
 {
-    (void)state;
     fixture_open(&fixture);
     put(1, 'a', 10);
     begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 3, 0});
@@ -298,9 +288,8 @@ static void test_a_future_revision(void **state)
     end();
 }
 
-static void test_what_is_rejected(void **state)
+TEST(test_what_is_rejected)
 {
-    (void)state;
     begin();
     begin_call(RANGE_STREAM, (uint64_t[]){ORDER, 2, 0});
     assert_failed(GRPC_UNIMPLEMENTED, "RangeStream does not support custom sort orders");
@@ -322,9 +311,8 @@ static void test_what_is_rejected(void **state)
 
 /* A client that is too slow loses its view of the revision, at any point of the call. A client that disconnects leaks
    nothing. */
-static void test_slow_and_disconnecting_clients(void **state)
+TEST(test_slow_and_disconnecting_clients)
 {
-    (void)state;
     static const uint64_t sorted[] = {ORDER, 2, 0};
     begin();
     for (int kind = 0; kind < 8; kind++) {
@@ -398,9 +386,8 @@ static void permit_reading(struct bytes key, struct bytes range_end)
         &fixture, &(struct users_change){.kind = ROLE_GRANT, .name = bytes_of_string("all"), .permission = permission});
 }
 
-static void test_listing_a_lease_needs_permission_for_every_key(void **state)
+TEST(test_listing_a_lease_needs_permission_for_every_key)
 {
-    (void)state;
     begin_with_lease();
     struct caller ann = fixture_enable_auth(&fixture);
     struct bytes zero = bytes_of("\0", 1);
@@ -423,9 +410,8 @@ static void test_listing_a_lease_needs_permission_for_every_key(void **state)
 }
 
 /* The leader still knew the lease, but this member has applied its revocation since. */
-static void test_a_lease_is_revoked_before_it_is_listed(void **state)
+TEST(test_a_lease_is_revoked_before_it_is_listed)
 {
-    (void)state;
     begin_with_lease();
     request_lease_keys((struct caller){0});
     struct entry *revoke = command_lease_revoke(LEASE);
@@ -438,20 +424,4 @@ static void test_a_lease_is_revoked_before_it_is_listed(void **state)
     assert_int_equal(response->n_keys, 0);
     fake_carrier_close(&carrier);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_large_responses_are_the_same_in_parts),
-        cmocka_unit_test(test_large_values),
-        cmocka_unit_test(test_a_lost_role),
-        cmocka_unit_test(test_range_stream),
-        cmocka_unit_test(test_a_future_revision),
-        cmocka_unit_test(test_what_is_rejected),
-        cmocka_unit_test(test_slow_and_disconnecting_clients),
-        cmocka_unit_test(test_listing_a_lease_needs_permission_for_every_key),
-        cmocka_unit_test(test_a_lease_is_revoked_before_it_is_listed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 #include "api/routes.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <jansson.h>
 
+#include "../unit.h"
 #include "base/random.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -61,9 +56,8 @@ static void assert_stored(struct bytes key, struct bytes value)
     assert_int_equal(store_record_compare_value(record, value), 0);
 }
 
-static void test_put_get_delete(void **state)
+TEST_WITH(test_put_get_delete, setup, teardown)
 {
-    (void)state;
     assert_response("POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}", 200, "{\"revision\":2}");
     assert_int_equal(fixture.wait, API_PROPOSE);
     assert_int_equal(fixture.proposed, COMMAND_PUT);
@@ -77,9 +71,8 @@ static void test_put_get_delete(void **state)
     assert_error("GET /v1/data/a", NULL, 404, "not_found", "key not found");
 }
 
-static void test_complete_responses(void **state)
+TEST_WITH(test_complete_responses, setup, teardown)
 {
-    (void)state;
     assert_string_equal(
         fixture_request(&fixture, "POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}"),
         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 15\r\n\r\n{\"revision\":2}");
@@ -97,9 +90,8 @@ static void test_complete_responses(void **state)
         "Cache-Control: no-store\r\nConnection: close\r\n\r\n{\"k\":\"a\",\"v\":\"1\"}");
 }
 
-static void test_keys_in_paths(void **state)
+TEST_WITH(test_keys_in_paths, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *path;
         const char *key;
@@ -142,18 +134,16 @@ static void test_keys_in_paths(void **state)
     assert_error("DELETE /v1/data/a%2", NULL, 400, "bad_request", "invalid percent-encoding");
 }
 
-static void test_key_with_nul(void **state)
+TEST_WITH(test_key_with_nul, setup, teardown)
 {
-    (void)state;
     assert_response("POST /v1/data", "{\"k\":\"a\\u0000b\",\"v\":\"\\u0000\"}", 200, "{\"revision\":2}");
     assert_stored(bytes_of("a\0b", 3), bytes_of("\0", 1));
     assert_response("GET /v1/data/a%00b", NULL, 200, "{\"k\":\"a\\u0000b\",\"v\":\"\\u0000\"}");
     assert_response("DELETE /v1/data/a%00b", NULL, 200, "{\"deleted\":true,\"revision\":3}");
 }
 
-static void test_binary(void **state)
+TEST_WITH(test_binary, setup, teardown)
 {
-    (void)state;
     assert_response("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"/wA=\"}", 200, "{\"revision\":2}");
     assert_stored(bytes_of_string("a"), bytes_of("\xff\0", 2));
     assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v_base64\":\"/wA=\"}");
@@ -167,9 +157,8 @@ static void test_binary(void **state)
     assert_response("GET /v1/data/%ff", NULL, 200, "{\"k_base64\":\"/w==\",\"v_base64\":\"gA==\"}");
 }
 
-static void test_put_escapes(void **state)
+TEST_WITH(test_put_escapes, setup, teardown)
 {
-    (void)state;
     assert_response("POST /v1/data", "{\"k\":\"\\u0061\",\"v\":\"\\\"\\\\\\/\\b\\f\\n\\r\\t\\u00e4\\ud83d\\ude00\"}",
                     200, "{\"revision\":2}");
     assert_stored(bytes_of_string("a"), bytes_of_string("\"\\/\b\f\n\r\t\xc3\xa4\xf0\x9f\x98\x80"));
@@ -179,9 +168,8 @@ static void test_put_escapes(void **state)
     assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"\"}");
 }
 
-static void test_bad_bodies(void **state)
+TEST_WITH(test_bad_bodies, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *body;
         const char *code;
@@ -254,9 +242,8 @@ static const char *put_of(struct buffer *request, const char *key_name, size_t k
     return fixture_send(&fixture, buffer_bytes(request));
 }
 
-static void test_limits(void **state)
+TEST_WITH(test_limits, setup, teardown)
 {
-    (void)state;
     struct buffer request = {0};
     put_of(&request, "k", STORE_KEY_BYTES_MAX, "v", API_VALUE_BYTES_MAX_DEFAULT);
     assert_int_equal(fixture_status(&fixture), 200);
@@ -296,9 +283,8 @@ static void test_limits(void **state)
 
 /* ---- errors of the log and the host ---- */
 
-static void test_every_error(void **state)
+TEST_WITH(test_every_error, setup, teardown)
 {
-    (void)state;
     static const char *const lines[] = {"GET /v1/data/a", "DELETE /v1/data/a", "POST /v1/data"};
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
     for (int error = ERR_OK + 1; error < ERROR_COUNT; error++) {
@@ -321,9 +307,8 @@ static void test_every_error(void **state)
     }
 }
 
-static void test_not_ready_and_shutting_down(void **state)
+TEST_WITH(test_not_ready_and_shutting_down, setup, teardown)
 {
-    (void)state;
     fixture.api.kv = NULL;
     assert_error("GET /v1/data/a", NULL, 503, "not_ready", "not ready");
     assert_error("POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}", 503, "not_ready", "not ready");
@@ -339,9 +324,8 @@ static void test_not_ready_and_shutting_down(void **state)
 }
 
 /* The host may respond without proposing the command, which must not leak. */
-static void test_rejected_before_proposing(void **state)
+TEST_WITH(test_rejected_before_proposing, setup, teardown)
 {
-    (void)state;
     struct http1_request request = {.method = HTTP1_DELETE, .path = bytes_of_string("/v1/data/a"), .keep_alive = true};
     assert_int_equal(api_begin(&fixture.api, &fixture.call, &request, &fixture.out), API_PROPOSE);
     struct kv_result result = {.error = ERR_OVERLOADED};
@@ -400,9 +384,8 @@ static void assert_field(json_t *object, const char *plain, const char *base64, 
 }
 
 /* Keys and values may hold any bytes, and come back unchanged. */
-static void test_any_bytes(void **state)
+TEST_WITH(test_any_bytes, setup, teardown)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 8);
     for (int round = 0; round < 2000; round++) {
@@ -443,19 +426,5 @@ static void test_any_bytes(void **state)
 int main(void)
 {
     json_object_seed(1);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_put_get_delete, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_complete_responses, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_keys_in_paths, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_key_with_nul, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_binary, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_put_escapes, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bad_bodies, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_every_error, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_not_ready_and_shutting_down, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_rejected_before_proposing, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_any_bytes, setup, teardown),
-    };
-    return cmocka_run_group_tests_name("rest", tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

@@ -1,14 +1,10 @@
 /* More of the REST interface for data: raw bodies, conditions, keys that expire, pages and transactions. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
 #include <jansson.h>
 
 #include "../commands.h"
+#include "../unit.h"
 #include "base/work.h"
 #include "codec/json.h"
 #include "fixture.h"
@@ -56,9 +52,8 @@ static uint64_t put_for(const char *line, const char *body, const char *expected
     return strtoull(got + strlen(expected_begin), NULL, 10);
 }
 
-static void test_raw_bodies(void **state)
+TEST_WITH(test_raw_bodies, setup, teardown)
 {
-    (void)state;
     assert_response("PUT /v1/data/a/b", "{\"any\": text}\n", 200, "{\"revision\":2}");
     assert_response("GET /v1/data/a/b", "", 200, "{\"k\":\"a/b\",\"v\":\"{\\\"any\\\": text}\\n\"}");
     assert_response("GET /v1/data/a/b\r\nAccept: application/octet-stream", "", 200, "{\"any\": text}\n");
@@ -72,9 +67,8 @@ static void test_raw_bodies(void **state)
     assert_response("PUT /v1/data/a", "four", 413, "the value has 4 bytes; the limit is 3");
 }
 
-static void test_compare_and_set(void **state)
+TEST_WITH(test_compare_and_set, setup, teardown)
 {
-    (void)state;
     assert_response("PUT /v1/data/a\r\nIf-Match: *", "0", 412, "precondition_failed");
     assert_response("PUT /v1/data/a\r\nIf-None-Match: *", "1", 200, "{\"revision\":2}");
     assert_response("PUT /v1/data/a\r\nIf-None-Match: *", "2", 412, "precondition_failed");
@@ -98,9 +92,8 @@ static void test_compare_and_set(void **state)
 }
 
 /* POST honors the same options as PUT. Otherwise a client that asks for a lock could overwrite another client's. */
-static void test_options_with_the_key_in_the_body(void **state)
+TEST_WITH(test_options_with_the_key_in_the_body, setup, teardown)
 {
-    (void)state;
     const char *body = "{\"k\":\"a\",\"v\":\"1\"}";
     assert_response("POST /v1/data\r\nIf-Match: *", body, 412, "precondition_failed");
     assert_response("POST /v1/data\r\nIf-None-Match: *", body, 200, "{\"revision\":2}");
@@ -116,9 +109,8 @@ static void test_options_with_the_key_in_the_body(void **state)
     assert_response("POST /v1/data?ttl=0", body, 400, "must be a number from 1 to 9000000000");
 }
 
-static void test_conditional_gets(void **state)
+TEST_WITH(test_conditional_gets, setup, teardown)
 {
-    (void)state;
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
     assert_response("GET /v1/data/a\r\nIf-None-Match: \"2\"", "", 304, "");
     assert_non_null(
@@ -144,9 +136,8 @@ static void test_conditional_gets(void **state)
     assert_response("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
 }
 
-static void test_keys_that_expire(void **state)
+TEST_WITH(test_keys_that_expire, setup, teardown)
 {
-    (void)state;
     fixture.host.lease_ttl_min_s = 2;
     struct store *store = fixture_store(&fixture);
     uint64_t lease = put_for("PUT /v1/data/a?ttl=30", "1", "{\"revision\":2,\"ttl\":30,\"lease\":\"");
@@ -172,9 +163,8 @@ static void test_keys_that_expire(void **state)
 }
 
 /* Each put with a TTL creates a lease. The next change of the key revokes the lease, unless another key uses it. */
-static void test_leases_go_with_their_keys(void **state)
+TEST_WITH(test_leases_go_with_their_keys, setup, teardown)
 {
-    (void)state;
     const struct store *store = fixture_store(&fixture);
     for (int i = 0; i < 5; i++) fixture_request(&fixture, "PUT /v1/data/a?ttl=30", "1");
     assert_int_equal(store_lease_count(store), 1);
@@ -198,9 +188,8 @@ static void test_leases_go_with_their_keys(void **state)
 }
 
 /* Errors between the steps of a write. */
-static void test_every_error_of_a_write(void **state)
+TEST_WITH(test_every_error_of_a_write, setup, teardown)
 {
-    (void)state;
     for (int error = ERR_OK + 1; error < ERROR_COUNT; error++) {
         fixture.error = (enum error)error;
         assert_response("PUT /v1/data/a?ttl=30", "1", error_http_status(fixture.error), error_code(fixture.error));
@@ -210,9 +199,8 @@ static void test_every_error_of_a_write(void **state)
 }
 
 /* A rejected put leaves no lease behind. After a timeout the lease stays, since the key may exist. */
-static void test_leases_of_rejected_puts(void **state)
+TEST_WITH(test_leases_of_rejected_puts, setup, teardown)
 {
-    (void)state;
     fixture.failing = COMMAND_TXN;
     fixture.error = ERR_DENIED;
     assert_response("PUT /v1/data/a?ttl=30", "1", 403, "permission_denied");
@@ -224,9 +212,8 @@ static void test_leases_of_rejected_puts(void **state)
 
 /* ---- pages ---- */
 
-static void test_pages_of_one_revision(void **state)
+TEST_WITH(test_pages_of_one_revision, setup, teardown)
 {
-    (void)state;
     static const char *const keys[] = {"a", "b", "b/1", "b/2 +&", "b/3", "c"};
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         fixture_put(&fixture, bytes_of_string(keys[i]), bytes_of_string("x"));
@@ -256,9 +243,8 @@ static void test_pages_of_one_revision(void **state)
 
 /* Following `next` returns each key once, whatever the size of the keys. Paging also terminates for the highest
    possible prefix. */
-static void test_paging(void **state)
+TEST_WITH(test_paging, setup, teardown)
 {
-    (void)state;
     struct buffer value = {0}, line = {0};
     for (size_t i = 0; i < 300000; i++) buffer_append_byte(&value, 'v');
     for (int i = 0; i < 20; i++) {
@@ -289,9 +275,8 @@ static void test_paging(void **state)
 
 /* Common prefixes are listed in key order, without reading the keys below them. A page that ends with a prefix is
    continued after all of that prefix's keys. */
-static void test_one_level_of_a_tree(void **state)
+TEST_WITH(test_one_level_of_a_tree, setup, teardown)
 {
-    (void)state;
     static const char *const keys[] = {"a", "r", "r/", "r/a/1", "r/a/2/3", "r/b", "r/c/", "r/c/9", "r/d/x", "r0"};
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         fixture_put(&fixture, bytes_of_string(keys[i]), bytes_of_string("x"));
@@ -338,9 +323,8 @@ static void test_one_level_of_a_tree(void **state)
 }
 
 /* No key can follow the keys of a prefix that consists of 0xff bytes. A separator may have several bytes. */
-static void test_binary_prefixes(void **state)
+TEST_WITH(test_binary_prefixes, setup, teardown)
 {
-    (void)state;
     fixture_put(&fixture, bytes_of("\xff\xff\x01", 3), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("a::b::c"), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("a:b"), bytes_of_string("x"));
@@ -354,9 +338,8 @@ static void test_binary_prefixes(void **state)
 }
 
 /* A range end of one zero byte means all keys, but a prefix may begin with that byte. */
-static void test_a_prefix_that_begins_with_a_zero(void **state)
+TEST_WITH(test_a_prefix_that_begins_with_a_zero, setup, teardown)
 {
-    (void)state;
     fixture_put(&fixture, bytes_of("\0/a", 3), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("b/1"), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("c"), bytes_of_string("x"));
@@ -367,9 +350,8 @@ static void test_a_prefix_that_begins_with_a_zero(void **state)
 
 /* Searching for a long separator can compare most of it at every offset of a key. That must count as work, and end the
    page early, or one list delays all other clients. The following pages still return every key exactly once. */
-static void test_a_long_separator_ends_the_page_early(void **state)
+TEST_WITH(test_a_long_separator_ends_the_page_early, setup, teardown)
 {
-    (void)state;
     enum { KEY_COUNT = 12, SEPARATOR_BYTES = 250 };
     static uint8_t key[60000];
     memset(key, 'a', sizeof key);
@@ -405,9 +387,8 @@ static void test_a_long_separator_ends_the_page_early(void **state)
     buffer_free(&line);
 }
 
-static void test_deleting_by_prefix(void **state)
+TEST_WITH(test_deleting_by_prefix, setup, teardown)
 {
-    (void)state;
     static const char *const keys[] = {"a", "b", "b/1", "b/2", "c"};
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         fixture_put(&fixture, bytes_of_string(keys[i]), bytes_of_string("x"));
@@ -425,9 +406,8 @@ static void test_deleting_by_prefix(void **state)
 
 /* ---- transactions ---- */
 
-static void test_transactions(void **state)
+TEST_WITH(test_transactions, setup, teardown)
 {
-    (void)state;
     assert_response("POST /v1/txn",
                     "{\"if\":[{\"k\":\"a\",\"revision\":0}],\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},"
                     "{\"op\":\"put\",\"k_base64\":\"/w==\",\"v_base64\":\"/w==\"},{\"op\":\"get\",\"k\":\"a\"}]}",
@@ -446,9 +426,8 @@ static void test_transactions(void **state)
     assert_response("POST /v1/txn", "{}", 200, "{\"succeeded\":true,\"revision\":3,\"results\":[]}");
 }
 
-static void test_bad_transactions(void **state)
+TEST_WITH(test_bad_transactions, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *body, *part;
     } samples[] = {
@@ -495,37 +474,11 @@ static void test_bad_transactions(void **state)
 }
 
 /* The log has only the user's number, so the command is denied like one without a user. */
-static void test_a_command_from_before_users_were_known(void **state)
+TEST_WITH(test_a_command_from_before_users_were_known, setup, teardown)
 {
-    (void)state;
     fixture.error = ERR_ANONYMOUS;
     assert_response("PUT /v1/data/a", "1", 401, "no_user");
     fixture.call.awaited_request.caller.unchecked = true;
     assert_response("PUT /v1/data/a", "1", 503, "not_ready");
     assert_response("POST /v3/kv/put", "{\"key\":\"YQ==\"}", 503, "etcdserver: no leader");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_raw_bodies, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_compare_and_set, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_options_with_the_key_in_the_body, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_conditional_gets, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_keys_that_expire, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_leases_go_with_their_keys, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_every_error_of_a_write, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_leases_of_rejected_puts, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_pages_of_one_revision, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_paging, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_one_level_of_a_tree, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_binary_prefixes, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_prefix_that_begins_with_a_zero, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_long_separator_ends_the_page_early, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_deleting_by_prefix, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_transactions, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bad_transactions, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_command_from_before_users_were_known, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

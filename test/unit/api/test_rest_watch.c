@@ -1,11 +1,6 @@
 /* GET /v1/watch: the text that a client reads, piece by piece. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "api/etcd/watch_service.h"
 #include "fixture.h"
 
@@ -123,9 +118,8 @@ static void put(const char *key, const char *value)
     fixture_put(&fixture, bytes_of_string(key), bytes_of_string(value));
 }
 
-static void test_changes_as_they_come(void **state)
+TEST_WITH(test_changes_as_they_come, open_fixture, close_fixture)
 {
-    (void)state;
     put("a/1", "before");
     assert_int_equal(begin_watch("prefix=a%2F", ""), API_STREAM);
     assert_string_equal(fixture.call.content_type, "text/event-stream");
@@ -143,9 +137,8 @@ static void test_changes_as_they_come(void **state)
                     "event: put\ndata: {\"k_base64\":\"YS//\",\"v_base64\":\"/g==\",\"revision\":5}\nid: 5\n\n");
 }
 
-static void test_resuming(void **state)
+TEST_WITH(test_resuming, open_fixture, close_fixture)
 {
-    (void)state;
     put("a", "1");
     put("ab", "2");
     put("a", "3");
@@ -157,9 +150,8 @@ static void test_resuming(void **state)
                     "event: put\ndata: {\"k\":\"a\",\"v\":\"3\",\"revision\":4}\nid: 4\n\n");
 }
 
-static void test_compacted(void **state)
+TEST_WITH(test_compacted, open_fixture, close_fixture)
 {
-    (void)state;
     for (int i = 0; i < 5; i++) put("a", "1");
     assert_int_equal(begin_watch("", ""), API_STREAM);
     waiting_bytes = 1000000; /* the client doesn't read */
@@ -187,9 +179,8 @@ static void test_compacted(void **state)
     assert_rejected("from_revision=8", "", 410);
 }
 
-static void test_quiet(void **state)
+TEST_WITH(test_quiet, open_fixture, close_fixture)
 {
-    (void)state;
     assert_int_equal(begin_watch("", ""), API_STREAM);
     assert_received(": watching\n\nid: 1\n\n");
     for (int s = 1; s <= 15; s++) api_stream_tick(&fixture.call, s * TIME_NS_PER_S);
@@ -201,9 +192,8 @@ static void test_quiet(void **state)
 }
 
 /* Changes to other keys are compacted while a watch has nothing to report. The watch can still be resumed. */
-static void test_quiet_while_others_write(void **state)
+TEST_WITH(test_quiet_while_others_write, open_fixture, close_fixture)
 {
-    (void)state;
     assert_int_equal(begin_watch("key=mine", ""), API_STREAM);
     assert_received(": watching\n\nid: 1\n\n");
     api_stream_tick(&fixture.call, TIME_NS_PER_S);
@@ -219,9 +209,8 @@ static void test_quiet_while_others_write(void **state)
 }
 
 /* An ID means that all earlier events were sent, so a client that doesn't read gets none. */
-static void test_no_id_while_behind(void **state)
+TEST_WITH(test_no_id_while_behind, open_fixture, close_fixture)
 {
-    (void)state;
     assert_int_equal(begin_watch("", ""), API_STREAM);
     waiting_bytes = 1000000;
     put("a", "the last that is sent");
@@ -233,9 +222,8 @@ static void test_no_id_while_behind(void **state)
     assert_received(":\n\n");
 }
 
-static void test_rejected(void **state)
+TEST_WITH(test_rejected, open_fixture, close_fixture)
 {
-    (void)state;
     assert_rejected("key=a&prefix=b", "", 400);
     assert_rejected("key=%2", "", 400);
     assert_rejected("key=", "", 400);
@@ -250,9 +238,8 @@ static void test_rejected(void **state)
 }
 
 /* With any other status, a browser wouldn't reconnect. */
-static void test_a_browser_reconnects(void **state)
+TEST_WITH(test_a_browser_reconnects, open_fixture, close_fixture)
 {
-    (void)state;
     struct buffer request = {0};
     buffer_append_string(&request, "GET /v1/watch HTTP/1.1\r\nHost: h\r\nAccept: text/event-stream\r\n\r\n");
     fixture.api.kv = NULL;
@@ -269,9 +256,8 @@ static void test_a_browser_reconnects(void **state)
 }
 
 /* A denial is final only after a read barrier, since this member may not know the newest roles. */
-static void test_a_new_role(void **state)
+TEST_WITH(test_a_new_role, open_fixture, close_fixture)
 {
-    (void)state;
     const struct kv_result known = {.error = ERR_OK};
     struct bytes ann = bytes_of_string("ann"), all = bytes_of_string("all");
     fixture.call.awaited_request.caller = fixture_enable_auth(&fixture);
@@ -288,20 +274,4 @@ static void test_a_new_role(void **state)
     put("b", "nobody asked");
     put("a/1", "one");
     assert_received("event: put\ndata: {\"k\":\"a/1\",\"v\":\"one\",\"revision\":3}\nid: 3\n\n");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_changes_as_they_come, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_resuming, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_compacted, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_quiet, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_quiet_while_others_write, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_no_id_while_behind, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_browser_reconnects, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_rejected, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_new_role, open_fixture, close_fixture),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,10 @@
 #include "api/routes.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
 #include <jansson.h>
 
+#include "../unit.h"
 #include "codec/json.h"
 #include "fixture.h"
 
@@ -28,9 +24,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_unknown_paths(void **state)
+TEST_WITH(test_unknown_paths, setup, teardown)
 {
-    (void)state;
     static const char *const lines[] = {
         "GET /",
         "GET /v1",
@@ -66,9 +61,8 @@ static void test_unknown_paths(void **state)
 }
 
 /* Each path rejects unknown parameters, and accepts its own. */
-static void test_parameters(void **state)
+TEST_WITH(test_parameters, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *line;
         const char *meant; /* the suggested parameter; NULL if there is no suggestion */
@@ -119,9 +113,8 @@ static void test_parameters(void **state)
     }
 }
 
-static void test_bad_methods(void **state)
+TEST_WITH(test_bad_methods, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *path;
         const char *allow;
@@ -193,9 +186,8 @@ static const struct cross_origin_sample cross_origin_samples[] = {
 
 /* Requests that a browser sends for a page of another origin can't change anything. All other requests are served
    normally. */
-static void test_pages_of_other_origins(void **state)
+TEST_WITH(test_pages_of_other_origins, setup, teardown)
 {
-    (void)state;
     static const struct {
         const char *line, *body;
         bool writes;
@@ -234,9 +226,8 @@ static void test_pages_of_other_origins(void **state)
 }
 
 /* An HTTP/1.0 request may have no Host, and then every Origin is a foreign one. */
-static void test_an_origin_without_a_host(void **state)
+TEST_WITH(test_an_origin_without_a_host, setup, teardown)
 {
-    (void)state;
     static const char *const origins[] = {"http://evil.example", "null"};
     for (size_t i = 0; i < ARRAY_COUNT(origins); i++) {
         struct buffer request = {0};
@@ -248,9 +239,8 @@ static void test_an_origin_without_a_host(void **state)
 }
 
 /* The response to HEAD is the response to GET without its body. */
-static void test_head(void **state)
+TEST_WITH(test_head, setup, teardown)
 {
-    (void)state;
     static const char *const paths[] = {"/v1/data/a", "/v1/data/none", "/v1/cluster", "/health", "/livez?verbose",
                                         "/readyz",    "/version",      "/metrics",    "/nothing"};
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
@@ -272,9 +262,8 @@ static void test_head(void **state)
     }
 }
 
-static void test_before_the_cluster_has_formed(void **state)
+TEST_WITH(test_before_the_cluster_has_formed, setup, teardown)
 {
-    (void)state;
     fixture.api.kv = NULL;
     static const struct {
         const char *line;
@@ -294,18 +283,16 @@ static void test_before_the_cluster_has_formed(void **state)
     }
 }
 
-static void test_version(void **state)
+TEST_WITH(test_version, setup, teardown)
 {
-    (void)state;
     fixture_request(&fixture, "GET /version", NULL);
     assert_string_equal(
         fixture_body(&fixture),
         "{\"etcdserver\":\"3.7.3\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\",\"coracle\":\"1.2.3\"}");
 }
 
-static void test_reject(void **state)
+TEST(test_reject)
 {
-    (void)state;
     static const enum error errors[] = {ERR_BAD_REQUEST,      ERR_HEADERS_TOO_LARGE, ERR_TOO_LARGE,  ERR_URI_TOO_LONG,
                                         ERR_BAD_HTTP_VERSION, ERR_UNSUPPORTED,       ERR_SLOW_CLIENT};
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
@@ -327,9 +314,8 @@ static void test_reject(void **state)
 
 /* A long key doesn't keep its memory after the call. The memory of a short key is reused by the connection's next
    call. */
-static void test_key_memory(void **state)
+TEST_WITH(test_key_memory, setup, teardown)
 {
-    (void)state;
     struct buffer line = {0};
     buffer_append_string(&line, "GET /v1/data/");
     for (int i = 0; i < 10000; i++) buffer_append_byte(&line, 'x');
@@ -344,9 +330,8 @@ static void test_key_memory(void **state)
     assert_ptr_equal(fixture.call.key.data, kept);
 }
 
-static void test_body_limit_has_headroom(void **state)
+TEST(test_body_limit_has_headroom)
 {
-    (void)state;
     assert_true(api_body_bytes_max(0) > 65536 / 3 * 4);
     assert_true(api_body_bytes_max(3000) - api_body_bytes_max(0) == 4000);
 }
@@ -354,18 +339,5 @@ static void test_body_limit_has_headroom(void **state)
 int main(void)
 {
     json_object_seed(1);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_unknown_paths, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_parameters, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bad_methods, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_pages_of_other_origins, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_an_origin_without_a_host, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_head, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_before_the_cluster_has_formed, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_version, setup, teardown),
-        cmocka_unit_test(test_reject),
-        cmocka_unit_test_setup_teardown(test_key_memory, setup, teardown),
-        cmocka_unit_test(test_body_limit_has_headroom),
-    };
-    return cmocka_run_group_tests_name("routes", tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* Snapshot: sends a file in pieces, no faster than the client reads them. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "fake_carrier.h"
 #include "fixture.h"
@@ -99,9 +94,8 @@ static size_t waiting_bytes(void)
 }
 
 /* The client reads nothing until the server stops sending, and then reads one message at a time. */
-static void test_pieces_for_a_slow_client(void **state)
+TEST(test_pieces_for_a_slow_client)
 {
-    (void)state;
     begin();
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     uint64_t at = 0;
@@ -147,9 +141,8 @@ static uint32_t seconds_until_the_end(uint32_t pieces)
     return seconds;
 }
 
-static void test_a_client_that_is_too_slow(void **state)
+TEST(test_a_client_that_is_too_slow)
 {
-    (void)state;
     assert_in_range(seconds_until_the_end(0), 10, 12);
     assert_true(carrier.status == GRPC_RESOURCE_EXHAUSTED);
     assert_true(host.closed); /* the file is closed before the call is */
@@ -163,9 +156,8 @@ static void test_a_client_that_is_too_slow(void **state)
 }
 
 /* The role is deleted while its user downloads a snapshot. */
-static void test_a_lost_role(void **state)
+TEST(test_a_lost_role)
 {
-    (void)state;
     begin();
     carrier.stream->caller = fixture_enable_auth(&fixture);
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
@@ -180,9 +172,8 @@ static void test_a_lost_role(void **state)
     assert_true(host.closed);
 }
 
-static void test_failures(void **state)
+TEST(test_failures)
 {
-    (void)state;
     begin();
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
     assert_string_equal(carrier.text, "etcdserver: no leader");
@@ -208,15 +199,4 @@ static void test_failures(void **state)
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     end();
     assert_true(host.closed);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pieces_for_a_slow_client),
-        cmocka_unit_test(test_a_client_that_is_too_slow),
-        cmocka_unit_test(test_a_lost_role),
-        cmocka_unit_test(test_failures),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Streaming methods as JSON: valid bodies, and the errors for invalid ones. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../commands.h"
+#include "../unit.h"
 #include "codec/json.h"
 #include "fake_carrier.h"
 #include "fixture.h"
@@ -50,9 +45,8 @@ static void assert_sent(const char *text)
     buffer_free(&sent);
 }
 
-static void test_no_json(void **state)
+TEST_WITH(test_no_json, open_fixture, close_fixture)
 {
-    (void)state;
     /* A unary method and a streaming one. No response has begun, so in both cases the body is only the error. */
     static const char *const paths[] = {"/v3/lock/lock", "/v3/election/observe"};
     for (size_t i = 0; i < 2; i++) {
@@ -69,9 +63,8 @@ static void test_no_json(void **state)
     }
 }
 
-static void test_a_response(void **state)
+TEST_WITH(test_a_response, open_fixture, close_fixture)
 {
-    (void)state;
     struct entry *grant = command_lease_grant(1, 60);
     fixture_apply(&fixture, grant);
     entry_unref(grant);
@@ -90,16 +83,14 @@ static void test_a_response(void **state)
     buffer_free(&expected);
 }
 
-static void test_no_body(void **state)
+TEST_WITH(test_no_body, open_fixture, close_fixture)
 {
-    (void)state;
     assert_int_equal(post("/v3/lock/lock", ""), API_STREAM);
     assert_int_equal(body.request_count, 1); /* an empty body means {}: a lock without a name */
 }
 
-static void test_while_recovering(void **state)
+TEST_WITH(test_while_recovering, open_fixture, close_fixture)
 {
-    (void)state;
     fixture.api.kv = NULL;
     assert_int_equal(post("/v3/lease/keepalive", "{\"ID\":\"1\"}"), API_DONE);
     buffer_append_byte(&fixture.out, 0);
@@ -107,9 +98,8 @@ static void test_while_recovering(void **state)
 }
 
 /* The limit on JSON values applies to the sum of all requests in a body, even if each one is below it. */
-static void test_limit_on_values_in_a_body(void **state)
+TEST_WITH(test_limit_on_values_in_a_body, open_fixture, close_fixture)
 {
-    (void)state;
     struct buffer requests = {0};
     for (int i = 0; i < 2; i++) {
         buffer_append_string(&requests, "{\"unknown\":[0");
@@ -124,9 +114,8 @@ static void test_limit_on_values_in_a_body(void **state)
 }
 
 /* Only requests count toward the limit. The stream parses more of them whenever the client has caught up. */
-static void test_limit_on_requests_in_a_body(void **state)
+TEST_WITH(test_limit_on_requests_in_a_body, open_fixture, close_fixture)
 {
-    (void)state;
     struct buffer requests = {0};
     for (int i = 0; i < 10000; i++) buffer_append_string(&requests, "{}");
     buffer_append_byte(&requests, 0);
@@ -145,17 +134,4 @@ static void test_limit_on_requests_in_a_body(void **state)
     assert_true(body.finished);
     assert_int_equal(body.status, GRPC_RESOURCE_EXHAUSTED);
     buffer_free(&requests);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_no_json, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_response, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_no_body, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_while_recovering, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_limit_on_values_in_a_body, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_limit_on_requests_in_a_body, open_fixture, close_fixture),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

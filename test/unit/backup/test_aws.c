@@ -2,14 +2,10 @@
  * test_aws.c - the parts of the S3 client that need no server: XML, profiles, addresses, and credential_process.
  * test/compat/s3 has the others.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
 #include <stdlib.h>
 
+#include "../unit.h"
 #include "backup/storage/aws_provider.h"
 #include "backup/storage/s3_client.h"
 #include "backup/storage/s3_xml.h"
@@ -18,9 +14,8 @@
 
 static char text[ERROR_TEXT_BYTES];
 
-static void a_page_counts_only_if_it_is_complete(void **state)
+TEST(a_page_counts_only_if_it_is_complete)
 {
-    (void)state;
     struct bytes page = bytes_of_string(
         "<ListBucketResult xmlns='urn:s3'><IsTruncated>true</IsTruncated>"
         "<NextContinuationToken>a&amp;b&#x3D;</NextContinuationToken>"
@@ -41,9 +36,8 @@ static void a_page_counts_only_if_it_is_complete(void **state)
     mem_free(listing.files);
 }
 
-static void hostile_xml_is_rejected(void **state)
+TEST(hostile_xml_is_rejected)
 {
-    (void)state;
     char code[8];
     assert_true(s3_xml_text(bytes_of_string(" \n<?xml version='1.0'?><E><Code>a\nb</Code></E>"), "Code", code, 8));
     assert_string_equal(code, "a?b");
@@ -61,9 +55,8 @@ static void hostile_xml_is_rejected(void **state)
     }
 }
 
-static void profiles_are_read_as_by_the_aws_cli(void **state)
+TEST(profiles_are_read_as_by_the_aws_cli)
 {
-    (void)state;
     struct aws_config config = {.profile = "my work"};
     const char *file = "[my work]\noutput = only the credentials file has such sections\n"
                        "[profile \"my work\"] ; a comment\r\n"
@@ -85,9 +78,8 @@ static void profiles_are_read_as_by_the_aws_cli(void **state)
     aws_config_free(&config);
 }
 
-static void buckets_are_addressed_as_by_the_aws_cli(void **state)
+TEST(buckets_are_addressed_as_by_the_aws_cli)
 {
-    (void)state;
 #define VIRTUAL "s3 =\n addressing_style = virtual\n"
     const struct {
         const char *profile, *bucket, *url; /* NULL for an error */
@@ -135,9 +127,8 @@ static enum error choose_with(const char *variable, const char *value)
     return error;
 }
 
-static void the_container_token_goes_only_to_trusted_hosts(void **state)
+TEST(the_container_token_goes_only_to_trusted_hosts)
 {
-    (void)state;
     const char *full = "AWS_CONTAINER_CREDENTIALS_FULL_URI", *relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
     const char *trusted[] = {"http://127.1.2.3:80/a?b=c", "http://localhost", "http://[::1]/", "https://any.test/"};
     const char *others[] = {"http://any.test/",
@@ -152,9 +143,8 @@ static void the_container_token_goes_only_to_trusted_hosts(void **state)
     assert_int_equal(choose_with(relative, ".any.test/"), ERR_CONFIG);
 }
 
-static void credential_process_is_bounded(void **state)
+TEST(credential_process_is_bounded)
 {
-    (void)state;
     const struct {
         const char *command;
         unsigned timeout_ms;
@@ -181,13 +171,5 @@ static void credential_process_is_bounded(void **state)
 int main(void)
 {
     clearenv();
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_page_counts_only_if_it_is_complete),
-        cmocka_unit_test(hostile_xml_is_rejected),
-        cmocka_unit_test(profiles_are_read_as_by_the_aws_cli),
-        cmocka_unit_test(buckets_are_addressed_as_by_the_aws_cli),
-        cmocka_unit_test(the_container_token_goes_only_to_trusted_hosts),
-        cmocka_unit_test(credential_process_is_bounded),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

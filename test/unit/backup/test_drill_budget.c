@@ -2,14 +2,9 @@
  * A restore drill starts only if the host has enough memory and disk space for it and a node, and stops if either runs
  * low.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "backup/restore/drill_budget.h"
 #include "os/limits.h"
 
@@ -39,9 +34,8 @@ static void assert_rejected(struct drill_resources resources, uint64_t input_byt
     if (strstr(text, reason) == NULL) fail_msg("%s", text);
 }
 
-static void the_limits_leave_a_reserve_that_grows_with_the_data(void **state)
+TEST(the_limits_leave_a_reserve_that_grows_with_the_data)
 {
-    (void)state;
     assert_int_equal(accepted(roomy, 100 * MB).heap_max_bytes, 11000 * MB);
     assert_int_equal(accepted(roomy, 100 * MB).file_max_bytes, 49000 * MB);
     assert_int_equal(accepted(roomy, 1500 * MB).heap_max_bytes, 10500 * MB);
@@ -49,9 +43,8 @@ static void the_limits_leave_a_reserve_that_grows_with_the_data(void **state)
     assert_rejected(roomy, UINT64_MAX, "not enough memory");
 }
 
-static void each_limit_of_memory_counts(void **state)
+TEST(each_limit_of_memory_counts)
 {
-    (void)state;
     uint64_t needed = accepted(roomy, 100 * MB).memory_needed_bytes;
     struct drill_resources resources = roomy;
     resources.machine.free_bytes = needed + 1000 * MB;
@@ -70,9 +63,8 @@ static void each_limit_of_memory_counts(void **state)
     assert_rejected(resources, 100 * MB, "ulimit");
 }
 
-static void files_in_a_tmpfs_are_memory(void **state)
+TEST(files_in_a_tmpfs_are_memory)
 {
-    (void)state;
     struct drill_resources resources = roomy;
     resources.is_disk_in_memory = true;
     assert_int_equal(accepted(resources, 100 * MB).heap_max_bytes, 10800 * MB);
@@ -80,9 +72,8 @@ static void files_in_a_tmpfs_are_memory(void **state)
     assert_rejected(resources, 100 * MB, "tmpfs");
 }
 
-static void a_node_keeps_its_share_of_the_disk(void **state)
+TEST(a_node_keeps_its_share_of_the_disk)
 {
-    (void)state;
     struct drill_resources resources = roomy;
     resources.disk.free_bytes = 1200 * MB;
     accepted(resources, 100 * MB);
@@ -90,9 +81,8 @@ static void a_node_keeps_its_share_of_the_disk(void **state)
     assert_rejected(resources, 100 * MB, "not enough disk space");
 }
 
-static void a_running_drill_stops_when_half_of_a_reserve_is_gone(void **state)
+TEST(a_running_drill_stops_when_half_of_a_reserve_is_gone)
 {
-    (void)state;
     struct drill_resources resources = roomy;
     resources.machine.free_bytes = resources.disk.free_bytes = 500 * MB;
     assert_null(drill_resources_shortage(&resources));
@@ -104,16 +94,4 @@ static void a_running_drill_stops_when_half_of_a_reserve_is_gone(void **state)
     resources = roomy;
     resources.cgroup = (struct drill_pool){800 * MB, 49 * MB};
     assert_string_equal(drill_resources_shortage(&resources), "memory");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_limits_leave_a_reserve_that_grows_with_the_data),
-        cmocka_unit_test(each_limit_of_memory_counts),
-        cmocka_unit_test(files_in_a_tmpfs_are_memory),
-        cmocka_unit_test(a_node_keeps_its_share_of_the_disk),
-        cmocka_unit_test(a_running_drill_stops_when_half_of_a_reserve_is_gone),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,12 @@
 /* The files of a stopped etcd: a database without data, and a log with one write. The write must never be lost
    unnoticed. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "../unit.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -101,9 +96,8 @@ static enum error read_data(const char *path, struct snapshot_summary *out, char
     return snapshot_file_read(path, NULL, NULL, out, text);
 }
 
-static void the_log_is_found_however_the_path_is_written(void **state)
+TEST(the_log_is_found_however_the_path_is_written)
 {
-    (void)state;
     static const char *const paths[][2] = {
         {".", "old.etcd"},     {".", "old.etcd/member"}, {"old.etcd/member", "snap/db"}, {"old.etcd/member/snap", "db"},
         {"elsewhere", "link"},
@@ -120,9 +114,8 @@ static void the_log_is_found_however_the_path_is_written(void **state)
     }
 }
 
-static void a_lost_log_is_noticed(void **state)
+TEST(a_lost_log_is_noticed)
 {
-    (void)state;
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
     assert_int_equal(rename("old.etcd/member/wal", "wal"), 0);
@@ -139,9 +132,8 @@ static void a_lost_log_is_noticed(void **state)
 }
 
 /* Otherwise the whole log would be applied to the database again. */
-static void a_database_must_record_its_applied_index(void **state)
+TEST(a_database_must_record_its_applied_index)
 {
-    (void)state;
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
     assert_int_equal(system("mkdir -p bad.etcd/member/snap bad.etcd/member/wal"), 0);
@@ -152,9 +144,8 @@ static void a_database_must_record_its_applied_index(void **state)
 }
 
 /* The log names a snapshot from the leader, but the member was stopped before it had installed the snapshot. */
-static void a_database_behind_its_snapshot_is_rejected(void **state)
+TEST(a_database_behind_its_snapshot_is_rejected)
 {
-    (void)state;
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
     assert_int_equal(system("mkdir -p behind.etcd/member/snap behind.etcd/member/wal"), 0);
@@ -165,9 +156,8 @@ static void a_database_behind_its_snapshot_is_rejected(void **state)
 }
 
 /* The log of etcd 3.4 contains the password itself. */
-static void a_password_without_a_hash_is_rejected(void **state)
+TEST(a_password_without_a_hash_is_rejected)
 {
-    (void)state;
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
     assert_int_equal(system("mkdir -p v34.etcd/member/snap v34.etcd/member/wal"), 0);
@@ -199,9 +189,8 @@ static enum error read_with_entry(struct bytes data, char text[static ERROR_TEXT
     return read_data("entry.etcd", &summary, text);
 }
 
-static void only_requests_of_the_v2_interface_are_skipped(void **state)
+TEST(only_requests_of_the_v2_interface_are_skipped)
 {
-    (void)state;
     char text[ERROR_TEXT_BYTES];
     static const char v2_put[] = "\x08\x01\x12\x03PUT\x1a\x02/0\x22\x01v\x28\x00\x32\x00\x38\x00";
     assert_int_equal(read_with_entry(bytes_of(v2_put, sizeof v2_put - 1), text), ERR_OK);
@@ -216,13 +205,5 @@ static void only_requests_of_the_v2_interface_are_skipped(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_log_is_found_however_the_path_is_written),
-        cmocka_unit_test(only_requests_of_the_v2_interface_are_skipped),
-        cmocka_unit_test(a_lost_log_is_noticed),
-        cmocka_unit_test(a_database_must_record_its_applied_index),
-        cmocka_unit_test(a_password_without_a_hash_is_rejected),
-        cmocka_unit_test(a_database_behind_its_snapshot_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, begin, end);
+    return unit_run(begin, end);
 }

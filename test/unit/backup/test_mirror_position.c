@@ -1,21 +1,15 @@
 /* The newest keys of a mirror's position, under random changes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "backup/mirror/position.h"
 
 #define KEY_COUNT 24u
 
 /* If the first entry were older than some key, a source that was restored from before that key would pass
    verification. */
-static void test_no_key_is_newer_than_the_first_entry(void **state)
+TEST(test_no_key_is_newer_than_the_first_entry)
 {
-    (void)state;
     struct {
         store_revision created; /* 0 if the key doesn't exist */
         bool is_leased;
@@ -45,10 +39,4 @@ static void test_no_key_is_newer_than_the_first_entry(void **state)
         named_count += names_a_key;
     }
     assert_true(named_count > 15000); /* an entry without a key can't be verified, and stops the mirror */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_no_key_is_newer_than_the_first_entry)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* Which files --keep retains in an archive that has run for weeks. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "backup/archive/retention.h"
 
 #define MINUTE_MS UINT64_C(60000)
@@ -63,9 +58,8 @@ static void assert_base_backups(const uint64_t *days, size_t count)
     for (size_t i = 0; i < count; i++) assert_int_equal(catalog.backups[i].listed_uptime_ms, days[i] * DAY_MS);
 }
 
-static void seven_days_and_four_weeks_stay(void **state)
+TEST_WITH(seven_days_and_four_weeks_stay, use_defaults, NULL)
 {
-    (void)state;
     run_days(1, 0, 100);
     assert_base_backups((uint64_t[]){77, 84, 91, 93, 94, 95, 96, 97, 98, 99, 100}, 11);
     assert_true(keeps_changes_of(93));
@@ -73,18 +67,16 @@ static void seven_days_and_four_weeks_stay(void **state)
     assert_false(keeps_changes_of(91));
 }
 
-static void the_newest_base_backup_never_expires(void **state)
+TEST_WITH(the_newest_base_backup_never_expires, use_defaults, NULL)
 {
-    (void)state;
     run_days(1, 0, 3);
     expire(1000 * DAY_MS);
     assert_base_backups((uint64_t[]){3}, 1);
     assert_true(keeps_changes_of(3));
 }
 
-static void nothing_expires_without_a_verified_boundary(void **state)
+TEST_WITH(nothing_expires_without_a_verified_boundary, use_defaults, NULL)
 {
-    (void)state;
     run_days(1, 0, 3);
     assert_false(retention_apply(&retention, 1000 * DAY_MS, 0, &catalog));
 
@@ -93,9 +85,8 @@ static void nothing_expires_without_a_verified_boundary(void **state)
     assert_base_backups((uint64_t[]){2, 3}, 2);
 }
 
-static void an_old_timeline_stays_until_it_is_released(void **state)
+TEST_WITH(an_old_timeline_stays_until_it_is_released, use_defaults, NULL)
 {
-    (void)state;
     run_days(1, 0, 2);
     run_days(2, 3, 100);
     assert_true(keeps_changes_of(0) && keeps_changes_of(2) && keeps_changes_of(93));
@@ -108,9 +99,8 @@ static void an_old_timeline_stays_until_it_is_released(void **state)
     assert_int_equal(catalog.count, 11);
 }
 
-static void frequent_base_backups_keep_all_days_and_never_fill_the_catalog(void **state)
+TEST_WITH(frequent_base_backups_keep_all_days_and_never_fill_the_catalog, use_defaults, NULL)
 {
-    (void)state;
     for (uint64_t now_ms = 0; now_ms <= 20 * DAY_MS; now_ms += MINUTE_MS) {
         const struct base_backup *newest = catalog_newest(&catalog);
         if (newest == NULL || now_ms - newest->listed_uptime_ms >= retention_backup_spacing_ms(&retention, &catalog))
@@ -121,9 +111,8 @@ static void frequent_base_backups_keep_all_days_and_never_fill_the_catalog(void 
     }
 }
 
-static void an_unlisted_base_backup_is_obsolete_only_after_a_later_one(void **state)
+TEST_WITH(an_unlisted_base_backup_is_obsolete_only_after_a_later_one, use_defaults, NULL)
 {
-    (void)state;
     run_days(1, 0, 1);
     struct archive_object upload = {OBJECT_BASE_BACKUP, file_at(DAY_MS) + 1, file_at(DAY_MS) + 1, 7};
     assert_false(catalog_is_obsolete(&catalog, upload));
@@ -132,9 +121,8 @@ static void an_unlisted_base_backup_is_obsolete_only_after_a_later_one(void **st
     assert_false(catalog_is_obsolete(&catalog, base_backup_object(&catalog.backups[0])));
 }
 
-static void invalid_rules_are_rejected(void **state)
+TEST_WITH(invalid_rules_are_rejected, use_defaults, NULL)
 {
-    (void)state;
     char problem[ERROR_TEXT_BYTES];
     const char *const bad[] = {"",      "7",     "0d",     "7d,", "7d 4w",    "1y",
                                "4w,7d", "7d,1w", "7d,12m", "6m",  "1d,2000d", "1h,2d,3w,4w,5w"};
@@ -144,18 +132,4 @@ static void invalid_rules_are_rejected(void **state)
     for (size_t i = 0; i < sizeof good / sizeof *good; i++)
         assert_true(retention_parse(good[i], DAY_MS, &retention, problem));
     assert_true(retention_parse("30m", 5 * MINUTE_MS, &retention, problem));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(seven_days_and_four_weeks_stay, use_defaults),
-        cmocka_unit_test_setup(the_newest_base_backup_never_expires, use_defaults),
-        cmocka_unit_test_setup(nothing_expires_without_a_verified_boundary, use_defaults),
-        cmocka_unit_test_setup(an_old_timeline_stays_until_it_is_released, use_defaults),
-        cmocka_unit_test_setup(frequent_base_backups_keep_all_days_and_never_fill_the_catalog, use_defaults),
-        cmocka_unit_test_setup(an_unlisted_base_backup_is_obsolete_only_after_a_later_one, use_defaults),
-        cmocka_unit_test_setup(invalid_rules_are_rejected, use_defaults),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

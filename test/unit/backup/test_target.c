@@ -2,12 +2,7 @@
  * test_target.c - an archive's target in a directory, with and without a key. test/compat/s3 has the tests with a
  * server.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
 #include <ftw.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -15,6 +10,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "../unit.h"
 #include "backup/archive/archive.h"
 #include "backup/storage/storage.h"
 #include "backup/storage/target.h"
@@ -118,9 +114,8 @@ static enum error write_to_file(struct storage_sink *sink, struct bytes piece, c
     return ERR_OK;
 }
 
-static void files_of_all_sizes_are_read_back(void **state)
+TEST_WITH(files_of_all_sizes_are_read_back, enter_directory, leave_directory)
 {
-    (void)state;
     const size_t sizes[] = {0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, sizeof content};
     for (size_t i = 0; i < 2 * ARRAY_COUNT(sizes); i++) {
         size_t size = sizes[i / 2];
@@ -148,9 +143,8 @@ static void files_of_all_sizes_are_read_back(void **state)
     }
 }
 
-static void listings_are_sorted_and_leftovers_are_removed(void **state)
+TEST_WITH(listings_are_sorted_and_leftovers_are_removed, enter_directory, leave_directory)
 {
-    (void)state;
     struct target *target = open_with(NULL);
     create(target, "b-2", 2);
     create(target, "a-1", 1);
@@ -167,9 +161,8 @@ static void listings_are_sorted_and_leftovers_are_removed(void **state)
     assert_int_equal(access("a/b/.unfinished-new", F_OK), 0);
 }
 
-static void a_pin_outlasts_a_swap_of_the_directory(void **state)
+TEST_WITH(a_pin_outlasts_a_swap_of_the_directory, enter_directory, leave_directory)
 {
-    (void)state;
     struct target *target = open_with(KEY);
     struct buffer out = {0};
     create(target, "old", 1);
@@ -197,9 +190,8 @@ static void a_pin_outlasts_a_swap_of_the_directory(void **state)
     target_close(target);
 }
 
-static void each_read_of_a_batch_has_its_own_result(void **state)
+TEST_WITH(each_read_of_a_batch_has_its_own_result, enter_directory, leave_directory)
 {
-    (void)state;
     struct target *target = open_with(KEY);
     struct target_read reads[40] = {0};
     for (size_t i = 0; i < ARRAY_COUNT(reads); i++) {
@@ -221,9 +213,8 @@ static void each_read_of_a_batch_has_its_own_result(void **state)
     target_close(target);
 }
 
-static void a_change_file_is_limited_to_its_listed_size(void **state)
+TEST_WITH(a_change_file_is_limited_to_its_listed_size, enter_directory, leave_directory)
 {
-    (void)state;
     struct archive *archive = archive_new("a/b", open_with(NULL), NULL);
     create(archive->target, "changes-000000000001", 100);
     assert_int_equal(archive_relist(archive), ERR_OK);
@@ -254,9 +245,8 @@ static void *race(void *user)
     return NULL;
 }
 
-static void one_of_several_writers_wins(void **state)
+TEST_WITH(one_of_several_writers_wins, enter_directory, leave_directory)
 {
-    (void)state;
     struct racer racers[4];
     for (size_t r = 0; r < ARRAY_COUNT(racers); r++)
         racers[r] = (struct racer){.target = open_with(NULL), .size = r + 1};
@@ -275,9 +265,8 @@ static void one_of_several_writers_wins(void **state)
     mem_free(listing.files);
 }
 
-static void every_change_of_an_encrypted_file_is_corruption(void **state)
+TEST_WITH(every_change_of_an_encrypted_file_is_corruption, enter_directory, leave_directory)
 {
-    (void)state;
     static uint8_t stored[3 * SEALED_BYTES], swapped[sizeof stored];
     struct target *target = open_with(KEY);
     create(target, "file", 2 * CHUNK_BYTES + 5);
@@ -308,9 +297,8 @@ static void every_change_of_an_encrypted_file_is_corruption(void **state)
 }
 
 /* This file was generated with Python's `cryptography`, from the description in storage.h. */
-static void the_encrypted_format_is_stable(void **state)
+TEST_WITH(the_encrypted_format_is_stable, enter_directory, leave_directory)
 {
-    (void)state;
     static const char stored[] = "CORAENC1thirty-two bytes that are a salt"
                                  "\xd8\x35\x13\xc5\x77\x2f\x75\xe8\x5e\xca\x06\x4d\x7e\x9e\x20\x0f\x77\x80\xdc\x21"
                                  "\xcb\xcf\x69\x78\x1a\x85\x97\x19\xf9\x6b\x4a\x68\x01\x81\x02\x61\x7d\x16\x09\x0c";
@@ -323,9 +311,8 @@ static void the_encrypted_format_is_stable(void **state)
     target_close(target);
 }
 
-static void a_wrong_key_is_no_corruption(void **state)
+TEST_WITH(a_wrong_key_is_no_corruption, enter_directory, leave_directory)
 {
-    (void)state;
     struct target *plain = open_with(NULL), *encrypted = open_with(KEY);
     create(plain, "plain", 100);
     create(plain, "short", 3);
@@ -342,9 +329,8 @@ static void a_wrong_key_is_no_corruption(void **state)
     target_close(encrypted);
 }
 
-static void bad_locations_and_keys_are_rejected(void **state)
+TEST_WITH(bad_locations_and_keys_are_rejected, enter_directory, leave_directory)
 {
-    (void)state;
     struct target *target;
     struct target_options options = {0};
     write_file("key", bytes_of_string("a password\n"));
@@ -358,24 +344,4 @@ static void bad_locations_and_keys_are_rejected(void **state)
     options.key_file = "key";
     assert_int_equal(target_open(".", &options, &target, text), ERR_CONFIG);
     assert_non_null(strstr(text, "openssl rand -hex 32"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, enter_directory, leave_directory)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(files_of_all_sizes_are_read_back),
-        TEST(listings_are_sorted_and_leftovers_are_removed),
-        TEST(one_of_several_writers_wins),
-        TEST(every_change_of_an_encrypted_file_is_corruption),
-        TEST(the_encrypted_format_is_stable),
-        TEST(a_wrong_key_is_no_corruption),
-        TEST(a_pin_outlasts_a_swap_of_the_directory),
-        TEST(each_read_of_a_batch_has_its_own_result),
-        TEST(a_change_file_is_limited_to_its_listed_size),
-        TEST(bad_locations_and_keys_are_rejected),
-
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

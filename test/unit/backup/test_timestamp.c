@@ -1,12 +1,9 @@
 #include "backup/timestamp.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 #define BERLIN "CET-1CEST,M3.5.0,M10.5.0/3"
 #define LORD_HOWE "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0"
@@ -22,9 +19,8 @@ static int64_t read_time(const char *text)
     return good ? seconds : -1;
 }
 
-static void times_are_local_unless_they_name_a_zone(void **state)
+TEST(times_are_local_unless_they_name_a_zone)
 {
-    (void)state;
     char text[CALENDAR_TEXT_BYTES];
     assert_string_equal(timestamp_format(NOW, text), "2026-12-25T15:02:17+01:00");
     assert_int_equal(read_time(text), NOW);
@@ -35,9 +31,8 @@ static void times_are_local_unless_they_name_a_zone(void **state)
     assert_int_equal(read_time("2026-07-01 02:00"), read_time("2026-07-01T00:00:00Z"));
 }
 
-static void a_future_time_of_day_means_yesterday_only_if_that_is_nearer(void **state)
+TEST(a_future_time_of_day_means_yesterday_only_if_that_is_nearer)
 {
-    (void)state;
     assert_int_equal(read_time("15:02:17"), NOW);
     assert_int_equal(read_time("15:03:17"), NOW + 60); /* tolerates clock skew */
     assert_int_equal(read_time("15:03:18"), -1);
@@ -49,9 +44,8 @@ static void a_future_time_of_day_means_yesterday_only_if_that_is_nearer(void **s
     assert_int_equal(seconds, after_midnight - 3600);
 }
 
-static void times_that_do_not_exist_are_rejected(void **state)
+TEST(times_that_do_not_exist_are_rejected)
 {
-    (void)state;
     assert_int_equal(read_time("25:00"), -1);
     assert_int_equal(read_time("2026-02-30 10:00"), -1);
     assert_int_equal(read_time("2026-03-29 02:30"), -1); /* daylight saving time begins */
@@ -73,9 +67,8 @@ static void assert_rejected(const char *text, const char *now, const char *reaso
     buffer_free(&problem);
 }
 
-static void an_ambiguous_time_is_rejected_with_both_candidates(void **state)
+TEST(an_ambiguous_time_is_rejected_with_both_candidates)
 {
-    (void)state;
     const char *both = "2026-10-25T02:30:00+02:00 for the first, or 2026-10-25T02:30:00+01:00 for the second";
     assert_rejected("2026-10-25 02:30", "-0s", both);
     assert_rejected("02:30", "2026-10-25T09:00Z", both);
@@ -93,9 +86,8 @@ static void an_ambiguous_time_is_rejected_with_both_candidates(void **state)
     setenv("TZ", BERLIN, 1);
 }
 
-static void what_is_printed_reads_back_in_any_zone(void **state)
+TEST(what_is_printed_reads_back_in_any_zone)
 {
-    (void)state;
     static const char *const zones[] = {BERLIN, LORD_HOWE, "NST3:30NDT,M3.2.0,M11.1.0", "LMT0:44:30", "No/Where"};
     char text[CALENDAR_TEXT_BYTES];
     int64_t change = read_time("2026-10-25T01:00Z");
@@ -113,9 +105,8 @@ static void what_is_printed_reads_back_in_any_zone(void **state)
     assert_int_equal(read_time("2026-12-25 19:32:17 +0530"), NOW);
 }
 
-static void a_zone_that_is_unknown_or_misleading_rejects_local_times(void **state)
+TEST(a_zone_that_is_unknown_or_misleading_rejects_local_times)
 {
-    (void)state;
     static const char *const zones[] = {"Europe/Berln", "CEST",  ":nowhere", "Europe",
                                         "CET-1CEST",    "UTC+2", "GMT-05:30"};
     for (size_t i = 0; i < sizeof zones / sizeof zones[0]; i++) {
@@ -134,13 +125,5 @@ static void a_zone_that_is_unknown_or_misleading_rejects_local_times(void **stat
 int main(void)
 {
     setenv("TZ", BERLIN, 1);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(times_are_local_unless_they_name_a_zone),
-        cmocka_unit_test(a_future_time_of_day_means_yesterday_only_if_that_is_nearer),
-        cmocka_unit_test(times_that_do_not_exist_are_rejected),
-        cmocka_unit_test(an_ambiguous_time_is_rejected_with_both_candidates),
-        cmocka_unit_test(what_is_printed_reads_back_in_any_zone),
-        cmocka_unit_test(a_zone_that_is_unknown_or_misleading_rejects_local_times),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

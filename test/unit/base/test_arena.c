@@ -1,17 +1,12 @@
 #include "base/arena.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 /* Pieces are aligned, don't overlap, and keep their contents. */
-static void test_pieces(void **state)
+TEST(test_pieces)
 {
-    (void)state;
     static const size_t sizes[] = {0, 1, 7, 8, 9, 100, ARENA_CHUNK_BYTES / 4, ARENA_CHUNK_BYTES / 4 + 1, 3000, 9000, 5};
     enum { ROUNDS = 20, KINDS = sizeof sizes / sizeof sizes[0] };
     struct arena arena = {0};
@@ -33,9 +28,8 @@ static void test_pieces(void **state)
     assert_null(arena.chunks);
 }
 
-static void test_first_piece_is_large(void **state)
+TEST(test_first_piece_is_large)
 {
-    (void)state;
     struct arena arena = {0};
     memset(arena_alloc(&arena, 100000), 1, 100000);
     memset(arena_alloc(&arena, 10), 2, 10);
@@ -45,9 +39,8 @@ static void test_first_piece_is_large(void **state)
     arena_free(&arena);
 }
 
-static void test_reset_keeps_a_chunk(void **state)
+TEST(test_reset_keeps_a_chunk)
 {
-    (void)state;
     struct arena arena = {0};
     arena_reset(&arena);
     for (int round = 0; round < 3; round++) {
@@ -60,14 +53,4 @@ static void test_reset_keeps_a_chunk(void **state)
     }
     arena_free(&arena);
     arena_free(&arena);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pieces),
-        cmocka_unit_test(test_first_piece_is_large),
-        cmocka_unit_test(test_reset_keeps_a_chunk),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

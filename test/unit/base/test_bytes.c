@@ -1,11 +1,9 @@
 #include "base/bytes.h"
 
-#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 static int sign(int value)
@@ -13,9 +11,8 @@ static int sign(int value)
     return (value > 0) - (value < 0);
 }
 
-static void compare_is_by_unsigned_bytes_and_prefix_first(void **state)
+TEST(compare_is_by_unsigned_bytes_and_prefix_first)
 {
-    (void)state;
     static const struct {
         const char *a, *b;
         int order;
@@ -36,9 +33,8 @@ static void compare_is_by_unsigned_bytes_and_prefix_first(void **state)
     assert_true(bytes_equal(bytes_of(NULL, 0), bytes_of("x", 0)));
 }
 
-static void numbers_are_little_endian_at_any_alignment(void **state)
+TEST(numbers_are_little_endian_at_any_alignment)
 {
-    (void)state;
     static const uint8_t expected[] = {0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08};
     for (size_t shift = 0; shift < 8; shift++) {
         uint8_t raw[16] = {0};
@@ -57,9 +53,8 @@ static void numbers_are_little_endian_at_any_alignment(void **state)
 }
 
 /* Compares the buffer with the simplest structure that holds the same bytes. */
-static void random_appends_and_consumes_match_a_model(void **state)
+TEST(random_appends_and_consumes_match_a_model)
 {
-    (void)state;
     enum { MODEL_BYTES = 1 << 16 };
     static uint8_t model[MODEL_BYTES];
     size_t model_size = 0;
@@ -96,9 +91,8 @@ static void random_appends_and_consumes_match_a_model(void **state)
     buffer_free(&buffer);
 }
 
-static void reserve_provides_capacity_and_grows_geometrically(void **state)
+TEST(reserve_provides_capacity_and_grows_geometrically)
 {
-    (void)state;
     struct buffer buffer = {0};
     buffer_reserve(&buffer, 0);
     buffer_append(&buffer, NULL, 0);
@@ -119,9 +113,8 @@ static void reserve_provides_capacity_and_grows_geometrically(void **state)
     buffer_free(&buffer);
 }
 
-static void format_matches_snprintf_at_every_length(void **state)
+TEST(format_matches_snprintf_at_every_length)
 {
-    (void)state;
     char text[400];
     for (int length = 0; length < (int)sizeof text - 1; length++) {
         memset(text, 'x', sizeof text);
@@ -140,9 +133,8 @@ static void format_matches_snprintf_at_every_length(void **state)
     }
 }
 
-static void decimals_match_snprintf(void **state)
+TEST(decimals_match_snprintf)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 7);
     struct buffer buffer = {0};
@@ -165,9 +157,8 @@ static void decimals_match_snprintf(void **state)
     buffer_free(&buffer);
 }
 
-static void reader_returns_what_was_appended(void **state)
+TEST(reader_returns_what_was_appended)
 {
-    (void)state;
     struct buffer buffer = {0};
     buffer_append_byte(&buffer, 0xfe);
     buffer_append_u16(&buffer, 0xfedc);
@@ -191,9 +182,8 @@ static void reader_returns_what_was_appended(void **state)
 
 /* Each kind of read returns zero if one byte is missing, and all later reads fail too. The bytes are on the heap, so
    that the sanitizer notices a read past their end. */
-static void reader_stops_at_the_end_for_good(void **state)
+TEST(reader_stops_at_the_end_for_good)
 {
-    (void)state;
     static const size_t widths[] = {1, 2, 4, 8, 3};
     for (size_t i = 0; i < sizeof widths / sizeof widths[0]; i++) {
         for (size_t size = 0; size < widths[i]; size++) {
@@ -230,19 +220,4 @@ static void reader_stops_at_the_end_for_good(void **state)
     assert_int_equal(reader_left(&reader), 0);
     assert_int_equal(reader_u8(&reader), 0);
     assert_true(reader.failed);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(compare_is_by_unsigned_bytes_and_prefix_first),
-        cmocka_unit_test(numbers_are_little_endian_at_any_alignment),
-        cmocka_unit_test(random_appends_and_consumes_match_a_model),
-        cmocka_unit_test(reserve_provides_capacity_and_grows_geometrically),
-        cmocka_unit_test(format_matches_snprintf_at_every_length),
-        cmocka_unit_test(decimals_match_snprintf),
-        cmocka_unit_test(reader_returns_what_was_appended),
-        cmocka_unit_test(reader_stops_at_the_end_for_good),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

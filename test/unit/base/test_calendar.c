@@ -1,12 +1,8 @@
 #include "base/calendar.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <time.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 
 #define NOW 1798207337 /* 2026-12-25T14:02:17Z */
@@ -17,9 +13,8 @@ static int64_t read_time(const char *text)
     return calendar_parse(bytes_of_string(text), NOW, &seconds) ? seconds : -1;
 }
 
-static void dates_agree_with_the_c_library(void **state)
+TEST(dates_agree_with_the_c_library)
 {
-    (void)state;
     for (time_t seconds = 0; seconds <= CALENDAR_SECONDS_MAX; seconds += seconds < 5000000000 ? 86399 : 86399 * 97) {
         char ours[CALENDAR_TEXT_BYTES], theirs[CALENDAR_TEXT_BYTES];
         struct tm parts;
@@ -29,9 +24,8 @@ static void dates_agree_with_the_c_library(void **state)
     }
 }
 
-static void zones_fractions_and_durations_are_read(void **state)
+TEST(zones_fractions_and_durations_are_read)
 {
-    (void)state;
     assert_int_equal(read_time("2026-12-25t14:02:17.999999999999z"), NOW);
     assert_int_equal(read_time("2026-12-25 15:02:17+01:00"), NOW);
     assert_int_equal(read_time("2026-12-25T10:32:17-03:30"), NOW);
@@ -41,17 +35,15 @@ static void zones_fractions_and_durations_are_read(void **state)
     assert_int_equal(read_time("-1d2h3m4s"), NOW - 93784);
 }
 
-static void times_out_of_range_are_clamped(void **state)
+TEST(times_out_of_range_are_clamped)
 {
-    (void)state;
     char text[CALENDAR_TEXT_BYTES];
     assert_string_equal(calendar_format(INT64_MIN, text), "1970-01-01T00:00:00Z");
     assert_string_equal(calendar_format(INT64_MAX, text), "9999-12-31T23:59:59Z");
 }
 
-static void anything_else_is_rejected(void **state)
+TEST(anything_else_is_rejected)
 {
-    (void)state;
     static const char *const texts[] = {"",
                                         "-",
                                         "-10",
@@ -75,15 +67,4 @@ static void anything_else_is_rejected(void **state)
                                         "2026-12-25T14:02:17Zx",
                                         "1970-01-01T00:00:00+01:00"};
     for (size_t i = 0; i < ARRAY_COUNT(texts); i++) assert_int_equal(read_time(texts[i]), -1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(dates_agree_with_the_c_library),
-        cmocka_unit_test(zones_fractions_and_durations_are_read),
-        cmocka_unit_test(times_out_of_range_are_clamped),
-        cmocka_unit_test(anything_else_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,15 @@
 #include "base/crc32c.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 /* RFC 3720 appendix B.4, and the check value from CRC catalogs. */
-static void known_values(void **state)
+TEST(known_values)
 {
-    (void)state;
     uint8_t data[32];
     memset(data, 0, sizeof data);
     assert_true(crc32c(0, data, 32) == 0x8a9136aa);
@@ -39,9 +35,8 @@ static uint32_t by_definition(uint32_t seed, const uint8_t *data, size_t size)
     return ~crc;
 }
 
-static void equals_the_definition_at_every_size_and_alignment(void **state)
+TEST(equals_the_definition_at_every_size_and_alignment)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     for (size_t shift = 0; shift < 8; shift++) {
@@ -57,9 +52,8 @@ static void equals_the_definition_at_every_size_and_alignment(void **state)
     }
 }
 
-static void continues_at_every_split(void **state)
+TEST(continues_at_every_split)
 {
-    (void)state;
     uint8_t data[257];
     struct random random;
     random_seed(&random, 2);
@@ -70,9 +64,8 @@ static void continues_at_every_split(void **state)
     }
 }
 
-static void sizes_beyond_an_int_work(void **state)
+TEST(sizes_beyond_an_int_work)
 {
-    (void)state;
     size_t part = 700u << 20, size = 3 * part;
     uint8_t *data = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     assert_true(data != MAP_FAILED);
@@ -85,9 +78,8 @@ static void sizes_beyond_an_int_work(void **state)
     munmap(data, size);
 }
 
-static void every_flipped_bit_shows(void **state)
+TEST(every_flipped_bit_shows)
 {
-    (void)state;
     uint8_t data[64] = {0};
     uint32_t whole = crc32c(0, data, sizeof data);
     for (size_t bit = 0; bit < sizeof data * 8; bit++) {
@@ -95,16 +87,4 @@ static void every_flipped_bit_shows(void **state)
         assert_true(crc32c(0, data, sizeof data) != whole);
         data[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(known_values),
-        cmocka_unit_test(equals_the_definition_at_every_size_and_alignment),
-        cmocka_unit_test(continues_at_every_split),
-        cmocka_unit_test(sizes_beyond_an_int_work),
-        cmocka_unit_test(every_flipped_bit_shows),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

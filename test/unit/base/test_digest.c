@@ -1,13 +1,8 @@
 #include "base/digest.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <openssl/evp.h>
 
+#include "../unit.h"
 #include "base/hex.h"
 #include "base/types.h"
 
@@ -21,9 +16,8 @@ static void expect_hex(const uint8_t *bytes, size_t size, const char *expected)
 #define SHA256_OF_NOTHING "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 #define SHA256_OF_ABC "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 
-static void sha256_matches_the_standard(void **state)
+TEST(sha256_matches_the_standard)
 {
-    (void)state;
     uint8_t out[SHA256_BYTES];
     digest_sha256(bytes_of(NULL, 0), out);
     expect_hex(out, sizeof out, SHA256_OF_NOTHING);
@@ -31,9 +25,8 @@ static void sha256_matches_the_standard(void **state)
     expect_hex(out, sizeof out, SHA256_OF_ABC);
 }
 
-static void a_digest_continues_after_it_was_read(void **state)
+TEST(a_digest_continues_after_it_was_read)
 {
-    (void)state;
     uint8_t out[SHA256_BYTES];
     struct digest *digest = digest_new_sha256();
     digest_get(digest, out, sizeof out);
@@ -48,9 +41,8 @@ static void a_digest_continues_after_it_was_read(void **state)
     digest_free(digest);
 }
 
-static void md5_matches_rfc_1321(void **state)
+TEST(md5_matches_rfc_1321)
 {
-    (void)state;
     uint8_t out[MD5_BYTES];
     struct digest *digest = digest_new_md5();
     digest_add(digest, bytes_of_string("abc"));
@@ -60,17 +52,16 @@ static void md5_matches_rfc_1321(void **state)
 }
 
 /* As on a machine in FIPS mode, OpenSSL's default context then has no MD5. */
-static void md5_works_whatever_openssl_is_configured_to_provide(void **state)
+TEST(md5_works_whatever_openssl_is_configured_to_provide)
 {
     assert_int_equal(EVP_set_default_properties(NULL, "provider=none"), 1);
-    md5_matches_rfc_1321(state);
+    md5_matches_rfc_1321(NULL);
     assert_int_equal(EVP_set_default_properties(NULL, ""), 1);
 }
 
 /* Test cases 2 and 6. */
-static void hmac_matches_rfc_4231(void **state)
+TEST(hmac_matches_rfc_4231)
 {
-    (void)state;
     uint8_t out[SHA256_BYTES], long_key[131];
     struct hmac *hmac = hmac_new();
     struct bytes parts[] = {bytes_of_string("what do ya "), bytes_of(NULL, 0), bytes_of_string("want for nothing?")};
@@ -84,26 +75,12 @@ static void hmac_matches_rfc_4231(void **state)
     hmac_free(hmac);
 }
 
-static void an_empty_key_replaces_the_previous_one(void **state)
+TEST(an_empty_key_replaces_the_previous_one)
 {
-    (void)state;
     uint8_t out[SHA256_BYTES];
     struct hmac *hmac = hmac_new();
     hmac_compute(hmac, bytes_of_string("previous"), NULL, 0, out);
     hmac_compute(hmac, bytes_of(NULL, 0), NULL, 0, out);
     expect_hex(out, sizeof out, "b613679a0814d9ec772f95d778c35fc5ff1697c493715653c6c712144292c5ad");
     hmac_free(hmac);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(sha256_matches_the_standard),
-        cmocka_unit_test(a_digest_continues_after_it_was_read),
-        cmocka_unit_test(md5_matches_rfc_1321),
-        cmocka_unit_test(md5_works_whatever_openssl_is_configured_to_provide),
-        cmocka_unit_test(hmac_matches_rfc_4231),
-        cmocka_unit_test(an_empty_key_replaces_the_previous_one),
-    };
-    return cmocka_run_group_tests_name("digest", tests, NULL, NULL);
 }

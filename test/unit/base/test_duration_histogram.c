@@ -1,15 +1,9 @@
 #include "base/duration_histogram.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "../unit.h"
 
-#include <cmocka.h>
-
-static void a_good_day_does_not_hide_slow_minutes(void **state)
+TEST(a_good_day_does_not_hide_slow_minutes)
 {
-    (void)state;
     struct recent_durations recent = {0};
     time_ns now = 0;
     assert_int_equal(recent_durations_mean(&recent, now), 0);
@@ -19,10 +13,4 @@ static void a_good_day_does_not_hide_slow_minutes(void **state)
     assert_int_equal(recent_durations_mean(&recent, now), 3000);
     assert_int_equal(recent_durations_mean(&recent, now + 60 * TIME_NS_PER_S), 5000);
     assert_int_equal(recent_durations_mean(&recent, now + 120 * TIME_NS_PER_S), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_good_day_does_not_hide_slow_minutes)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,12 @@
 #include "base/error.h"
 
 #include <ctype.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
-static void every_row_is_complete_and_its_code_its_own(void **state)
+TEST(every_row_is_complete_and_its_code_its_own)
 {
-    (void)state;
     for (unsigned i = 0; i < ERROR_COUNT; i++) {
         enum error error = (enum error)i;
         assert_true(strlen(error_text(error)) > 0);
@@ -31,9 +26,8 @@ static void every_row_is_complete_and_its_code_its_own(void **state)
 }
 
 /* If a client repeats a request whose outcome is unknown, the request may be applied twice. */
-static void an_unknown_outcome_is_never_retried(void **state)
+TEST(an_unknown_outcome_is_never_retried)
 {
-    (void)state;
     assert_false(error_may_retry(ERR_TIMEOUT));
     assert_false(error_may_retry(ERR_LEADER_CHANGED));
     assert_true(error_may_retry(ERR_NO_LEADER));
@@ -42,9 +36,8 @@ static void an_unknown_outcome_is_never_retried(void **state)
     assert_false(error_may_retry(ERR_QUOTA));   /* an operator has to act first */
 }
 
-static void statuses_that_are_promised_to_clients(void **state)
+TEST(statuses_that_are_promised_to_clients)
 {
-    (void)state;
     assert_int_equal(error_http_status(ERR_NOT_FOUND), 404);
     assert_int_equal(error_http_status(ERR_NO_ROUTE), 404);
     assert_int_equal(error_http_status(ERR_BAD_METHOD), 405);
@@ -54,14 +47,4 @@ static void statuses_that_are_promised_to_clients(void **state)
     assert_string_equal(error_code(ERR_NOT_FOUND), "not_found");
     assert_int_equal(error_scope_of(ERR_CORRUPT_FILE), SCOPE_NODE);
     assert_int_equal(error_scope_of(ERR_BAD_FRAME), SCOPE_CONNECTION);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_row_is_complete_and_its_code_its_own),
-        cmocka_unit_test(an_unknown_outcome_is_never_retried),
-        cmocka_unit_test(statuses_that_are_promised_to_clients),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

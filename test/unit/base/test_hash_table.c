@@ -1,12 +1,6 @@
 #include "base/hash_table.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/types.h"
@@ -61,9 +55,8 @@ static struct item *find(const struct hash_table *table, uint64_t key)
     return NULL;
 }
 
-static void a_table_of_zeros_is_empty(void **state)
+TEST_WITH(a_table_of_zeros_is_empty, use_all_bits, NULL)
 {
-    (void)state;
     struct hash_table table = {0};
     assert_null(find(&table, 1));
     assert_null(hash_table_next(&table, &(struct hash_cursor){0}));
@@ -102,9 +95,8 @@ static void compare_with_model(const struct hash_table *table, struct item *item
     for (uint64_t key = 0; key < MODEL_KEYS; key++) assert_ptr_equal(find(table, key), newest[key]);
 }
 
-static void random_changes_agree_with_a_model(void **state)
+TEST(random_changes_agree_with_a_model)
 {
-    (void)state;
     /* Good hashes, all equal, only low bits, and only bits that late bucket splits use. */
     static const uint64_t masks[] = {UINT64_MAX, 0, 0x3, 0x1c0};
     for (size_t i = 0; i < ARRAY_COUNT(masks); i++) {
@@ -133,9 +125,8 @@ static void random_changes_agree_with_a_model(void **state)
     }
 }
 
-static void an_iteration_may_free_the_entry_that_it_is_at(void **state)
+TEST_WITH(an_iteration_may_free_the_entry_that_it_is_at, use_all_bits, NULL)
 {
-    (void)state;
     enum { COUNT = 1000 };
     struct hash_table table = {0};
     for (uint64_t key = 0; key < COUNT; key++) {
@@ -161,9 +152,8 @@ static void an_iteration_may_free_the_entry_that_it_is_at(void **state)
     hash_table_free(&table);
 }
 
-static void work_and_memory_stay_small_for_each_entry(void **state)
+TEST_WITH(work_and_memory_stay_small_for_each_entry, use_all_bits, NULL)
 {
-    (void)state;
     enum { COUNT = 200000, CHAIN_MAX = 16, SMALL_BYTES = 128 };
     struct hash_table table = {0};
     struct item *items = mem_alloc_zero(COUNT * sizeof *items);
@@ -191,9 +181,8 @@ static void work_and_memory_stay_small_for_each_entry(void **state)
     mem_free(items);
 }
 
-static void the_order_does_not_depend_on_addresses(void **state)
+TEST_WITH(the_order_does_not_depend_on_addresses, use_all_bits, NULL)
 {
-    (void)state;
     enum { COUNT = 100 };
     struct hash_table one = {0}, other = {0};
     struct item ascending[COUNT], descending[COUNT];
@@ -210,16 +199,4 @@ static void the_order_does_not_depend_on_addresses(void **state)
     }
     hash_table_free(&one);
     hash_table_free(&other);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_table_of_zeros_is_empty, use_all_bits),
-        cmocka_unit_test(random_changes_agree_with_a_model),
-        cmocka_unit_test_setup(an_iteration_may_free_the_entry_that_it_is_at, use_all_bits),
-        cmocka_unit_test_setup(work_and_memory_stay_small_for_each_entry, use_all_bits),
-        cmocka_unit_test_setup(the_order_does_not_depend_on_addresses, use_all_bits),
-    };
-    return cmocka_run_group_tests_name("hash_table", tests, NULL, NULL);
 }

@@ -1,17 +1,10 @@
 #include "base/hex.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 
-static void bytes_are_encoded_in_lowercase_and_decoded_again(void **state)
+TEST(bytes_are_encoded_in_lowercase_and_decoded_again)
 {
-    (void)state;
     const uint8_t data[] = {0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef, 0x00};
     char text[HEX_TEXT_BYTES(sizeof data)];
     assert_ptr_equal(hex_encode(bytes_of(data, sizeof data), text), text + 2 * sizeof data);
@@ -25,9 +18,8 @@ static void bytes_are_encoded_in_lowercase_and_decoded_again(void **state)
     assert_string_equal(text, "");
 }
 
-static void only_lowercase_digits_of_the_exact_length_are_decoded(void **state)
+TEST(only_lowercase_digits_of_the_exact_length_are_decoded)
 {
-    (void)state;
     uint8_t out;
     for (unsigned byte = 0; byte <= UINT8_MAX; byte++) {
         bool is_digit = (byte >= '0' && byte <= '9') || (byte >= 'a' && byte <= 'f');
@@ -38,9 +30,8 @@ static void only_lowercase_digits_of_the_exact_length_are_decoded(void **state)
     assert_false(hex_decode(bytes_of_string("000"), &out, 1));
 }
 
-static void numbers_have_1_to_16_digits(void **state)
+TEST(numbers_have_1_to_16_digits)
 {
-    (void)state;
     char text[] = "................!";
     hex_encode_number(0x1234abcd, text);
     assert_string_equal(text, "000000001234abcd!");
@@ -55,14 +46,4 @@ static void numbers_have_1_to_16_digits(void **state)
         assert_false(hex_decode_number(bytes_of_string(invalid[i]), &number));
     }
     assert_int_equal(number, 0xfedcba9876543210);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(bytes_are_encoded_in_lowercase_and_decoded_again),
-        cmocka_unit_test(only_lowercase_digits_of_the_exact_length_are_decoded),
-        cmocka_unit_test(numbers_have_1_to_16_digits),
-    };
-    return cmocka_run_group_tests_name("hex", tests, NULL, NULL);
 }

@@ -1,12 +1,9 @@
 #include "base/logger.h"
 
-#include <setjmp.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 struct recorder {
     struct logger logger;
@@ -25,9 +22,8 @@ static void record(struct logger *logger, enum logger_level level, const char *e
     snprintf(recorder->fields, sizeof recorder->fields, "%s", fields);
 }
 
-static void lines_arrive_with_level_event_and_fields(void **state)
+TEST(lines_arrive_with_level_event_and_fields)
 {
-    (void)state;
     struct recorder recorder = {.logger = {.level = LOGGER_LEVEL_DEBUG, .write = record}};
     logger_warn(&recorder.logger, "sync was slow", "file=%s ms=%d", "log-1", 250);
     assert_int_equal(recorder.level, LOGGER_LEVEL_WARN);
@@ -39,9 +35,8 @@ static void lines_arrive_with_level_event_and_fields(void **state)
     assert_int_equal(recorder.count, 2);
 }
 
-static void lines_below_the_level_are_dropped(void **state)
+TEST(lines_below_the_level_are_dropped)
 {
-    (void)state;
     for (int level = LOGGER_LEVEL_DEBUG; level <= LOGGER_LEVEL_ERROR; level++) {
         struct recorder recorder = {.logger = {.level = (enum logger_level)level, .write = record}};
         logger_debug(&recorder.logger, "e", "%d", 1);
@@ -54,9 +49,8 @@ static void lines_below_the_level_are_dropped(void **state)
     logger_error(&logger_none, "nobody hears", "n=%d", 1);
 }
 
-static void long_fields_are_truncated_at_the_limit(void **state)
+TEST(long_fields_are_truncated_at_the_limit)
 {
-    (void)state;
     static char text[LOGGER_FIELDS_BYTES_MAX + 100];
     struct recorder recorder = {.logger = {.level = LOGGER_LEVEL_DEBUG, .write = record}};
     for (size_t length = LOGGER_FIELDS_BYTES_MAX - 2; length < LOGGER_FIELDS_BYTES_MAX + 50; length++) {
@@ -68,20 +62,8 @@ static void long_fields_are_truncated_at_the_limit(void **state)
     }
 }
 
-static void levels_have_names(void **state)
+TEST(levels_have_names)
 {
-    (void)state;
     assert_string_equal(logger_level_name(LOGGER_LEVEL_WARN), "warn");
     assert_string_equal(logger_level_name((enum logger_level)99), "unknown");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_arrive_with_level_event_and_fields),
-        cmocka_unit_test(lines_below_the_level_are_dropped),
-        cmocka_unit_test(long_fields_are_truncated_at_the_limit),
-        cmocka_unit_test(levels_have_names),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

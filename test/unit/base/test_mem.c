@@ -1,9 +1,6 @@
 #include "base/mem.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,15 +8,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/random.h"
 
-static void allocations_hold_what_is_put_there(void **state)
+TEST(allocations_hold_what_is_put_there)
 {
-    (void)state;
     static const size_t sizes[] = {1, 7, 8, 4096, 1 << 20};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         uint8_t *memory = mem_alloc(sizes[i]);
@@ -41,9 +36,8 @@ static void allocations_hold_what_is_put_there(void **state)
     mem_free(mem_alloc(0));
 }
 
-static void aligned_allocations_are_aligned(void **state)
+TEST(aligned_allocations_are_aligned)
 {
-    (void)state;
     for (size_t alignment = 1; alignment <= 65536; alignment *= 2) {
         for (size_t size = 1; size < 10000; size = size * 3 + 1) {
             uint8_t *memory = mem_alloc_aligned(alignment, size);
@@ -54,9 +48,8 @@ static void aligned_allocations_are_aligned(void **state)
     }
 }
 
-static void strings_are_copied_completely(void **state)
+TEST(strings_are_copied_completely)
 {
-    (void)state;
     char original[] = "node-1";
     char *copy = mem_copy_string(original);
     original[0] = 'x';
@@ -132,9 +125,8 @@ static void align_to_three(void)
     mem_free(mem_alloc_aligned(3, 8));
 }
 
-static void broken_invariants_abort_with_their_text(void **state)
+TEST(broken_invariants_abort_with_their_text)
 {
-    (void)state;
     assert_aborts(fail_a_check, "one + one == 3");
     assert_aborts(fail_a_check, "test_mem.c:");
     assert_aborts(append_more_than_there_can_be, "check failed");
@@ -150,23 +142,8 @@ static void allocate_more_than_there_is(void)
     mem_free(mem_alloc(SIZE_MAX / 2));
 }
 
-static void running_out_of_memory_aborts(void **state)
+TEST(running_out_of_memory_aborts)
 {
-    (void)state;
     assert_aborts(allocate_more_than_there_is, "out of memory");
 }
 #endif
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(allocations_hold_what_is_put_there),
-        cmocka_unit_test(aligned_allocations_are_aligned),
-        cmocka_unit_test(strings_are_copied_completely),
-        cmocka_unit_test(broken_invariants_abort_with_their_text),
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-        cmocka_unit_test(running_out_of_memory_aborts),
-#endif
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}

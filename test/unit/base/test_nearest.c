@@ -1,18 +1,12 @@
 #include "base/options.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 
-static void distance_counts_typos(void **state)
+TEST(distance_counts_typos)
 {
-    (void)state;
     static const struct {
         const char *a, *b;
         unsigned distance;
@@ -49,9 +43,8 @@ static const char *nearest_of(const char *name)
     return nearest.best;
 }
 
-static void a_typo_finds_its_name(void **state)
+TEST(a_typo_finds_its_name)
 {
-    (void)state;
     assert_string_equal(nearest_of("perfix"), "prefix");
     assert_string_equal(nearest_of("tll"), "ttl");
     assert_string_equal(nearest_of("keysOnly"), "keys_only");
@@ -59,20 +52,9 @@ static void a_typo_finds_its_name(void **state)
     assert_string_equal(nearest_of("LIMIT"), "limit");
 }
 
-static void another_word_finds_none(void **state)
+TEST(another_word_finds_none)
 {
-    (void)state;
     assert_null(nearest_of("consistency"));
     assert_null(nearest_of("x"));
     assert_null(nearest_of(""));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(distance_counts_typos),
-        cmocka_unit_test(a_typo_finds_its_name),
-        cmocka_unit_test(another_word_finds_none),
-    };
-    return cmocka_run_group_tests_name("nearest", tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /*
  * Flags of commands: both ways to write them, all mistakes reported at once, and help that shows the defaults.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdio.h>
 
+#include "../unit.h"
 #include "base/options.h"
 #include "base/types.h"
 
@@ -82,9 +77,8 @@ static void release(struct reading *reading)
     buffer_free(&reading->help);
 }
 
-static void flags_are_accepted_anywhere_and_in_both_forms(void **state)
+TEST(flags_are_accepted_anywhere_and_in_both_forms)
 {
-    (void)state;
     static const char *const lines[] = {
         "--text=t --number=7 --size=2MiB --on a b",
         "a --text t --number 7 --size 2MiB b --on",
@@ -105,9 +99,8 @@ static void flags_are_accepted_anywhere_and_in_both_forms(void **state)
     }
 }
 
-static void defaults_stay(void **state)
+TEST(defaults_stay)
 {
-    (void)state;
     struct reading reading;
     read_line(&reading, "", 0);
     assert_int_equal(reading.outcome, OPTIONS_OK);
@@ -119,9 +112,8 @@ static void defaults_stay(void **state)
     release(&reading);
 }
 
-static void after_two_dashes_nothing_is_a_flag(void **state)
+TEST(after_two_dashes_nothing_is_a_flag)
 {
-    (void)state;
     struct reading reading;
     read_line(&reading, "--on --common -- --text --help", 1);
     assert_int_equal(reading.outcome, OPTIONS_OK);
@@ -134,9 +126,8 @@ static void after_two_dashes_nothing_is_a_flag(void **state)
     release(&reading);
 }
 
-static void mistakes_are_named(void **state)
+TEST(mistakes_are_named)
 {
-    (void)state;
     static const struct {
         const char *line, *problems;
     } cases[] = {
@@ -174,9 +165,8 @@ static void mistakes_are_named(void **state)
     }
 }
 
-static void help_takes_precedence(void **state)
+TEST(help_takes_precedence)
 {
-    (void)state;
     static const char *const lines[] = {"--help", "-h", "--nope --number=99 --help", "a b c -h"};
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
         struct reading reading;
@@ -205,9 +195,8 @@ static void help_takes_precedence(void **state)
 
 /* As in `coracle lock NAME COMMAND …` and `coracle watch KEY -- COMMAND …`, the command's own words aren't read as
    flags. */
-static void a_command_keeps_its_arguments(void **state)
+TEST(a_command_keeps_its_arguments)
 {
-    (void)state;
     static const struct {
         const char *line, *format, *positional, *command, *problem;
     } cases[] = {
@@ -243,17 +232,4 @@ static void a_command_keeps_its_arguments(void **state)
         buffer_free(&problems);
         buffer_free(&joined);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(flags_are_accepted_anywhere_and_in_both_forms),
-        cmocka_unit_test(defaults_stay),
-        cmocka_unit_test(after_two_dashes_nothing_is_a_flag),
-        cmocka_unit_test(mistakes_are_named),
-        cmocka_unit_test(a_command_keeps_its_arguments),
-        cmocka_unit_test(help_takes_precedence),
-    };
-    return cmocka_run_group_tests_name("options", tests, NULL, NULL);
 }

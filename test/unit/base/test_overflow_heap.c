@@ -1,14 +1,9 @@
 /* The overflow's allocator, by itself and behind mem_alloc, against a model of its blocks and its committed slabs. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/overflow_heap.h"
 #include "base/random.h"
@@ -54,9 +49,8 @@ static int end(void **state)
     return munmap(range, RANGE_BYTES);
 }
 
-static void each_size_wastes_little(void **state)
+TEST_WITH(each_size_wastes_little, begin, end)
 {
-    (void)state;
     for (size_t size = 1; size <= OVERFLOW_SLAB_BYTES / 2; size++) {
         void *block = overflow_heap_alloc(heap, size);
         assert_in_range(overflow_heap_block_bytes(heap, block), size, size + size / 8 + 15);
@@ -66,9 +60,8 @@ static void each_size_wastes_little(void **state)
     assert_int_equal(overflow_heap_used_bytes(heap), 0);
 }
 
-static void space_is_reused_and_given_back(void **state)
+TEST_WITH(space_is_reused_and_given_back, begin, end)
 {
-    (void)state;
     static void *blocks[RANGE_BYTES / 8192];
     size_t count = 0;
     while ((blocks[count] = overflow_heap_alloc(heap, 9000)) != NULL) count++;
@@ -119,9 +112,8 @@ static bool has_overflowed(void *block)
     return is_inside;
 }
 
-static void bulk_data_overflows_first(void **state)
+TEST_WITH(bulk_data_overflows_first, begin, end)
 {
-    (void)state;
     set_overflow();
     for (shortage = MEM_PLENTY; shortage <= MEM_EXHAUSTED; shortage++) {
         assert_int_equal(has_overflowed(mem_alloc_bulk(MEM_CHECK_BYTES)), shortage >= MEM_SHORT);
@@ -138,9 +130,8 @@ static void assert_filled(const uint8_t *block, size_t size, uint8_t byte)
     assert_true(size == 0 || (block[0] == byte && memcmp(block, block + 1, size - 1) == 0));
 }
 
-static void blocks_keep_their_content_wherever_they_move(void **state)
+TEST_WITH(blocks_keep_their_content_wherever_they_move, begin, end)
 {
-    (void)state;
     static uint8_t *blocks[BLOCK_COUNT];
     static size_t sizes[BLOCK_COUNT];
     struct random random;
@@ -165,15 +156,4 @@ static void blocks_keep_their_content_wherever_they_move(void **state)
     assert_true(overflow_heap_used_bytes(heap) > 0);
     for (size_t i = 0; i < BLOCK_COUNT; i++) mem_free(blocks[i]);
     assert_int_equal(overflow_heap_used_bytes(heap), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(each_size_wastes_little, begin, end),
-        cmocka_unit_test_setup_teardown(space_is_reused_and_given_back, begin, end),
-        cmocka_unit_test_setup_teardown(bulk_data_overflows_first, begin, end),
-        cmocka_unit_test_setup_teardown(blocks_keep_their_content_wherever_they_move, begin, end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 #include "base/random.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 /* From the authors' reference code: splitmix64 from seed 1234567 gives 6457827717110365317, … */
-static void seeding_is_splitmix64(void **state)
+TEST(seeding_is_splitmix64)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1234567);
     assert_true(random.state[0] == 6457827717110365317u);
@@ -19,9 +14,8 @@ static void seeding_is_splitmix64(void **state)
 }
 
 /* Also from the reference code: xoshiro256** from the state {1, 2, 3, 4}. */
-static void sequence_is_xoshiro256_starstar(void **state)
+TEST(sequence_is_xoshiro256_starstar)
 {
-    (void)state;
     static const uint64_t expected[] = {
         11520u,
         0u,
@@ -36,9 +30,8 @@ static void sequence_is_xoshiro256_starstar(void **state)
     for (size_t i = 0; i < sizeof expected / sizeof expected[0]; i++) assert_true(random_u64(&random) == expected[i]);
 }
 
-static void a_seed_replays_and_seeds_differ(void **state)
+TEST(a_seed_replays_and_seeds_differ)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 100; seed++) {
         struct random a, b, other;
         random_seed(&a, seed);
@@ -54,9 +47,8 @@ static void a_seed_replays_and_seeds_differ(void **state)
     }
 }
 
-static void below_stays_below_and_is_even(void **state)
+TEST(below_stays_below_and_is_even)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 3);
     for (uint64_t bound = 1; bound < 40; bound++) {
@@ -82,9 +74,8 @@ static void below_stays_below_and_is_even(void **state)
     assert_true(random_below(&random, UINT64_MAX) < UINT64_MAX);
 }
 
-static void between_includes_both_ends(void **state)
+TEST(between_includes_both_ends)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 4);
     unsigned seen = 0;
@@ -106,9 +97,8 @@ static void between_includes_both_ends(void **state)
     assert_true(or == UINT64_MAX && and == 0);
 }
 
-static void chance_is_per_mille(void **state)
+TEST(chance_is_per_mille)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 5);
     unsigned hits = 0;
@@ -135,9 +125,8 @@ static uint64_t inverse(uint64_t odd)
     return result;
 }
 
-static void mix_can_be_undone(void **state)
+TEST(mix_can_be_undone)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 6);
     for (int i = 0; i < 10000; i++) {
@@ -147,18 +136,4 @@ static void mix_can_be_undone(void **state)
         back = unshift(back * inverse(0xbf58476d1ce4e5b9u), 30);
         assert_true(back == value);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(seeding_is_splitmix64),
-        cmocka_unit_test(sequence_is_xoshiro256_starstar),
-        cmocka_unit_test(a_seed_replays_and_seeds_differ),
-        cmocka_unit_test(below_stays_below_and_is_even),
-        cmocka_unit_test(between_includes_both_ends),
-        cmocka_unit_test(chance_is_per_mille),
-        cmocka_unit_test(mix_can_be_undone),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 #include "base/shares.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 #define BUDGET 1200u
 
@@ -16,9 +11,8 @@ static uint64_t acquire_all(struct shares *shares, uint64_t owner)
     return shares_of(shares, owner);
 }
 
-static void greedy_owners_leave_something(void **state)
+TEST(greedy_owners_leave_something)
 {
-    (void)state;
     struct shares shares = {.taken = 0};
     assert_int_equal(acquire_all(&shares, 7), BUDGET / 2);
     for (uint64_t owner = 8; owner < 12; owner++) {
@@ -35,9 +29,8 @@ static void greedy_owners_leave_something(void **state)
 }
 
 /* A request that exceeds the remaining budget is granted if the owner holds nothing else. */
-static void an_owners_first_request_always_fits(void **state)
+TEST(an_owners_first_request_always_fits)
 {
-    (void)state;
     struct shares shares = {.taken = 0};
     shares_charge(&shares, 1, BUDGET / 2);
     assert_true(shares_allow(&shares, 2, BUDGET, BUDGET));
@@ -48,9 +41,8 @@ static void an_owners_first_request_always_fits(void **state)
     shares_free(&shares);
 }
 
-static void the_anonymous_owner_may_use_everything(void **state)
+TEST(the_anonymous_owner_may_use_everything)
 {
-    (void)state;
     struct shares shares = {.taken = 0};
     assert_true(shares_allow(&shares, 0, BUDGET, BUDGET));
     shares_charge(&shares, 0, BUDGET);
@@ -63,9 +55,8 @@ static void the_anonymous_owner_may_use_everything(void **state)
 }
 
 /* The table tracks only the owners that hold part of the budget, and removes the others. */
-static void owners_come_and_go(void **state)
+TEST(owners_come_and_go)
 {
-    (void)state;
     struct shares shares = {.taken = 0};
     for (uint64_t owner = 1; owner <= 100000; owner++) {
         shares_charge(&shares, owner, owner);
@@ -75,15 +66,4 @@ static void owners_come_and_go(void **state)
     assert_int_equal(shares_of(&shares, 99900), 0);
     assert_in_range(shares.capacity, 200, 2000);
     shares_free(&shares);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(greedy_owners_leave_something),
-        cmocka_unit_test(an_owners_first_request_always_fits),
-        cmocka_unit_test(the_anonymous_owner_may_use_everything),
-        cmocka_unit_test(owners_come_and_go),
-    };
-    return cmocka_run_group_tests_name("shares", tests, NULL, NULL);
 }

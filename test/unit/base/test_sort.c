@@ -1,11 +1,8 @@
 #include "base/sort.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 #define COUNT_MAX 700u
@@ -16,9 +13,8 @@ static int by_value(const void *a, const void *b, const void *user)
     return (*first < *second ? -1 : *first > *second) * *sign;
 }
 
-static void pointers_are_sorted_by_the_comparator(void **state)
+TEST(pointers_are_sorted_by_the_comparator)
 {
-    (void)state;
     int values[] = {5, 3, 9, 3, 1}, up = 1, down = -1;
     const void *array[] = {&values[0], &values[1], &values[2], &values[3], &values[4]};
     sort_pointers(array, 5, by_value, &up);
@@ -31,9 +27,8 @@ static void pointers_are_sorted_by_the_comparator(void **state)
 }
 
 /* Arrays of any length are sorted in steps of bounded length. */
-static void a_long_sort_runs_in_steps(void **state)
+TEST(a_long_sort_runs_in_steps)
 {
-    (void)state;
     enum { POINTERS_MAX = 40000 };
     static int values[POINTERS_MAX];
     static const void *first[POINTERS_MAX], *second[POINTERS_MAX];
@@ -63,21 +58,10 @@ static void a_long_sort_runs_in_steps(void **state)
     }
 }
 
-static void numbers_are_sorted_with_their_sign(void **state)
+TEST(numbers_are_sorted_with_their_sign)
 {
-    (void)state;
     int64_t numbers[] = {INT64_MAX, 1, INT64_MIN, -1, 1, INT64_C(1) << 32};
     const int64_t sorted[] = {INT64_MIN, -1, 1, 1, INT64_C(1) << 32, INT64_MAX};
     sort_numbers(numbers, sizeof numbers / sizeof numbers[0]);
     assert_memory_equal(numbers, sorted, sizeof sorted);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(pointers_are_sorted_by_the_comparator),
-        cmocka_unit_test(a_long_sort_runs_in_steps),
-        cmocka_unit_test(numbers_are_sorted_with_their_sign),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,34 +1,28 @@
 #include "base/release.h"
 #include "base/types.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 /* Published values of 64-bit FNV-1a, before the final mix. */
-static void identity_is_fnv_1a_mixed(void **state)
+TEST(identity_is_fnv_1a_mixed)
 {
-    (void)state;
     assert_true(name_hash("") == random_mix(0xcbf29ce484222325u));
     assert_true(name_hash("a") == random_mix(0xaf63dc4c8601ec8cu));
     assert_true(name_hash("foobar") == random_mix(0x85944171f73967e8u));
 }
 
 /* Members recognize each other by this value, so a new version must not change it. */
-static void identity_never_changes(void **state)
+TEST(identity_never_changes)
 {
-    (void)state;
     assert_true(name_hash("node-1") == 0x13950d4ef307e655u);
 }
 
-static void names_that_look_alike_have_different_identities(void **state)
+TEST(names_that_look_alike_have_different_identities)
 {
-    (void)state;
     enum { COUNT = 1000 };
     static member_id seen[COUNT];
     for (int i = 0; i < COUNT; i++) {
@@ -42,9 +36,8 @@ static void names_that_look_alike_have_different_identities(void **state)
     assert_true(name_hash("\xc3\xa9") != name_hash("\xc3\xaa"));
 }
 
-static void an_address_is_split_at_its_port(void **state)
+TEST(an_address_is_split_at_its_port)
 {
-    (void)state;
     char text[ADDRESS_TEXT_BYTES], longest[ADDRESS_BYTES_MAX + 1], small[12];
     address_format(text, sizeof text, "host.example", 80);
     assert_string_equal(text, "host.example:80");
@@ -58,18 +51,16 @@ static void an_address_is_split_at_its_port(void **state)
     assert_string_equal(small, "[fe8]:65535");
 }
 
-static void ipv6_addresses_are_known(void **state)
+TEST(ipv6_addresses_are_known)
 {
-    (void)state;
     static const char *const addresses[] = {"::", "::1", "fe80::1", "::ffff:10.0.0.1"};
     for (size_t i = 0; i < ARRAY_COUNT(addresses); i++) assert_true(address_is_ipv6(addresses[i]));
     static const char *const others[] = {"", "[::1]", "10.0.0.1", "host", "1:2", "::1 "};
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_false(address_is_ipv6(others[i]));
 }
 
-static void one_origin_has_many_addresses(void **state)
+TEST(one_origin_has_many_addresses)
 {
-    (void)state;
     assert_int_equal(address_origin("10.0.0.1:80"), address_origin("10.0.0.1:8080"));
     assert_int_not_equal(address_origin("10.0.0.1:80"), address_origin("10.0.0.2:80"));
     assert_int_equal(address_origin("[2001:db8::1]:80"), address_origin("[2001:db8:0:0:1:2:3:4]:81"));
@@ -77,9 +68,8 @@ static void one_origin_has_many_addresses(void **state)
     assert_int_equal(address_origin("client"), address_origin("client:1")); /* the simulator uses such addresses */
 }
 
-static void releases_are_numbers(void **state)
+TEST(releases_are_numbers)
 {
-    (void)state;
     static const struct {
         const char *version;
         uint32_t release;
@@ -89,18 +79,4 @@ static void releases_are_numbers(void **state)
     char text[RELEASE_TEXT_BYTES];
     release_format(12034, text);
     assert_string_equal(text, "12.34");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(identity_is_fnv_1a_mixed),
-        cmocka_unit_test(identity_never_changes),
-        cmocka_unit_test(names_that_look_alike_have_different_identities),
-        cmocka_unit_test(an_address_is_split_at_its_port),
-        cmocka_unit_test(ipv6_addresses_are_known),
-        cmocka_unit_test(one_origin_has_many_addresses),
-        cmocka_unit_test(releases_are_numbers),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

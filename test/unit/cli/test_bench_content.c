@@ -1,14 +1,9 @@
 /*
  * The load generator accepts correct values, and notices lost, stale and foreign ones.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 #include "base/types.h"
 #include "cli/bench/bench_content.h"
@@ -27,9 +22,8 @@ static int by_text(const void *a, const void *b)
     return memcmp(a, b, BENCH_KEY_BYTES);
 }
 
-static void keys_differ_and_are_hexadecimal(void **state)
+TEST(keys_differ_and_are_hexadecimal)
 {
-    (void)state;
     enum { COUNT = 50000 };
     static char keys[COUNT][BENCH_KEY_BYTES];
     for (uint64_t i = 0; i < COUNT; i++) {
@@ -40,9 +34,8 @@ static void keys_differ_and_are_hexadecimal(void **state)
     for (unsigned i = 1; i < COUNT; i++) assert_true(by_text(keys[i - 1], keys[i]) < 0);
 }
 
-static void values_are_printable_and_all_different(void **state)
+TEST(values_are_printable_and_all_different)
 {
-    (void)state;
     struct bench_content content;
     char first[VALUE_BYTES], second[VALUE_BYTES], other[VALUE_BYTES];
     bench_content_init(&content, 10, VALUE_BYTES, 0xabcd);
@@ -57,9 +50,8 @@ static void values_are_printable_and_all_different(void **state)
     bench_content_free(&content);
 }
 
-static void what_was_acknowledged_last_must_be_there(void **state)
+TEST(what_was_acknowledged_last_must_be_there)
 {
-    (void)state;
     struct bench_content content;
     char first[VALUE_BYTES], second[VALUE_BYTES];
     bench_content_init(&content, 10, VALUE_BYTES, 7);
@@ -74,9 +66,8 @@ static void what_was_acknowledged_last_must_be_there(void **state)
     bench_content_free(&content);
 }
 
-static void an_unknown_outcome_allows_either(void **state)
+TEST(an_unknown_outcome_allows_either)
 {
-    (void)state;
     struct bench_content content;
     char first[VALUE_BYTES], second[VALUE_BYTES], third[VALUE_BYTES];
     bench_content_init(&content, 10, VALUE_BYTES, 7);
@@ -98,9 +89,8 @@ static void an_unknown_outcome_allows_either(void **state)
     bench_content_free(&content);
 }
 
-static void writes_of_a_shared_key_may_end_in_any_order(void **state)
+TEST(writes_of_a_shared_key_may_end_in_any_order)
 {
-    (void)state;
     struct bench_content content, other;
     char filled[VALUE_BYTES], first[VALUE_BYTES], second[VALUE_BYTES];
     bench_content_init(&content, 10, VALUE_BYTES, 7);
@@ -122,9 +112,8 @@ static void writes_of_a_shared_key_may_end_in_any_order(void **state)
     bench_content_free(&content);
 }
 
-static void any_change_of_a_value_is_noticed(void **state)
+TEST(any_change_of_a_value_is_noticed)
 {
-    (void)state;
     struct bench_content content;
     char value[VALUE_BYTES], changed[VALUE_BYTES + 1];
     bench_content_init(&content, 10, VALUE_BYTES, 7);
@@ -150,17 +139,4 @@ static void any_change_of_a_value_is_noticed(void **state)
     assert_int_equal(bench_content_verify(&content, 5, text(others)), BENCH_GOOD);
     bench_content_free(&earlier);
     bench_content_free(&content);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_differ_and_are_hexadecimal),
-        cmocka_unit_test(values_are_printable_and_all_different),
-        cmocka_unit_test(what_was_acknowledged_last_must_be_there),
-        cmocka_unit_test(an_unknown_outcome_allows_either),
-        cmocka_unit_test(writes_of_a_shared_key_may_end_in_any_order),
-        cmocka_unit_test(any_change_of_a_value_is_noticed),
-    };
-    return cmocka_run_group_tests_name("bench_content", tests, NULL, NULL);
 }

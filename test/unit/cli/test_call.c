@@ -2,20 +2,14 @@
  * The table of calls: names and arguments follow from the usage text, and each row is complete for both coracle and
  * etcdctl.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdio.h>
 
+#include "../unit.h"
 #include "cli/call.h"
 
-static void a_usage_begins_with_the_name(void **state)
+TEST(a_usage_begins_with_the_name)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"lease list", "lease list"},
         {"put KEY [VALUE]", "put"},
@@ -42,9 +36,8 @@ static int read_words(const struct call *call, bool as_etcdctl, const char *line
     return good ? -1 : exit_code;
 }
 
-static void coracle_and_etcdctl_have_their_own_exit_codes(void **state)
+TEST(coracle_and_etcdctl_have_their_own_exit_codes)
 {
-    (void)state;
     static const struct call call = {.usage = "test A [B]", .summary = "test"},
                              lax = {.usage = "test A [B]", .summary = "test", .ignores_more = true};
     static const struct {
@@ -60,9 +53,8 @@ static void coracle_and_etcdctl_have_their_own_exit_codes(void **state)
     }
 }
 
-static void every_row_is_complete(void **state)
+TEST(every_row_is_complete)
 {
-    (void)state;
     const struct call *const shared[] = {get_calls,   put_calls,   del_calls,  compact_calls, auth_calls, txn_calls,
                                          watch_calls, lease_calls, lock_calls, user_calls,    role_calls, alarm_calls};
     for (size_t i = 0; i < ARRAY_COUNT(shared); i++) {
@@ -74,14 +66,4 @@ static void every_row_is_complete(void **state)
             assert_true(call->print != NULL || (call->done != NULL && call->ctl_done != NULL));
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_usage_begins_with_the_name),
-        cmocka_unit_test(coracle_and_etcdctl_have_their_own_exit_codes),
-        cmocka_unit_test(every_row_is_complete),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /*
  * The credentials that a command uses when flags and variables contradict each other.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "cli/credentials.h"
 
 /* Compares the chosen credentials as text: "alice with secret", "alice from FILE", "token T", "nobody", or the
@@ -34,9 +29,8 @@ static void expect(const struct credentials_options *options, const char *expect
     buffer_free(&problem);
 }
 
-static void flags_name_a_user(void **state)
+TEST(flags_name_a_user)
 {
-    (void)state;
     struct credentials_options options = {0};
     expect(&options, "nobody");
     options.from[CREDENTIALS_FLAGS].user = "alice";
@@ -51,9 +45,8 @@ static void flags_name_a_user(void **state)
     expect(&options, "alice:a:b from FILE");
 }
 
-static void flags_override_variables(void **state)
+TEST(flags_override_variables)
 {
-    (void)state;
     struct credentials_options options = {0};
     options.from[CREDENTIALS_ETCDCTL].user = "eve:old";
     expect(&options, "eve with old");
@@ -73,9 +66,8 @@ static void flags_override_variables(void **state)
     expect(&options, "token T, exposed by --auth-jwt-token");
 }
 
-static void contradictions_are_named(void **state)
+TEST(contradictions_are_named)
 {
-    (void)state;
     struct credentials_options options = {0};
     options.from[CREDENTIALS_FLAGS].password = "secret";
     expect(&options, "--password and --password-file require --user");
@@ -89,14 +81,4 @@ static void contradictions_are_named(void **state)
     options.from[CREDENTIALS_CORACLE].user = "alice";
     options.from[CREDENTIALS_CORACLE].token = "T";
     expect(&options, "CORACLE_USER and CORACLE_AUTH_JWT_TOKEN are mutually exclusive");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(flags_name_a_user),
-        cmocka_unit_test(flags_override_variables),
-        cmocka_unit_test(contradictions_are_named),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,11 @@
 #include "cli/backup/debug.h"
 #include "kv/kv_snapshot.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "../commands.h"
 #include "../replog/log_fixture.h"
+#include "../unit.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/snapshot_format.h"
 #include "replog/log/wal_format.h"
@@ -49,9 +47,8 @@ static void write_small_log(struct fixture *fixture)
     fixture_write_entries(fixture, &second, 1);
 }
 
-static void a_compressed_batch_shows_both_sizes(void **state)
+TEST(a_compressed_batch_shows_both_sizes)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 1);
     struct fixture_segment *segment = fixture_add_segment(&fixture, 20480);
@@ -74,9 +71,8 @@ static void a_compressed_batch_shows_both_sizes(void **state)
     fixture_free(&fixture);
 }
 
-static void a_log_segment_as_text_and_json(void **state)
+TEST(a_log_segment_as_text_and_json)
 {
-    (void)state;
     struct fixture fixture;
     write_small_log(&fixture);
     struct bytes file = bytes_of(fixture.segments[0].data, fixture.segments[0].size);
@@ -116,9 +112,8 @@ static void a_log_segment_as_text_and_json(void **state)
     fixture_free(&fixture);
 }
 
-static void entries_show_their_commands(void **state)
+TEST(entries_show_their_commands)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 1);
     fixture_add_segment(&fixture, 20480);
@@ -155,9 +150,8 @@ static void entries_show_their_commands(void **state)
     fixture_free(&fixture);
 }
 
-static void a_corrupt_log_segment(void **state)
+TEST(a_corrupt_log_segment)
 {
-    (void)state;
     struct fixture fixture;
     write_small_log(&fixture);
     struct bytes file = bytes_of(fixture.segments[0].data, fixture.segments[0].size);
@@ -205,9 +199,8 @@ static void a_corrupt_log_segment(void **state)
     fixture_free(&fixture);
 }
 
-static void a_spare_segment_and_an_owing_one(void **state)
+TEST(a_spare_segment_and_an_owing_one)
 {
-    (void)state;
     uint8_t file[8192] = {0};
     struct debug_print_options options = {.kind = DEBUG_PRINT_LOG};
     expect(&options, bytes_of(file, sizeof file), true,
@@ -252,9 +245,8 @@ static size_t write_small_snapshot(struct buffer *file)
     return keys_offset;
 }
 
-static void a_snapshot_as_text(void **state)
+TEST(a_snapshot_as_text)
 {
-    (void)state;
     struct buffer file = {0};
     size_t keys_offset = write_small_snapshot(&file);
     struct debug_print_options options = {.kind = DEBUG_PRINT_SNAPSHOT};
@@ -276,9 +268,8 @@ static void a_snapshot_as_text(void **state)
     buffer_free(&file);
 }
 
-static void state_files_as_json(void **state)
+TEST(state_files_as_json)
 {
-    (void)state;
     static uint8_t file[SLOT_COUNT * SLOT_BYTES];
     struct debug_print_options options = {.kind = DEBUG_PRINT_STATE, .json = true};
     const struct raft_state raft_state = {.cluster_id = 1,
@@ -338,9 +329,8 @@ static void state_files_as_json(void **state)
 }
 
 /* Prints a file of each kind, an empty file and a text file as every kind. */
-static void a_file_of_another_kind_is_identified(void **state)
+TEST(a_file_of_another_kind_is_identified)
 {
-    (void)state;
     struct fixture fixture;
     struct buffer snapshot = {0};
     static uint8_t slots[SLOT_COUNT * SLOT_BYTES];
@@ -375,9 +365,8 @@ static void a_file_of_another_kind_is_identified(void **state)
 }
 
 /* For any bytes, printing terminates, and all lines are complete. */
-static void any_bytes_can_be_printed(void **state)
+TEST(any_bytes_can_be_printed)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 5);
     for (int round = 0; round < 300; round++) {
@@ -393,20 +382,4 @@ static void any_bytes_can_be_printed(void **state)
             buffer_free(&out);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_log_segment_as_text_and_json),
-        cmocka_unit_test(a_compressed_batch_shows_both_sizes),
-        cmocka_unit_test(entries_show_their_commands),
-        cmocka_unit_test(a_corrupt_log_segment),
-        cmocka_unit_test(a_spare_segment_and_an_owing_one),
-        cmocka_unit_test(a_snapshot_as_text),
-        cmocka_unit_test(state_files_as_json),
-        cmocka_unit_test(a_file_of_another_kind_is_identified),
-        cmocka_unit_test(any_bytes_can_be_printed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

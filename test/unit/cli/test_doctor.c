@@ -4,16 +4,10 @@
 #include "base/types.h"
 #include "cli/cluster/doctor.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "../unit.h"
 
-#include <cmocka.h>
-
-static void keys_are_redacted_from_log_lines(void **state)
+TEST(keys_are_redacted_from_log_lines)
 {
-    (void)state;
     static const char *const lines[] = {
         "T WARN permission denied user=bob needs=read key=hidden range_end=hidden denials=1\n",
         "T WARN permission denied user=bob needs=write key=\"hidden permission denied key=hidden\" denials=1\n",
@@ -31,21 +25,11 @@ static void keys_are_redacted_from_log_lines(void **state)
     }
 }
 
-static void other_lines_are_unchanged(void **state)
+TEST(other_lines_are_unchanged)
 {
-    (void)state;
     static const char line[] = "T WARN sync was slow file=/d/log/3 key=3\n";
     struct buffer out = {0};
     bug_report_append_log_line(line, &out);
     assert_true(bytes_equal(buffer_bytes(&out), bytes_of_string(line)));
     buffer_free(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_are_redacted_from_log_lines),
-        cmocka_unit_test(other_lines_are_unchanged),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

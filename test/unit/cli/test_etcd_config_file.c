@@ -1,13 +1,8 @@
 /*
  * test_etcd_config_file.c - the file of etcd's --config-file: keys become flags, and errors name their line.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/etcd/etcd_config_file.h"
@@ -49,7 +44,7 @@ static const struct etcd_file_value *value_of(const struct reading *reading, con
     return &reading->values[i];
 }
 
-static void test_keys_of_all_kinds(void **state)
+TEST_WITH(test_keys_of_all_kinds, set_up, tear_down)
 {
     struct reading *reading = *state;
     bool good =
@@ -85,7 +80,7 @@ static void test_keys_of_all_kinds(void **state)
     assert_string_equal((char *)reading->warnings.data, "");
 }
 
-static void test_json_is_yaml(void **state)
+TEST_WITH(test_json_is_yaml, set_up, tear_down)
 {
     struct reading *reading = *state;
     assert_true(read_text(reading, "{\"name\": \"a\", \"heartbeat-interval\": 100}"));
@@ -93,7 +88,7 @@ static void test_json_is_yaml(void **state)
 }
 
 /* Keys that etcd doesn't know have no effect, as in etcd. */
-static void test_unknown_keys_are_reported(void **state)
+TEST_WITH(test_unknown_keys_are_reported, set_up, tear_down)
 {
     struct reading *reading = *state;
     assert_true(read_text(reading, "name: a\nexperimental-luck: true\nconfig-file: x\n"));
@@ -102,12 +97,12 @@ static void test_unknown_keys_are_reported(void **state)
                         "e.yaml:3: config-file has no effect: etcd has no such key\n");
 }
 
-static void test_an_empty_file_sets_nothing(void **state)
+TEST_WITH(test_an_empty_file_sets_nothing, set_up, tear_down)
 {
     assert_true(read_text(*state, ""));
 }
 
-static void test_problems(void **state)
+TEST(test_problems)
 {
     static const struct {
         const char *text, *problem;
@@ -133,17 +128,4 @@ static void test_problems(void **state)
         assert_string_equal((char *)reading->problems.data, rows[i].problem);
         tear_down((void **)&reading);
     }
-    (void)state;
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_keys_of_all_kinds, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_json_is_yaml, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_unknown_keys_are_reported, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_an_empty_file_sets_nothing, set_up, tear_down),
-        cmocka_unit_test(test_problems),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

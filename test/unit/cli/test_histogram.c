@@ -1,14 +1,9 @@
 /*
  * Compares the histogram with a sorted list of the same durations.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 #include "cli/bench/histogram.h"
 
@@ -19,18 +14,16 @@ static int by_value(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
-static void an_empty_one_has_no_percentiles(void **state)
+TEST(an_empty_one_has_no_percentiles)
 {
-    (void)state;
     static struct histogram histogram;
     assert_int_equal(histogram_percentile(&histogram, 0), 0);
     assert_int_equal(histogram_percentile(&histogram, 500000), 0);
     assert_int_equal(histogram_percentile(&histogram, 1000000), 0);
 }
 
-static void small_durations_are_exact(void **state)
+TEST(small_durations_are_exact)
 {
-    (void)state;
     static struct histogram histogram;
     for (uint64_t i = 1; i <= 63; i++) histogram_add(&histogram, i);
     assert_int_equal(histogram_percentile(&histogram, 0), 1);
@@ -40,9 +33,8 @@ static void small_durations_are_exact(void **state)
     assert_int_equal(histogram.sum_ns, 63 * 64 / 2);
 }
 
-static void edges_of_powers_of_two_fit(void **state)
+TEST(edges_of_powers_of_two_fit)
 {
-    (void)state;
     for (unsigned bit = 0; bit < 64; bit++) {
         for (int offset = -1; offset <= 1; offset++) {
             static struct histogram histogram;
@@ -58,9 +50,8 @@ static void edges_of_powers_of_two_fit(void **state)
     }
 }
 
-static void percentiles_are_those_of_the_sorted_list(void **state)
+TEST(percentiles_are_those_of_the_sorted_list)
 {
-    (void)state;
     static struct histogram histogram;
     static uint64_t values[20000];
     static const uint32_t shares[] = {0, 1, 10000, 250000, 500000, 900000, 990000, 999000, 999999, 1000000};
@@ -81,15 +72,4 @@ static void percentiles_are_those_of_the_sorted_list(void **state)
     }
     assert_true(histogram.max_ns == values[count - 1]);
     assert_true(histogram_percentile(&histogram, 1000000) == values[count - 1]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_empty_one_has_no_percentiles),
-        cmocka_unit_test(small_durations_are_exact),
-        cmocka_unit_test(edges_of_powers_of_two_fit),
-        cmocka_unit_test(percentiles_are_those_of_the_sorted_list),
-    };
-    return cmocka_run_group_tests_name("histogram", tests, NULL, NULL);
 }

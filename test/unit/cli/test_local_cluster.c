@@ -2,20 +2,15 @@
  * The files of a local cluster. A node accepts the configurations, and a pid file counts only if the process is that
  * node.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <signal.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "../unit.h"
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/cluster/node_view.h"
@@ -53,9 +48,8 @@ static int run_cluster(const char *line)
     return cluster_command(count, words);
 }
 
-static void nodes_accept_the_files_that_init_creates(void **state)
+TEST(nodes_accept_the_files_that_init_creates)
 {
-    (void)state;
     assert_int_equal(run_cluster("init --cluster-size=3 --cluster-dir=a/b --node-prefix=node --api-port-start=7001 "
                                  "--rpc-port-start=6001"),
                      CLI_OK);
@@ -86,9 +80,8 @@ static void nodes_accept_the_files_that_init_creates(void **state)
     }
 }
 
-static void a_secure_one_has_certificates_for_both_ports(void **state)
+TEST(a_secure_one_has_certificates_for_both_ports)
 {
-    (void)state;
     assert_int_equal(run_cluster("init --cluster-size=3 --cluster-dir=secure --secure"), CLI_OK);
     char flag[] = "--config-file=secure/node-2/config.json";
     char *arguments[] = {flag}, *none[] = {NULL};
@@ -119,9 +112,8 @@ static void a_secure_one_has_certificates_for_both_ports(void **state)
     local_cluster_close(&local);
 }
 
-static void an_existing_cluster_is_left_alone(void **state)
+TEST(an_existing_cluster_is_left_alone)
 {
-    (void)state;
     assert_int_equal(run_cluster("init --cluster-dir=twice --cluster-size=1"), CLI_OK);
     assert_int_equal(run_cluster("init --cluster-dir=twice --cluster-size=5"), CLI_FAILED);
     struct local_cluster cluster;
@@ -130,9 +122,8 @@ static void an_existing_cluster_is_left_alone(void **state)
     local_cluster_close(&cluster);
 }
 
-static void bad_arguments_create_nothing(void **state)
+TEST(bad_arguments_create_nothing)
 {
-    (void)state;
     static const char *const lines[] = {
         "",
         "nonsense",
@@ -159,9 +150,8 @@ static void bad_arguments_create_nothing(void **state)
     assert_int_equal(access("fits/n-3/config.json", F_OK), 0);
 }
 
-static void a_pid_is_trusted_only_if_it_is_a_node(void **state)
+TEST(a_pid_is_trusted_only_if_it_is_a_node)
 {
-    (void)state;
     struct local_cluster cluster;
     assert_int_equal(run_cluster("init --cluster-dir=pids --cluster-size=3"), CLI_OK);
     assert_true(local_cluster_open("pids", &cluster));
@@ -195,9 +185,8 @@ static void a_pid_is_trusted_only_if_it_is_a_node(void **state)
     local_cluster_close(&cluster);
 }
 
-static void a_node_that_ignores_the_signal_is_killed(void **state)
+TEST(a_node_that_ignores_the_signal_is_killed)
 {
-    (void)state;
     struct local_cluster cluster;
     assert_int_equal(run_cluster("init --cluster-dir=stubborn --cluster-size=1"), CLI_OK);
     assert_true(local_cluster_open("stubborn", &cluster));
@@ -225,9 +214,8 @@ static const char view_text[] =
     "leader\":true,"
     "\"match_index\":8},{\"node_id\":\"b\",\"api_address\":\"h:2\",\"reachable\":false,\"is_leader\":false}]}";
 
-static void a_view_is_read(void **state)
+TEST(a_view_is_read)
 {
-    (void)state;
     struct node_view view;
     assert_true(node_view_read(view_text, &view));
     assert_string_equal(view.cluster_id, "00");
@@ -258,9 +246,8 @@ static void a_view_is_read(void **state)
     buffer_free(&json);
 }
 
-static void an_invalid_view_is_rejected(void **state)
+TEST(an_invalid_view_is_rejected)
 {
-    (void)state;
     static const char *const texts[] = {"", "{}", "[]", "{\"members\":5}", "{\"members\":[", "null"};
     for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
         struct node_view view;
@@ -283,15 +270,5 @@ static void an_invalid_view_is_rejected(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nodes_accept_the_files_that_init_creates),
-        cmocka_unit_test(a_secure_one_has_certificates_for_both_ports),
-        cmocka_unit_test(an_existing_cluster_is_left_alone),
-        cmocka_unit_test(bad_arguments_create_nothing),
-        cmocka_unit_test(a_pid_is_trusted_only_if_it_is_a_node),
-        cmocka_unit_test(a_node_that_ignores_the_signal_is_killed),
-        cmocka_unit_test(a_view_is_read),
-        cmocka_unit_test(an_invalid_view_is_rejected),
-    };
-    return cmocka_run_group_tests_name("local_cluster", tests, enter_directory, leave_directory);
+    return unit_run(enter_directory, leave_directory);
 }

@@ -2,14 +2,8 @@
  * `coracle member`: the requests that each command sends to a node, and how it handles the responses. The node is a
  * thread that returns canned responses.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <arpa/inet.h>
 #include <pthread.h>
@@ -17,6 +11,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "../unit.h"
 #include "base/types.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -163,9 +158,8 @@ static int run(const char *line, const struct response *responses)
 
 /* ---- the request of each command ---- */
 
-static void each_command_is_one_request(void **state)
+TEST(each_command_is_one_request)
 {
-    (void)state;
     static const struct {
         const char *line, *requested, *printed;
     } cases[] = {
@@ -198,18 +192,16 @@ static void each_command_is_one_request(void **state)
 }
 
 /* The joining node couldn't authenticate the cluster. */
-static void no_member_is_added_without_a_key_id_for_its_token(void **state)
+TEST(no_member_is_added_without_a_key_id_for_its_token)
 {
-    (void)state;
     static const struct response responses[] = {{200, MEMBERS("{\"node_id\":\"a\",\"key_id\":\"00\"}")}, {0}};
     assert_int_equal(run("add 10.0.0.4:6666", responses), CLI_FAILED);
     assert_string_equal(printed[0], "");
     assert_non_null(strstr(printed[1], "can't create a join token"));
 }
 
-static void an_upgrade_is_finished_by_one_request(void **state)
+TEST(an_upgrade_is_finished_by_one_request)
 {
-    (void)state;
     static const struct response good[] = {{200, "{\"cluster_release\":\"0.3\",\"members\":[]}"}, {0}};
     static const struct response bad[] = {{409, "{\"error\":{\"code\":\"old_members\",\"message\":\"x is old\"}}"},
                                           {0}};
@@ -222,9 +214,8 @@ static void an_upgrade_is_finished_by_one_request(void **state)
     command = "member";
 }
 
-static void the_list_shows_each_role(void **state)
+TEST(the_list_shows_each_role)
 {
-    (void)state;
     static const struct response responses[] = {
         {200,
          MEMBERS(MEMBER("1", "node-1", ",\"is_leader\":true,\"reachable\":true") "," MEMBER(
@@ -247,9 +238,8 @@ static void the_list_shows_each_role(void **state)
                                     "0000000000000005  -       not started  no         10.0.0.5:6666  10.0.0.5:7777\n");
 }
 
-static void rejections_are_passed_on(void **state)
+TEST(rejections_are_passed_on)
 {
-    (void)state;
     static const struct response unknown[] = {
         {404, "{\"error\":{\"code\":\"member_not_found\",\"message\":\"unknown member \\\"x\\\"\"}}"}, {0}};
     assert_int_equal(run("remove x", unknown), CLI_NOT_FOUND);
@@ -260,9 +250,8 @@ static void rejections_are_passed_on(void **state)
     assert_non_null(strstr(printed[0], "\"code\": \"last_voter\""));
 }
 
-static void wrong_arguments_send_no_request(void **state)
+TEST(wrong_arguments_send_no_request)
 {
-    (void)state;
     static const char *const lines[] = {"add",     "remove",  "remove a b", "update a",
                                         "promote", "replace", "list a",     "add a:1 --forced"};
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
@@ -277,9 +266,8 @@ static void wrong_arguments_send_no_request(void **state)
 #define OLD MEMBER("3", "node-3", "")
 #define SUCCESSOR(name, rest) MEMBER("4", name, ",\"replaces\":\"0000000000000003\"" rest)
 
-static void a_replacement_is_followed_to_its_end(void **state)
+TEST(a_replacement_is_followed_to_its_end)
 {
-    (void)state;
     static const struct response responses[] = {{200, MEMBERS(OLD)},
                                                 {200, MEMBERS(OLD "," SUCCESSOR("", ",\"joining\":true"))},
                                                 {200, MEMBERS(OLD "," SUCCESSOR("", ",\"joining\":true"))},
@@ -299,9 +287,8 @@ static void a_replacement_is_followed_to_its_end(void **state)
 }
 
 /* The command was interrupted and runs again. No second member is added. */
-static void a_replacement_that_has_begun_is_not_begun_again(void **state)
+TEST(a_replacement_that_has_begun_is_not_begun_again)
 {
-    (void)state;
     static const struct response responses[] = {{200, MEMBERS(OLD "," SUCCESSOR("node-3", ",\"joining\":true"))},
                                                 {200, MEMBERS(MEMBER("4", "node-3", ""))},
                                                 {0}};
@@ -312,9 +299,8 @@ static void a_replacement_that_has_begun_is_not_begun_again(void **state)
     assert_non_null(strstr(printed[1], "member \"node-9\" not found"));
 }
 
-static void a_replacement_can_continue_in_the_background(void **state)
+TEST(a_replacement_can_continue_in_the_background)
 {
-    (void)state;
     static const struct response responses[] = {{200, MEMBERS(OLD)}, {200, MEMBERS(OLD "," SUCCESSOR("", ""))}, {0}};
     assert_int_equal(run("replace node-3 --detach", responses), CLI_OK);
     assert_string_equal(node.requested[1], "POST /v1/cluster/members {\"replaces\":\"0000000000000003\"}");
@@ -322,16 +308,5 @@ static void a_replacement_can_continue_in_the_background(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_command_is_one_request),
-        cmocka_unit_test(no_member_is_added_without_a_key_id_for_its_token),
-        cmocka_unit_test(an_upgrade_is_finished_by_one_request),
-        cmocka_unit_test(the_list_shows_each_role),
-        cmocka_unit_test(rejections_are_passed_on),
-        cmocka_unit_test(wrong_arguments_send_no_request),
-        cmocka_unit_test(a_replacement_is_followed_to_its_end),
-        cmocka_unit_test(a_replacement_that_has_begun_is_not_begun_again),
-        cmocka_unit_test(a_replacement_can_continue_in_the_background),
-    };
-    return cmocka_run_group_tests_name("member", tests, open_node, close_node);
+    return unit_run(open_node, close_node);
 }

@@ -1,14 +1,9 @@
 /*
  * The progress bar's line at every width, and when it is drawn.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "cli/progress.h"
 
 #define MS TIME_NS_PER_MS
@@ -23,9 +18,8 @@ static const char *line_of(struct observer_progress progress, double rate, size_
     return line;
 }
 
-static void a_narrow_terminal_loses_the_bar_then_the_rate_then_the_amount(void **state)
+TEST(a_narrow_terminal_loses_the_bar_then_the_rate_then_the_amount)
 {
-    (void)state;
     struct observer_progress progress = {"downloading", PROGRESS_BYTES, 120000000, 268000000};
     assert_string_equal(line_of(progress, 31e6, 77),
                         "downloading [=====>       ]  44%  120 MB/268 MB  31 MB/s  0:05 left");
@@ -36,9 +30,8 @@ static void a_narrow_terminal_loses_the_bar_then_the_rate_then_the_amount(void *
     assert_string_equal(line_of(progress, 31e6, 4), "down");
 }
 
-static void what_is_unknown_is_left_out(void **state)
+TEST(what_is_unknown_is_left_out)
 {
-    (void)state;
     assert_string_equal(line_of((struct observer_progress){"a", PROGRESS_KEYS, 1234567, 0}, 20500.5, 77),
                         "a  1.2M keys  21k keys/s");
     struct observer_progress progress = {"a", PROGRESS_KEYS, 10, 9000};
@@ -48,16 +41,14 @@ static void what_is_unknown_is_left_out(void **state)
     assert_string_equal(line_of(progress, 1e-9, 50), "a   0%  10/9000 keys  0 keys/s");
 }
 
-static void a_total_that_was_too_low_gives_100_percent(void **state)
+TEST(a_total_that_was_too_low_gives_100_percent)
 {
-    (void)state;
     assert_string_equal(line_of((struct observer_progress){"a", PROGRESS_KEYS, 12, 10}, 5, 62),
                         "a [========] 100%  12/12 keys  5 keys/s  0:00 left");
 }
 
-static void no_numbers_make_the_line_too_long(void **state)
+TEST(no_numbers_make_the_line_too_long)
 {
-    (void)state;
     const uint64_t amounts[] = {0, 1, 999, 999999, 1ull << 40, UINT64_MAX};
     const double rates[] = {-1, 0, 1e-300, 1, 1e30};
     for (size_t columns = 0; columns < 140; columns++) {
@@ -69,9 +60,8 @@ static void no_numbers_make_the_line_too_long(void **state)
     }
 }
 
-static void the_bar_comes_after_a_delay_and_then_five_times_a_second(void **state)
+TEST(the_bar_comes_after_a_delay_and_then_five_times_a_second)
 {
-    (void)state;
     struct progress_meter meter = {.draw_at = 0};
     double rate = 0;
     unsigned draw_count = 0;
@@ -85,9 +75,8 @@ static void the_bar_comes_after_a_delay_and_then_five_times_a_second(void **stat
     assert_float_equal(rate, 3000, 0.01);
 }
 
-static void the_rate_follows_a_stall_and_restarts_with_a_phase(void **state)
+TEST(the_rate_follows_a_stall_and_restarts_with_a_phase)
 {
-    (void)state;
     struct progress_meter meter = {.draw_at = 0};
     struct observer_progress progress = {"a", PROGRESS_KEYS, 0, 0};
     time_ns now = 1;
@@ -104,17 +93,4 @@ static void the_rate_follows_a_stall_and_restarts_with_a_phase(void **state)
     progress.done += 7;
     assert_true(progress_meter_update(&meter, &progress, now + TIME_NS_PER_S, &rate));
     assert_float_equal(rate, 7, 0.01);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_narrow_terminal_loses_the_bar_then_the_rate_then_the_amount),
-        cmocka_unit_test(what_is_unknown_is_left_out),
-        cmocka_unit_test(a_total_that_was_too_low_gives_100_percent),
-        cmocka_unit_test(no_numbers_make_the_line_too_long),
-        cmocka_unit_test(the_bar_comes_after_a_delay_and_then_five_times_a_second),
-        cmocka_unit_test(the_rate_follows_a_stall_and_restarts_with_a_phase),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

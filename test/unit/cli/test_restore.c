@@ -2,14 +2,8 @@
  * Backup and restore: all corruption is detected, and the members that are restored from one file agree on a new
  * cluster.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <fcntl.h>
 #include <signal.h>
@@ -18,6 +12,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "../unit.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/digest.h"
@@ -216,9 +211,8 @@ static enum error summarize(const char *path, struct snapshot_summary *summary)
 /* ---- backup ---- */
 
 /* A backup equals the newest snapshot, except for the secret that signs auth tokens. */
-static void a_backup_is_the_newest_snapshot(void **state)
+TEST(a_backup_is_the_newest_snapshot)
 {
-    (void)state;
     struct snapshot_summary summary;
     make_snapshot_directory("n1/member/snapshot");
     assert_int_equal(run(backup_command, "b1.snap --snapshot-path=n1/member/snapshot --json"), CLI_OK);
@@ -235,9 +229,8 @@ static void a_backup_is_the_newest_snapshot(void **state)
     buffer_free(&found);
 }
 
-static void backup_reports_a_missing_snapshot(void **state)
+TEST(backup_reports_a_missing_snapshot)
 {
-    (void)state;
     assert_int_equal(mkdir("empty", 0700), 0);
     assert_int_equal(run(backup_command, "b2.snap --data-dir=empty"), CLI_FAILED);
     assert_int_equal(run(backup_command, "b2.snap --data-dir=nowhere"), CLI_FAILED);
@@ -251,9 +244,8 @@ static void backup_reports_a_missing_snapshot(void **state)
 }
 
 /* A backup replaces only regular files. */
-static void only_regular_files_are_replaced(void **state)
+TEST(only_regular_files_are_replaced)
 {
-    (void)state;
     struct stat status;
     make_snapshot_directory("n4/member/snapshot");
     assert_int_equal(mkfifo("pipe", 0600), 0);
@@ -286,9 +278,8 @@ static int write_until_interrupted(void *user, struct new_file *file)
     return CLI_FAILED;
 }
 
-static void an_interrupted_command_leaves_no_file(void **state)
+TEST(an_interrupted_command_leaves_no_file)
 {
-    (void)state;
     int status;
     assert_int_equal(mkdir("interrupted", 0700), 0);
     pid_t child = fork();
@@ -300,9 +291,8 @@ static void an_interrupted_command_leaves_no_file(void **state)
     assert_int_equal(rmdir("interrupted"), 0); /* works only if the directory is empty */
 }
 
-static void a_corrupt_snapshot_is_no_backup(void **state)
+TEST(a_corrupt_snapshot_is_no_backup)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     make_snapshot_directory("n3/member/snapshot");
     for (size_t at = 0; at < file.size; at++) {
@@ -324,9 +314,8 @@ static void a_corrupt_snapshot_is_no_backup(void **state)
 }
 
 /* Clients of Maintenance.Snapshot save such copies, for example etcdctl. */
-static void a_downloaded_snapshot_is_as_good_as_a_backup(void **state)
+TEST(a_downloaded_snapshot_is_as_good_as_a_backup)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     size_t size = file.size;
     while (file.size % SNAPSHOT_COPY_ALIGNMENT != 0) buffer_append_byte(&file, 0);
@@ -377,9 +366,8 @@ static struct raft_state read_state(const char *path)
     return out;
 }
 
-static void all_members_of_one_file_are_one_cluster(void **state)
+TEST(all_members_of_one_file_are_one_cluster)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("m.snap", file.data, file.size);
     write_file("c1.json", cluster_file, strlen(cluster_file));
@@ -438,9 +426,8 @@ static void all_members_of_one_file_are_one_cluster(void **state)
     buffer_free(&file);
 }
 
-static void other_members_or_another_file_are_another_cluster(void **state)
+TEST(other_members_or_another_file_are_another_cluster)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("m.snap", file.data, file.size);
     buffer_free(&file);
@@ -468,9 +455,8 @@ static bool read_sessions(void *user, const struct snapshot_header *header, cons
 }
 
 /* Otherwise each restore under other names would add sessions, and their number is limited. */
-static void the_old_members_sessions_are_dropped(void **state)
+TEST(the_old_members_sessions_are_dropped)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("s.snap", file.data, file.size);
     buffer_free(&file);
@@ -488,9 +474,8 @@ static void the_old_members_sessions_are_dropped(void **state)
     buffer_free(&sessions);
 }
 
-static void existing_data_are_left_alone(void **state)
+TEST(existing_data_are_left_alone)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("m.snap", file.data, file.size);
     buffer_free(&file);
@@ -509,9 +494,8 @@ static void existing_data_are_left_alone(void **state)
 }
 
 /* Blocks the creation of the last file, in a way that the earlier checks don't detect. */
-static void a_failed_restore_can_be_repeated(void **state)
+TEST(a_failed_restore_can_be_repeated)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("h.snap", file.data, file.size);
     buffer_free(&file);
@@ -525,9 +509,8 @@ static void a_failed_restore_can_be_repeated(void **state)
 }
 
 /* A power loss leaves the files of an incomplete restore. */
-static void a_killed_restore_can_be_repeated(void **state)
+TEST(a_killed_restore_can_be_repeated)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("k.snap", file.data, file.size);
     assert_int_equal(run(restore_command, "k.snap --id=x --data-dir=killed"), CLI_OK);
@@ -539,9 +522,8 @@ static void a_killed_restore_can_be_repeated(void **state)
     buffer_free(&file);
 }
 
-static void a_node_that_joins_is_not_restored(void **state)
+TEST(a_node_that_joins_is_not_restored)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("j.snap", file.data, file.size);
     buffer_free(&file);
@@ -550,9 +532,8 @@ static void a_node_that_joins_is_not_restored(void **state)
     assert_int_not_equal(access("joined", F_OK), 0);
 }
 
-static void a_full_disk_is_reported_once(void **state)
+TEST(a_full_disk_is_reported_once)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     write_file("r.snap", file.data, file.size);
     struct rlimit before, limit;
@@ -579,9 +560,8 @@ static void a_full_disk_is_reported_once(void **state)
     buffer_free(&file);
 }
 
-static void a_bad_backup_restores_nothing(void **state)
+TEST(a_bad_backup_restores_nothing)
 {
-    (void)state;
     struct buffer file = make_snapshot(0);
     file.data[file.size - 20] ^= 1;
     write_file("bad.snap", file.data, file.size);
@@ -598,22 +578,5 @@ static void a_bad_backup_restores_nothing(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_backup_is_the_newest_snapshot),
-        cmocka_unit_test(backup_reports_a_missing_snapshot),
-        cmocka_unit_test(only_regular_files_are_replaced),
-        cmocka_unit_test(an_interrupted_command_leaves_no_file),
-        cmocka_unit_test(a_corrupt_snapshot_is_no_backup),
-        cmocka_unit_test(a_downloaded_snapshot_is_as_good_as_a_backup),
-        cmocka_unit_test(all_members_of_one_file_are_one_cluster),
-        cmocka_unit_test(other_members_or_another_file_are_another_cluster),
-        cmocka_unit_test(the_old_members_sessions_are_dropped),
-        cmocka_unit_test(existing_data_are_left_alone),
-        cmocka_unit_test(a_failed_restore_can_be_repeated),
-        cmocka_unit_test(a_killed_restore_can_be_repeated),
-        cmocka_unit_test(a_node_that_joins_is_not_restored),
-        cmocka_unit_test(a_full_disk_is_reported_once),
-        cmocka_unit_test(a_bad_backup_restores_nothing),
-    };
-    return cmocka_run_group_tests_name("restore", tests, enter_directory, leave_directory);
+    return unit_run(enter_directory, leave_directory);
 }

@@ -1,13 +1,8 @@
 /*
  * Transactions as text: the request for each, as etcd's JSON, and the errors for invalid ones.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 #include "cli/keys/txn.h"
 #include "codec/transcode.h"
@@ -32,9 +27,8 @@ static void check(const char *text, const char *json, const char *expected_probl
     arena_free(&arena);
 }
 
-static void three_lists_have_an_empty_line_after_each(void **state)
+TEST(three_lists_have_an_empty_line_after_each)
 {
-    (void)state;
     /* k is "aw==", v "dg==", w "dw==". */
     check("mod(\"k\") = \"17\"\n\nput k v\n\nget k\n\n",
           "{\"compare\":[{\"target\":\"MOD\",\"key\":\"aw==\",\"mod_revision\":\"17\"}],"
@@ -50,9 +44,8 @@ static void three_lists_have_an_empty_line_after_each(void **state)
     check("", "{}", "");
 }
 
-static void every_target_and_comparison_has_its_number(void **state)
+TEST(every_target_and_comparison_has_its_number)
 {
-    (void)state;
     check("ver(k)>1\ncreate(k) < 2\nm(k) != 3\nvalue(k) = v\nlease(k) = ff\nlease(k) = 0\n"
           "lease(k) = 7000000000000000\nlease(k) = 8070450532247928832\n",
           "{\"compare\":[{\"result\":\"GREATER\",\"key\":\"aw==\",\"version\":\"1\"},"
@@ -66,9 +59,8 @@ static void every_target_and_comparison_has_its_number(void **state)
           "");
 }
 
-static void quotes_and_escapes(void **state)
+TEST(quotes_and_escapes)
 {
-    (void)state;
     check("value(\"k\") = \"\\x76\"\n\nput \"k\" \"v\"\nput 'k' \"\"\nput \"\\\"\\n\\\\\" '\\n'\n",
           "{\"compare\":[{\"target\":\"VALUE\",\"key\":\"aw==\",\"value\":\"dg==\"}],"
           "\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"dg==\"}},{\"request_put\":{\"key\":\"aw==\"}},"
@@ -79,9 +71,8 @@ static void quotes_and_escapes(void **state)
           "{\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"Qf/DpPCfmIAH\"}}]}", "");
 }
 
-static void mistakes_are_named_with_their_line(void **state)
+TEST(mistakes_are_named_with_their_line)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"mod(k = 3", "line 1: invalid comparison; write it as mod(\"key\") = \"17\" (mod(k = 3)"},
         {"mod(k) = 3\nmod(k) ~ 3", "line 2: invalid comparison; write it as mod(\"key\") = \"17\" (mod(k) ~ 3)"},
@@ -100,15 +91,4 @@ static void mistakes_are_named_with_their_line(void **state)
         {"\n\n\n\nput k v", "line 5: more than three sections; each empty line ends a section (put k v)"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) check(cases[i][0], NULL, cases[i][1]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(three_lists_have_an_empty_line_after_each),
-        cmocka_unit_test(every_target_and_comparison_has_its_number),
-        cmocka_unit_test(quotes_and_escapes),
-        cmocka_unit_test(mistakes_are_named_with_their_line),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,11 @@
 #include "client_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
 
+#include "../unit.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/methods.h"

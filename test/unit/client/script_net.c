@@ -1,14 +1,8 @@
 #include "script_net.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 
+#include "../unit.h"
 #include "base/check.h"
 
 static struct net_stream *script_connect(struct net *net, const char *host, uint16_t port,

@@ -2,17 +2,12 @@
  * The gRPC client on a fake network that the test controls (client_fixture.h). Each test is a script, with the expected
  * trace of client and server events.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include <stdio.h>
 
 #include "../http/http2_frames.h"
+#include "../unit.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/client.h"
@@ -26,9 +21,8 @@
 
 /* ---- tests ---- */
 
-static void one_connection_and_one_write_carry_many_calls(void **state)
+TEST(one_connection_and_one_write_carry_many_calls)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     write_call(fixture, 'A', "/echo");
     write_call(fixture, 'B', "/echo");
@@ -46,9 +40,8 @@ static void one_connection_and_one_write_carry_many_calls(void **state)
     client_fixture_free(fixture);
 }
 
-static void the_scheme_reflects_encryption(void **state)
+TEST(the_scheme_reflects_encryption)
 {
-    (void)state;
     for (int secured = 0; secured <= 1; secured++) {
         struct client_fixture *fixture = client_fixture_new(1);
         fixture->script.net.secured = secured;
@@ -68,9 +61,8 @@ static void the_scheme_reflects_encryption(void **state)
     }
 }
 
-static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
+TEST(the_next_endpoint_is_tried_until_the_time_is_up)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     write_call(fixture, 'A', "/echo");
     settle(fixture);
@@ -103,9 +95,8 @@ static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
 }
 
 /* The call and the connection attempt time out at the same time. */
-static void a_dead_endpoint_causes_failover_however_short_the_calls_are(void **state)
+TEST(a_dead_endpoint_causes_failover_however_short_the_calls_are)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     open_call(fixture, 'A', "/echo", CLIENT_CONNECT_TIMEOUT, true);
     settle(fixture);
@@ -122,9 +113,8 @@ static void a_dead_endpoint_causes_failover_however_short_the_calls_are(void **s
 }
 
 /* Looking up any endpoint's name takes longer than the first timeout. */
-static void the_connect_timeout_grows_until_a_connection_succeeds(void **state)
+TEST(the_connect_timeout_grows_until_a_connection_succeeds)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     open_call(fixture, 'A', "/echo", TIME_NS_NEVER, true);
     settle(fixture);
@@ -146,9 +136,8 @@ static void the_connect_timeout_grows_until_a_connection_succeeds(void **state)
     client_fixture_free(fixture);
 }
 
-static void rejected_certificates_end_calls_unless_they_were_accepted_before(void **state)
+TEST(rejected_certificates_end_calls_unless_they_were_accepted_before)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     strcpy(fixture->script.net.error_text, "wrong");
     write_call(fixture, 'A', "/echo");
@@ -173,9 +162,8 @@ static void rejected_certificates_end_calls_unless_they_were_accepted_before(voi
 }
 
 /* Plain requests need no auth token, because a node without a leader can't issue one. */
-static void plain_requests_carry_their_own_credentials(void **state)
+TEST(plain_requests_carry_their_own_credentials)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     client_set_user(fixture->client, "alice", "open: sesame");
     char path[] = "/v1/a";
@@ -190,9 +178,8 @@ static void plain_requests_carry_their_own_credentials(void **state)
     client_fixture_free(fixture);
 }
 
-static void a_request_can_be_limited_to_one_attempt_per_endpoint(void **state)
+TEST(a_request_can_be_limited_to_one_attempt_per_endpoint)
 {
-    (void)state;
     static const char not_ready[] = "{\"error\":{\"code\":\"not_ready\",\"message\":\"it waits\"}}";
     struct client_fixture *fixture = client_fixture_new(2);
     plain_request(fixture, 'A', "GET", "/v1/a", true);
@@ -235,9 +222,8 @@ static void a_request_can_be_limited_to_one_attempt_per_endpoint(void **state)
 }
 
 /* A node that waits for the other members sends its preface only after it has received a plain request. */
-static void a_read_is_sent_before_the_servers_preface(void **state)
+TEST(a_read_is_sent_before_the_servers_preface)
 {
-    (void)state;
     size_t sent[2];
     for (int i = 0; i < 2; i++) {
         struct client_fixture *fixture = client_fixture_new(1);
@@ -255,9 +241,8 @@ static void a_read_is_sent_before_the_servers_preface(void **state)
     assert_true(sent[1] > sent[0]);
 }
 
-static void an_unknown_outcome_is_sent_again_only_for_reads(void **state)
+TEST(an_unknown_outcome_is_sent_again_only_for_reads)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     write_call(fixture, 'A', "/wait");
     read_call(fixture, 'B', "/wait");
@@ -277,9 +262,8 @@ static void an_unknown_outcome_is_sent_again_only_for_reads(void **state)
 }
 
 /* The next endpoint can't know whether the first one executed the request. */
-static void an_outcome_stays_unknown(void **state)
+TEST(an_outcome_stays_unknown)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     fixture->rejections['b'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     read_call(fixture, 'A', "/wait");
@@ -294,9 +278,8 @@ static void an_outcome_stays_unknown(void **state)
     client_fixture_free(fixture);
 }
 
-static void an_endpoint_without_a_leader_causes_failover(void **state)
+TEST(an_endpoint_without_a_leader_causes_failover)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     write_call(fixture, 'A', "/wait");
     settle(fixture);
@@ -319,9 +302,8 @@ static void an_endpoint_without_a_leader_causes_failover(void **state)
 
 /* etcd uses the same text for an exceeded quota, which affects all nodes, and for a full disk, which another leader may
    not have. */
-static void a_full_disk_causes_failover(void **state)
+TEST(a_full_disk_causes_failover)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     fixture->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: mvcc: database space exceeded"};
     write_call(fixture, 'A', "/echo");
@@ -338,9 +320,8 @@ static void expect_token(const struct client_fixture *fixture, const char *token
     assert_true(bytes_equal(client_auth_token(fixture->client), bytes_of_string(token)));
 }
 
-static void calls_wait_for_a_token(void **state)
+TEST(calls_wait_for_a_token)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     client_set_user(fixture->client, "root", "secret");
     write_call(fixture, 'A', "/echo");
@@ -357,9 +338,8 @@ static void calls_wait_for_a_token(void **state)
     client_fixture_free(fixture);
 }
 
-static void a_rejected_token_is_replaced_a_few_times(void **state)
+TEST(a_rejected_token_is_replaced_a_few_times)
 {
-    (void)state;
     static const char *const rejections[][2] = {{"etcdserver: invalid auth token", "bad_token"},
                                                 {"etcdserver: revision of auth store is old", "old_token"},
                                                 {"etcdserver: user name is empty", "no_user"}};
@@ -391,9 +371,8 @@ static void a_rejected_token_is_replaced_a_few_times(void **state)
     }
 }
 
-static void a_wrong_password_fails_waiting_calls(void **state)
+TEST(a_wrong_password_fails_waiting_calls)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     client_set_user(fixture->client, "root", "guess");
     fixture->login_rejection =
@@ -446,9 +425,8 @@ static struct client_fixture *begin_password_rotation(struct rotation *rotation)
     return fixture;
 }
 
-static void a_call_waits_for_the_new_password(void **state)
+TEST(a_call_waits_for_the_new_password)
 {
-    (void)state;
     struct rotation rotation;
     struct client_fixture *fixture = begin_password_rotation(&rotation);
     rotation.password = "new";
@@ -458,9 +436,8 @@ static void a_call_waits_for_the_new_password(void **state)
     client_fixture_free(fixture);
 }
 
-static void a_password_that_stays_wrong_ends_calls_after_the_grace_period(void **state)
+TEST(a_password_that_stays_wrong_ends_calls_after_the_grace_period)
 {
-    (void)state;
     struct rotation rotation;
     struct client_fixture *fixture = begin_password_rotation(&rotation);
     for (time_ns waited = TIME_NS_PER_S; waited < CLIENT_CREDENTIALS_GRACE; waited += TIME_NS_PER_S) {
@@ -474,9 +451,8 @@ static void a_password_that_stays_wrong_ends_calls_after_the_grace_period(void *
 }
 
 /* One member is down, which must not keep the client waiting forever. */
-static void a_certificate_that_stays_rejected_ends_calls_after_the_grace_period(void **state)
+TEST(a_certificate_that_stays_rejected_ends_calls_after_the_grace_period)
 {
-    (void)state;
     struct rotation rotation = {0};
     struct client_fixture *fixture = client_fixture_new(3);
     client_set_credential_source(fixture->client, &rotation_source, &rotation);
@@ -499,9 +475,8 @@ static void a_certificate_that_stays_rejected_ends_calls_after_the_grace_period(
     client_fixture_free(fixture);
 }
 
-static void without_authentication_no_token_is_needed(void **state)
+TEST(without_authentication_no_token_is_needed)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     client_set_user(fixture->client, "root", "secret");
     fixture->login_rejection =
@@ -527,9 +502,8 @@ static struct client_fixture *login_without_a_leader(void)
     return fixture;
 }
 
-static void another_endpoint_may_give_the_token(void **state)
+TEST(another_endpoint_may_give_the_token)
 {
-    (void)state;
     struct client_fixture *fixture = login_without_a_leader();
     fixture->login_rejection = (struct rejection){0};
     expect_trace(fixture, "connect 0 a:1\nwrite\n  a: root with secret logs in\nconnect 1 b:1\nabort 0\n");
@@ -539,9 +513,8 @@ static void another_endpoint_may_give_the_token(void **state)
 }
 
 /* The reported error isn't that of the other endpoint, which is unreachable. */
-static void a_login_without_a_leader_is_the_reason(void **state)
+TEST(a_login_without_a_leader_is_the_reason)
 {
-    (void)state;
     struct client_fixture *fixture = login_without_a_leader();
     close_connection(fixture, "b", NET_CONNECTION_REFUSED);
     expect_trace(fixture, "connect 0 a:1\nwrite\n  a: root with secret logs in\nconnect 1 b:1\nabort 0\n");
@@ -550,9 +523,8 @@ static void a_login_without_a_leader_is_the_reason(void **state)
     client_fixture_free(fixture);
 }
 
-static void a_token_from_the_caller_isnt_replaced(void **state)
+TEST(a_token_from_the_caller_isnt_replaced)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     client_set_auth_token(fixture->client, "given");
     fixture->rejections['a'] = (struct rejection){GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token"};
@@ -566,9 +538,8 @@ static void a_token_from_the_caller_isnt_replaced(void **state)
 }
 
 /* The outcome names the endpoint that responded, not the one that was tried afterwards and never responded. */
-static void an_outcome_names_the_endpoint_that_responded(void **state)
+TEST(an_outcome_names_the_endpoint_that_responded)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     fixture->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     write_call(fixture, 'A', "/echo");
@@ -580,9 +551,8 @@ static void an_outcome_names_the_endpoint_that_responded(void **state)
     client_fixture_free(fixture);
 }
 
-static void the_only_endpoint_is_retried_and_its_error_is_the_outcome(void **state)
+TEST(the_only_endpoint_is_retried_and_its_error_is_the_outcome)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     fixture->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     write_call(fixture, 'A', "/echo");
@@ -618,9 +588,8 @@ static void the_only_endpoint_is_retried_and_its_error_is_the_outcome(void **sta
     client_fixture_free(fixture);
 }
 
-static void a_connection_gets_no_new_calls_after_goaway(void **state)
+TEST(a_connection_gets_no_new_calls_after_goaway)
 {
-    (void)state;
     for (uint32_t endpoint_count = 1; endpoint_count <= 2; endpoint_count++) {
         struct client_fixture *fixture = client_fixture_new(endpoint_count);
         open_call(fixture, 'A', "/open", TIME_NS_NEVER, false);
@@ -643,9 +612,8 @@ static void a_connection_gets_no_new_calls_after_goaway(void **state)
     }
 }
 
-static void a_silent_connection_is_closed(void **state)
+TEST(a_silent_connection_is_closed)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     write_call(fixture, 'A', "/echo");
     settle(fixture);
@@ -673,9 +641,8 @@ static void a_silent_connection_is_closed(void **state)
     client_fixture_free(fixture);
 }
 
-static void the_only_endpoint_is_retried_if_it_sends_no_preface(void **state)
+TEST(the_only_endpoint_is_retried_if_it_sends_no_preface)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     open_call(fixture, 'A', "/open", TIME_NS_NEVER, false);
     settle(fixture);
@@ -689,9 +656,8 @@ static void the_only_endpoint_is_retried_if_it_sends_no_preface(void **state)
     client_fixture_free(fixture);
 }
 
-static void a_stream_is_sent_again_until_its_first_response(void **state)
+TEST(a_stream_is_sent_again_until_its_first_response)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(2);
     struct client_call *call = open_call(fixture, 'A', "/open", TIME_NS_NEVER, true);
     client_send(call, bytes_of("second", 6));
@@ -707,9 +673,8 @@ static void a_stream_is_sent_again_until_its_first_response(void **state)
     client_fixture_free(fixture);
 }
 
-static void a_canceled_call_gets_no_more_callbacks(void **state)
+TEST(a_canceled_call_gets_no_more_callbacks)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     write_call(fixture, 'A', "/echo");
     write_call(fixture, 'B', "/wait");
@@ -725,9 +690,8 @@ static void a_canceled_call_gets_no_more_callbacks(void **state)
     client_fixture_free(fixture);
 }
 
-static void each_call_has_its_own_timeout(void **state)
+TEST(each_call_has_its_own_timeout)
 {
-    (void)state;
     struct client_fixture *fixture = client_fixture_new(1);
     static const unsigned seconds[] = {3, 1, 4, 2};
     open_call(fixture, 'E', "/wait", TIME_NS_NEVER, false);
@@ -752,9 +716,8 @@ static void each_call_has_its_own_timeout(void **state)
     client_fixture_free(fixture);
 }
 
-static void backoff_grows_with_the_outage(void **state)
+TEST(backoff_grows_with_the_outage)
 {
-    (void)state;
     struct client_endpoint list[3] = {{.host = "a"}, {.host = "b"}, {.host = "c"}};
     struct client_endpoints endpoints = client_endpoints_of(list, 3, 0);
     time_ns last = 0, waited = 0;
@@ -768,43 +731,4 @@ static void backoff_grows_with_the_outage(void **state)
         waited += pause;
     }
     assert_true(last == CLIENT_RETRY_PAUSE_MAX);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_connection_and_one_write_carry_many_calls),
-        cmocka_unit_test(the_scheme_reflects_encryption),
-        cmocka_unit_test(the_next_endpoint_is_tried_until_the_time_is_up),
-        cmocka_unit_test(a_dead_endpoint_causes_failover_however_short_the_calls_are),
-        cmocka_unit_test(the_connect_timeout_grows_until_a_connection_succeeds),
-        cmocka_unit_test(rejected_certificates_end_calls_unless_they_were_accepted_before),
-        cmocka_unit_test(plain_requests_carry_their_own_credentials),
-        cmocka_unit_test(a_request_can_be_limited_to_one_attempt_per_endpoint),
-        cmocka_unit_test(a_read_is_sent_before_the_servers_preface),
-        cmocka_unit_test(an_unknown_outcome_is_sent_again_only_for_reads),
-        cmocka_unit_test(an_outcome_stays_unknown),
-        cmocka_unit_test(an_endpoint_without_a_leader_causes_failover),
-        cmocka_unit_test(a_full_disk_causes_failover),
-        cmocka_unit_test(calls_wait_for_a_token),
-        cmocka_unit_test(a_rejected_token_is_replaced_a_few_times),
-        cmocka_unit_test(a_wrong_password_fails_waiting_calls),
-        cmocka_unit_test(a_call_waits_for_the_new_password),
-        cmocka_unit_test(a_password_that_stays_wrong_ends_calls_after_the_grace_period),
-        cmocka_unit_test(a_certificate_that_stays_rejected_ends_calls_after_the_grace_period),
-        cmocka_unit_test(without_authentication_no_token_is_needed),
-        cmocka_unit_test(another_endpoint_may_give_the_token),
-        cmocka_unit_test(a_login_without_a_leader_is_the_reason),
-        cmocka_unit_test(a_token_from_the_caller_isnt_replaced),
-        cmocka_unit_test(an_outcome_names_the_endpoint_that_responded),
-        cmocka_unit_test(the_only_endpoint_is_retried_and_its_error_is_the_outcome),
-        cmocka_unit_test(a_connection_gets_no_new_calls_after_goaway),
-        cmocka_unit_test(a_silent_connection_is_closed),
-        cmocka_unit_test(the_only_endpoint_is_retried_if_it_sends_no_preface),
-        cmocka_unit_test(a_stream_is_sent_again_until_its_first_response),
-        cmocka_unit_test(a_canceled_call_gets_no_more_callbacks),
-        cmocka_unit_test(each_call_has_its_own_timeout),
-        cmocka_unit_test(backoff_grows_with_the_outage),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,13 @@
 /*
  * Lists of endpoints, and the error messages about failed ones.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "client/endpoints.h"
 
-static void each_endpoints_error_is_reported(void **state)
+TEST(each_endpoints_error_is_reported)
 {
-    (void)state;
     struct client_endpoint list[] = {{"a", 1}, {"b", 2}, {"c", 3}};
     struct client_endpoints endpoints = client_endpoints_of(list, 3, 0);
     struct buffer text = {0};
@@ -40,9 +34,8 @@ static void each_endpoints_error_is_reported(void **state)
     buffer_free(&text);
 }
 
-static void endpoints_are_a_list(void **state)
+TEST(endpoints_are_a_list)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint32_t count; /* 0 if the list is rejected */
@@ -98,13 +91,4 @@ static void endpoints_are_a_list(void **state)
         }
         buffer_free(&problem);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_endpoints_error_is_reported),
-        cmocka_unit_test(endpoints_are_a_list),
-    };
-    return cmocka_run_group_tests_name("endpoints", tests, NULL, NULL);
 }

@@ -2,20 +2,14 @@
  * Functions that all callers of the etcd interface share: the end of a range, and the revision from which a watch
  * continues.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 #include "client/methods.h"
 #include "store/store_request.h"
 
-static void a_prefix_ends_at_the_next_key_without_it(void **state)
+TEST(a_prefix_ends_at_the_next_key_without_it)
 {
-    (void)state;
     static const char *const cases[][2] = {{"a", "b"}, {"a/", "a0"}, {"a\xff", "b"}, {"\xff\xff", ""}, {"", ""}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct buffer end = {0};
@@ -44,9 +38,8 @@ static int64_t next(int64_t start, int64_t header_revision, int64_t event_revisi
     return client_watch_next(start, &response);
 }
 
-static void a_watch_resumes_after_its_last_event(void **state)
+TEST(a_watch_resumes_after_its_last_event)
 {
-    (void)state;
     /* A watch from the current revision on: the store is at revision 100. */
     int64_t at = next(0, 100, 0, true);
     assert_int_equal(at, 101);
@@ -58,13 +51,4 @@ static void a_watch_resumes_after_its_last_event(void **state)
     at = next(at, 100, 20, false);
     assert_int_equal(at, 21);
     assert_int_equal(next(at, 100, 0, false), 101);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_prefix_ends_at_the_next_key_without_it),
-        cmocka_unit_test(a_watch_resumes_after_its_last_event),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,21 +1,15 @@
 /*
  * Messages for rejected requests: the missing permission, and how to grant it.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 
 #include "client/blocking/rejection.h"
 #include "client/blocking/session.h"
 
-static void ranges_are_named_as_people_mean_them(void **state)
+TEST(ranges_are_named_as_people_mean_them)
 {
-    (void)state;
     static const struct {
         struct bytes key, end;
         const char *text;
@@ -49,9 +43,8 @@ static void expect(const struct client_credentials *who, enum client_method meth
     buffer_free(&said);
 }
 
-static void a_denial_names_the_user_and_the_permission(void **state)
+TEST(a_denial_names_the_user_and_the_permission)
 {
-    (void)state;
     struct client_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, anonymous = {0};
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("a"));
@@ -73,9 +66,8 @@ static void a_denial_names_the_user_and_the_permission(void **state)
     expect(&alice, ETCD_MEMBER_ADD, NULL, ERR_DENIED, "user \"alice\" may not do this; it requires the root role");
 }
 
-static void users_and_roles_are_named(void **state)
+TEST(users_and_roles_are_named)
 {
-    (void)state;
     struct client_credentials root = {.user = "root", .password = ""};
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     grant.user = (char *)"alice";
@@ -91,14 +83,4 @@ static void users_and_roles_are_named(void **state)
     expect(&root, ETCD_ROLE_ADD, &add.base, ERR_BAD_PASSWORD,
            "the password of \"root\" is wrong, or there is no such user");
     expect(&root, ETCD_ROLE_ADD, &add.base, ERR_TOO_LARGE, NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ranges_are_named_as_people_mean_them),
-        cmocka_unit_test(a_denial_names_the_user_and_the_permission),
-        cmocka_unit_test(users_and_roles_are_named),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,13 @@
 /*
  * The errors in REST responses.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 #include "client/response_error.h"
 
-static void errors_are_rows_of_the_one_table(void **state)
+TEST(errors_are_rows_of_the_one_table)
 {
-    (void)state;
     static const char unreadable[] = "unrecognized response; another service may be listening there, so check the port";
     static const struct {
         const char *body;
@@ -36,12 +30,4 @@ static void errors_are_rows_of_the_one_table(void **state)
         assert_true(bytes_equal(buffer_bytes(&message), bytes_of_string(cases[i].message)));
         buffer_free(&message);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(errors_are_rows_of_the_one_table),
-    };
-    return cmocka_run_group_tests_name("response_error", tests, NULL, NULL);
 }

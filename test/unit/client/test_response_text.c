@@ -2,13 +2,8 @@
  * Responses as etcdctl 3.7 prints them. The expected texts come from `etcdctl -w json` and `-w fields`.
  * test/compat/etcd/test_etcdctl.py compares many more, with a running server.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "client/response_text.h"
 
 static void expect(struct buffer *out, const char *text)
@@ -28,9 +23,8 @@ static Etcdserverpb__ResponseHeader header(void)
     return built;
 }
 
-static void keys_are_printed(void **state)
+TEST(keys_are_printed)
 {
-    (void)state;
     struct buffer out = {0};
     Etcdserverpb__ResponseHeader head = header();
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT, *kvs[] = {&kv};
@@ -56,9 +50,8 @@ static void keys_are_printed(void **state)
            "\"Value\" : \"two \\\"words\\\"\\n\"\n\"Lease\" : 0000000000000123\n\"More\" : false\n\"Count\" : 1\n");
 }
 
-static void responses_about_leases_have_no_header(void **state)
+TEST(responses_about_leases_have_no_header)
 {
-    (void)state;
     struct buffer out = {0};
     Etcdserverpb__ResponseHeader head = header();
     ProtobufCBinaryData key = proto_binary(bytes_of_string("a"));
@@ -76,9 +69,8 @@ static void responses_about_leases_have_no_header(void **state)
                  "\"id\":7,\"ttl\":-1,\"granted-ttl\":0,\"keys\":[\"YQ==\"]}");
 }
 
-static void members_have_an_empty_line_after_them(void **state)
+TEST(members_have_an_empty_line_after_them)
 {
-    (void)state;
     struct buffer out = {0};
     Etcdserverpb__ResponseHeader head = header();
     Etcdserverpb__Member member = ETCDSERVERPB__MEMBER__INIT, *members[] = {&member};
@@ -102,9 +94,8 @@ static void members_have_an_empty_line_after_them(void **state)
 }
 
 /* A response without any fields can also be printed. */
-static void every_response_can_be_empty(void **state)
+TEST(every_response_can_be_empty)
 {
-    (void)state;
     for (unsigned method = 0; method < ETCD_METHOD_COUNT; method++) {
         const ProtobufCMessageDescriptor *type = client_method_row((enum client_method)method)->response;
         struct arena arena = {0};
@@ -119,22 +110,9 @@ static void every_response_can_be_empty(void **state)
     }
 }
 
-static void quotes_are_those_of_go(void **state)
+TEST(quotes_are_those_of_go)
 {
-    (void)state;
     struct buffer out = {0};
     response_text_quote(bytes_of("\0\a\t\r\n\x1b\"\\\x7f\xc3 \xc3\xbc", 13), &out);
     expect(&out, "\"\\x00\\a\\t\\r\\n\\x1b\\\"\\\\\\x7f\\xc3 \xc3\xbc\"");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_are_printed),
-        cmocka_unit_test(responses_about_leases_have_no_header),
-        cmocka_unit_test(members_have_an_empty_line_after_them),
-        cmocka_unit_test(every_response_can_be_empty),
-        cmocka_unit_test(quotes_are_those_of_go),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

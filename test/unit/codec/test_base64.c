@@ -1,12 +1,6 @@
 #include "codec/base64.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -26,9 +20,8 @@ static void assert_encodes(const char *plain, size_t size, const char *text)
 }
 
 /* RFC 4648 §10. */
-static void test_vectors(void **state)
+TEST(test_vectors)
 {
-    (void)state;
     assert_encodes("", 0, "");
     assert_encodes("f", 1, "Zg==");
     assert_encodes("fo", 2, "Zm8=");
@@ -40,9 +33,8 @@ static void test_vectors(void **state)
     assert_encodes("\xfb\xff\xbf", 3, "+/+/");
 }
 
-static void test_rejected(void **state)
+TEST(test_rejected)
 {
-    (void)state;
     static const char *const bad_length[] = {"A", "AA", "AAA", "AAAAA", "Zg=", "="};
     for (size_t i = 0; i < sizeof bad_length / sizeof bad_length[0]; i++) {
         assert_int_equal(base64_decoded_bytes(bytes_of_string(bad_length[i])), SIZE_MAX);
@@ -61,9 +53,8 @@ static void test_rejected(void **state)
 
 /* A byte that isn't a base64 digit makes a text invalid at any position. Each changed digit changes the decoded
    bytes. */
-static void test_every_byte_everywhere(void **state)
+TEST(test_every_byte_everywhere)
 {
-    (void)state;
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     for (int at = 0; at < 8; at++) {
         for (int byte = 0; byte < 256; byte++) {
@@ -83,9 +74,8 @@ static void test_every_byte_everywhere(void **state)
     }
 }
 
-static void test_round_trips(void **state)
+TEST(test_round_trips)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 2);
     for (size_t size = 0; size < 300; size++) {
@@ -103,9 +93,8 @@ static void test_round_trips(void **state)
 }
 
 /* Writes no more than the announced size. The sanitizer checks the end of the allocation. */
-static void test_writes_no_more(void **state)
+TEST(test_writes_no_more)
 {
-    (void)state;
     static const char *const texts[] = {"Zg==", "Zm8=", "Zm9v", "Zm9vYg==", "Zm9vYmE=", "!!!!", "!!==", "!!!="};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         struct bytes text = bytes_of_string(texts[i]);
@@ -115,9 +104,8 @@ static void test_writes_no_more(void **state)
     }
 }
 
-static void test_any(void **state)
+TEST(test_any)
 {
-    (void)state;
     static const struct {
         const char *text;
         const char *plain; /* NULL if the text is rejected */
@@ -160,17 +148,4 @@ static void test_any(void **state)
         assert_true(bytes_equal(plain, bytes_of_string(good ? cases[i].plain : "")));
         buffer_free(&out);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_vectors),
-        cmocka_unit_test(test_rejected),
-        cmocka_unit_test(test_every_byte_everywhere),
-        cmocka_unit_test(test_round_trips),
-        cmocka_unit_test(test_writes_no_more),
-        cmocka_unit_test(test_any),
-    };
-    return cmocka_run_group_tests_name("base64", tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 #include "codec/json.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <jansson.h>
 
+#include "../unit.h"
 #include "base/random.h"
 #include "codec/utf8.h"
 
@@ -22,9 +17,8 @@ static void assert_written(struct bytes text, const char *expected)
     buffer_free(&out);
 }
 
-static void test_write_string(void **state)
+TEST(test_write_string)
 {
-    (void)state;
     assert_written(bytes_of_string(""), "\"\"");
     assert_written(bytes_of_string("a"), "\"a\"");
     assert_written(bytes_of_string("a/b"), "\"a/b\"");
@@ -43,9 +37,8 @@ static void test_write_string(void **state)
 }
 
 /* A byte that needs an escape is found at each position of a machine word, next to any other byte. */
-static void test_write_every_position(void **state)
+TEST(test_write_every_position)
 {
-    (void)state;
     static const uint8_t neighbours[] = {'a', ' ', '!', '#', '[', ']', 0x7f};
     static const uint8_t specials[] = {0, 1, 0x1f, '"', '\\', '\n', 0x80, 0xff};
     for (size_t n = 0; n < sizeof neighbours; n++) {
@@ -66,10 +59,10 @@ static void test_write_every_position(void **state)
     }
 }
 
-static void test_append_format(void **state)
+TEST(test_append_format)
 {
     struct buffer out = {0};
-    const char *none = *state; /* NULL */
+    const char *volatile none = NULL; /* or the compiler warns about %s */
     json_append_format(&out, "{'a': %s, 'b': %s, 'c': [%hhd, %hhd]", "x\"y'", none, true, false);
     json_append_format(&out, ", 'd': [%d, %u, %ld, %llu, %.3g]}", -1, 2u, INT64_MIN, (unsigned long long)UINT64_MAX,
                        0.12345);
@@ -83,9 +76,8 @@ static void test_append_format(void **state)
 }
 
 /* Jansson reads the written text back unchanged. */
-static void test_write_then_jansson(void **state)
+TEST(test_write_then_jansson)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 3);
     for (int round = 0; round < 5000; round++) {
@@ -112,11 +104,5 @@ static void test_write_then_jansson(void **state)
 int main(void)
 {
     json_object_seed(1);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_write_string),
-        cmocka_unit_test(test_write_every_position),
-        cmocka_unit_test(test_append_format),
-        cmocka_unit_test(test_write_then_jansson),
-    };
-    return cmocka_run_group_tests_name("json", tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

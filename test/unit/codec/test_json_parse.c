@@ -1,12 +1,6 @@
 #include "codec/json.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/types.h"
 #include "base/work.h"
@@ -48,9 +42,8 @@ static void assert_parsed(struct bytes text, const char *expected)
 
 #define ASSERT_PARSED(text, expected) assert_parsed(bytes_of(text, sizeof(text) - 1), expected)
 
-static void test_values(void **state)
+TEST(test_values)
 {
-    (void)state;
     struct arena arena = {0};
     const json_t *root = json_parse(
         bytes_of_string(
@@ -83,9 +76,8 @@ static void test_values(void **state)
     arena_free(&arena);
 }
 
-static void test_no_number_changes(void **state)
+TEST(test_no_number_changes)
 {
-    (void)state;
     ASSERT_PARSED("9007199254740993.0", "9007199254740993");
     ASSERT_PARSED("[1.50e2,-0,-0.0,9223372036854775807,-9223372036854775808]",
                   "[150,0,0,9223372036854775807,-9223372036854775808]");
@@ -107,9 +99,8 @@ static void assert_integer(const char *text, bool good, bool negative, uint64_t 
     if (good && (got_negative != negative || got != magnitude)) fail_msg("%s is not %lu", text, (unsigned long)got);
 }
 
-static void test_integers(void **state)
+TEST(test_integers)
 {
-    (void)state;
     assert_integer("0", true, false, 0);
     assert_integer("-0", true, false, 0);
     assert_integer("-0.00e5", true, false, 0);
@@ -141,9 +132,8 @@ static void test_integers(void **state)
     assert_integer("1e", false, false, 0);
 }
 
-static void test_strings(void **state)
+TEST(test_strings)
 {
-    (void)state;
     ASSERT_PARSED("[\"\\u00e9\\ud83d\\ude00\\/\"]", "[\"\xc3\xa9\xf0\x9f\x98\x80/\"]");
     ASSERT_PARSED("{\"\x7f\":\"\xc2\x9b\xc2\xa0\"}", "{\"\\u007f\":\"\\u009b\xc2\xa0\"}");
     ASSERT_PARSED("[\"a\\u0000b\"]", "[\"a\\u0000b\"]");
@@ -155,9 +145,8 @@ static void test_strings(void **state)
     buffer_free(&problem);
 }
 
-static void test_malformed(void **state)
+TEST(test_malformed)
 {
-    (void)state;
     static const char *const texts[] = {
         "",
         " ",
@@ -198,9 +187,8 @@ static void test_malformed(void **state)
     ASSERT_PARSED("{\"a\": 1, \"a\": 2}", "line 1, column 12: duplicate object key near '\"a\"'");
 }
 
-static void test_reason_quotes_no_value(void **state)
+TEST(test_reason_quotes_no_value)
 {
-    (void)state;
     ASSERT_PARSED("{\"password\":\"secret", "line 1, column 19: premature end of input");
     ASSERT_PARSED("{\"password\":secret}", "line 1, column 18: invalid token");
     ASSERT_PARSED("{\"password\" \"secret\"}", "line 1, column 20: ':' expected");
@@ -220,9 +208,8 @@ static void assert_limit(struct buffer texts[2], const char *reason)
     buffer_free(&texts[1]);
 }
 
-static void test_limits(void **state)
+TEST(test_limits)
 {
-    (void)state;
     struct buffer deep[2] = {0}, names[2] = {0}, values[2] = {0}, sequence = {0};
     for (unsigned over = 0; over < 2; over++) {
         for (size_t i = 0; i < JSON_DEPTH_MAX + over; i++) buffer_append_string(&deep[over], i % 3 ? "[" : "{\"]\":");
@@ -249,9 +236,8 @@ static void test_limits(void **state)
 }
 
 /* Otherwise a body with many requests would take quadratic time. */
-static void test_cost_ends_with_the_first_value(void **state)
+TEST(test_cost_ends_with_the_first_value)
 {
-    (void)state;
     struct arena arena = {0};
     struct buffer text = {0};
     for (size_t i = 0; i < 10000; i++) buffer_append_string(&text, " {\"a\":1}");
@@ -268,11 +254,5 @@ static void test_cost_ends_with_the_first_value(void **state)
 int main(void)
 {
     json_set_alloc_funcs(counting_alloc, counting_free);
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_values),    cmocka_unit_test(test_no_number_changes),
-        cmocka_unit_test(test_integers),  cmocka_unit_test(test_strings),
-        cmocka_unit_test(test_malformed), cmocka_unit_test(test_reason_quotes_no_value),
-        cmocka_unit_test(test_limits),    cmocka_unit_test(test_cost_ends_with_the_first_value),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

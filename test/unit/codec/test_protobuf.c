@@ -1,19 +1,12 @@
 #include "base/protobuf_wire.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 #define LITERAL(text) bytes_of(text, sizeof(text) - 1)
 
-static void test_varint_sizes(void **state)
+TEST(test_varint_sizes)
 {
-    (void)state;
     for (unsigned bits = 0; bits < 64; bits++) {
         uint64_t power = (uint64_t)1 << bits;
         const uint64_t values[] = {power - 1, power, power + 1, UINT64_MAX - power};
@@ -32,9 +25,8 @@ static void test_varint_sizes(void **state)
 }
 
 /* Each kind of field, in bytes written by hand. */
-static void test_read_fields(void **state)
+TEST(test_read_fields)
 {
-    (void)state;
     struct protobuf_reader reader = protobuf_reader_of(LITERAL("\x0a\x03key"
                                                                "\x18\x96\x01"
                                                                "\x21\x01\x02\x03\x04\x05\x06\x07\x08"
@@ -65,9 +57,8 @@ static void test_read_fields(void **state)
     assert_false(reader.failed);
 }
 
-static void test_read_malformed(void **state)
+TEST(test_read_malformed)
 {
-    (void)state;
     static const struct {
         const char *what;
         const char *bytes;
@@ -99,9 +90,8 @@ static void test_read_malformed(void **state)
 }
 
 /* A written message has the computed size, and reads back unchanged. */
-static void test_write_and_read(void **state)
+TEST(test_write_and_read)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 7);
     for (int round = 0; round < 20000; round++) {
@@ -144,15 +134,4 @@ static void test_write_and_read(void **state)
         assert_false(reader.failed);
         buffer_free(&out);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_varint_sizes),
-        cmocka_unit_test(test_read_fields),
-        cmocka_unit_test(test_read_malformed),
-        cmocka_unit_test(test_write_and_read),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

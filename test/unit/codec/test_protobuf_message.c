@@ -1,12 +1,6 @@
 #include "codec/protobuf_message.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/protobuf_wire.h"
 #include "proto/etcd/rpc.pb-c.h"
 
@@ -29,9 +23,8 @@ static enum protobuf_verdict check_message(const ProtobufCMessageDescriptor *typ
     return verdict;
 }
 
-static void test_unpack(void **state)
+TEST(test_unpack)
 {
-    (void)state;
     struct arena arena = {0};
     struct buffer problem = {0};
     ProtobufCMessage *message;
@@ -55,9 +48,8 @@ static void test_unpack(void **state)
     arena_free(&arena);
 }
 
-static void test_rejected(void **state)
+TEST(test_rejected)
 {
-    (void)state;
     const ProtobufCMessageDescriptor *put = &etcdserverpb__put_request__descriptor;
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
     const ProtobufCMessageDescriptor *watch = &etcdserverpb__watch_create_request__descriptor;
@@ -115,9 +107,8 @@ static struct bytes nested_transactions(size_t count, uint8_t *storage, size_t c
     return bytes_of(begin, size);
 }
 
-static void test_depth(void **state)
+TEST(test_depth)
 {
-    (void)state;
     static uint8_t storage[3u << 19];
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
 
@@ -150,9 +141,8 @@ static void test_depth(void **state)
 }
 
 /* The messages that would need the most memory are rejected, but not the ones that clients send. */
-static void test_memory(void **state)
+TEST(test_memory)
 {
-    (void)state;
     enum { REQUEST_BYTES_MAX = 3 << 19 };
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
     static const struct {
@@ -191,15 +181,4 @@ static void test_memory(void **state)
         arena_free(&arena);
         buffer_free(&message);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_unpack),
-        cmocka_unit_test(test_rejected),
-        cmocka_unit_test(test_depth),
-        cmocka_unit_test(test_memory),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* test/compat/etcd/wire compares the single rules with Go's protojson. These tests cover the rest. */
 #include "codec/transcode.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/protobuf_wire.h"
 #include "base/types.h"
 #include "codec/protobuf_message.h"
@@ -37,9 +31,8 @@ static void assert_round_trip(const ProtobufCMessageDescriptor *type, const char
     buffer_free(&problem);
 }
 
-static void test_round_trips(void **state)
+TEST(test_round_trips)
 {
-    (void)state;
     assert_round_trip(PUT, "{}", "{}");
     assert_round_trip(PUT, "{\"value\":\"dg\",\"key\":\"aw==\",\"lease\":7,\"x\":[{}]}",
                       "{\"key\":\"aw==\",\"value\":\"dg==\",\"lease\":\"7\"}");
@@ -64,9 +57,8 @@ static void test_round_trips(void **state)
 }
 
 /* Protobuf allows fields in any order. JSON has them in the order of the .proto file. */
-static void test_any_order(void **state)
+TEST(test_any_order)
 {
-    (void)state;
     static const char message[] = "\x12\x00"         /* success {} */
                                   "\x0a\x02\x20\x05" /* compare { version: 5 } */
                                   "\x1a\x00"         /* failure {} */
@@ -94,9 +86,8 @@ static void assert_rejected(const ProtobufCMessageDescriptor *type, const char *
     buffer_free(&problem);
 }
 
-static void test_error_messages(void **state)
+TEST(test_error_messages)
 {
-    (void)state;
     assert_rejected(PUT, "[]", "expected a JSON object");
     assert_rejected(PUT, "{} x", "line 1, column 4: end of file expected");
     assert_rejected(PUT, "{\"key\":\"aw==\",\n\"key\":1}", "line 2, column 5: duplicate object key near '\"key\"'");
@@ -126,9 +117,8 @@ static void test_error_messages(void **state)
 }
 
 /* If a message is split between any two fields, the parts give the same text as the complete message. */
-static void test_parts(void **state)
+TEST(test_parts)
 {
-    (void)state;
     static const char *const texts[] = {
         "{}",
         "{\"kvs\":[{\"key\":\"YQ==\"}]}",
@@ -164,9 +154,8 @@ static void test_parts(void **state)
     }
 }
 
-static void test_used_bytes(void **state)
+TEST(test_used_bytes)
 {
-    (void)state;
     static const char text[] = " {\"key\":\"aw==\"} {\"key\":\"eA==\"}garbage";
     struct buffer out = {0};
     size_t used;
@@ -187,9 +176,8 @@ static void append_nested(struct buffer *json, size_t transactions, bool closed)
 }
 
 /* The depth that etcd allows works in both directions. The deepest message that fits into 1.5 MiB is rejected. */
-static void test_depth(void **state)
+TEST(test_depth)
 {
-    (void)state;
     struct buffer json = {0};
     append_nested(&json, 128, true);
     buffer_append_byte(&json, 0);
@@ -236,21 +224,10 @@ static void check_kinds(const ProtobufCMessageDescriptor *type, size_t depth, si
 }
 
 /* Assumptions of the transcoder and of checked unpacking about the fields. */
-static void test_kinds_of_fields(void **state)
+TEST(test_kinds_of_fields)
 {
-    (void)state;
     size_t fields = 0;
     const ProtobufCMessageDescriptor *type;
     for (size_t i = 0; (type = etcd_message(i)) != NULL; i++) check_kinds(type, 0, &fields);
     assert_true(fields > 400);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_round_trips),     cmocka_unit_test(test_parts),      cmocka_unit_test(test_any_order),
-        cmocka_unit_test(test_error_messages),  cmocka_unit_test(test_used_bytes), cmocka_unit_test(test_depth),
-        cmocka_unit_test(test_kinds_of_fields),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 #include "codec/utf8.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 struct sample {
@@ -62,9 +56,8 @@ static const struct sample samples[] = {
     BAD("1234567\xc3"),
 };
 
-static void test_samples(void **state)
+TEST(test_samples)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
         bool valid = utf8_valid(bytes_of(samples[i].bytes, samples[i].size));
         if (valid != samples[i].valid) fail_msg("sample %zu: %d", i, valid);
@@ -85,9 +78,8 @@ static size_t encode(uint32_t code, uint8_t *out)
 }
 
 /* Checks every code point, and its encoding without the last byte. */
-static void test_all_code_points(void **state)
+TEST(test_all_code_points)
 {
-    (void)state;
     for (uint32_t code = 0; code <= 0x110000; code++) {
         uint8_t text[4];
         size_t size = encode(code, text);
@@ -99,9 +91,8 @@ static void test_all_code_points(void **state)
 
 /* The reverse check: all bytes that are accepted as one character decode to a code point that has exactly this
    encoding. */
-static void test_all_triples(void **state)
+TEST(test_all_triples)
 {
-    (void)state;
     for (uint32_t bits = 0; bits < 1u << 24; bits++) {
         uint8_t text[3] = {(uint8_t)(bits >> 16), (uint8_t)(bits >> 8), (uint8_t)bits};
         size_t size = utf8_character_bytes(bytes_of(text, 3));
@@ -114,9 +105,8 @@ static void test_all_triples(void **state)
 }
 
 /* A text is valid if it consists of valid characters only. The check that reads whole words must agree with this. */
-static void test_random_texts(void **state)
+TEST(test_random_texts)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     size_t valid_count = 0;
@@ -136,15 +126,4 @@ static void test_random_texts(void **state)
         valid_count += expected;
     }
     assert_in_range(valid_count, 10000, 19000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_samples),
-        cmocka_unit_test(test_all_code_points),
-        cmocka_unit_test(test_all_triples),
-        cmocka_unit_test(test_random_texts),
-    };
-    return cmocka_run_group_tests_name("utf8", tests, NULL, NULL);
 }

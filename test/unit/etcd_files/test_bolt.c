@@ -2,13 +2,10 @@
    test/compat/etcd checks that bbolt itself agrees. */
 #include "etcd_files/bolt.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/types.h"
@@ -86,9 +83,8 @@ static const struct sample samples[] = {
     {"empty", 1, 0, 0}, {"few", 2, 3, 10}, {"large", 3, 300, 3000}, {"many", 4, 40000, 20}, {"one", 5, 1, 100000},
 };
 
-static void test_what_is_written_is_read(void **state)
+TEST(test_what_is_written_is_read)
 {
-    (void)state;
     struct buffer file = file_of(samples, ARRAY_COUNT(samples));
     struct bolt bolt;
     assert_true(bolt_has_magic(bytes_of(file.data, 24)));
@@ -108,9 +104,8 @@ static void test_what_is_written_is_read(void **state)
 }
 
 /* The first page may be incomplete after a crash. Then the second one is used. */
-static void test_one_of_the_first_pages_suffices(void **state)
+TEST(test_one_of_the_first_pages_suffices)
 {
-    (void)state;
     struct buffer file = file_of(samples, 3);
     struct bolt good, bolt;
     assert_int_equal(bolt_open(&good, buffer_bytes(&file)), ERR_OK);
@@ -128,9 +123,8 @@ static void test_one_of_the_first_pages_suffices(void **state)
 }
 
 /* The checksum is correct, so the page was written like this. */
-static void test_no_root(void **state)
+TEST(test_no_root)
 {
-    (void)state;
     struct buffer file = file_of(samples, 3);
     struct bolt bolt;
     for (size_t page = 0; page < 2; page++) {
@@ -143,9 +137,8 @@ static void test_no_root(void **state)
     buffer_free(&file);
 }
 
-static void test_cut_files(void **state)
+TEST(test_cut_files)
 {
-    (void)state;
     struct buffer file = file_of(samples, 2);
     struct bolt bolt;
     for (size_t size = 0; size < file.size; size += 100) {
@@ -172,9 +165,8 @@ static uint64_t walk(struct bolt *bolt, const struct bolt_bucket *bucket, uint32
     return count;
 }
 
-static void test_corruption(void **state)
+TEST(test_corruption)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 7);
     struct buffer file = file_of(samples, 3);
@@ -195,9 +187,8 @@ static void test_corruption(void **state)
 }
 
 /* A crafted file has correct checksums. A page size of 0 would cause a division by zero. */
-static void test_invalid_page_sizes(void **state)
+TEST(test_invalid_page_sizes)
 {
-    (void)state;
     static const uint32_t sizes[] = {0, BOLT_META_BYTES - 1, 65537, UINT32_MAX};
     struct buffer file = file_of(samples, 3);
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
@@ -208,17 +199,4 @@ static void test_invalid_page_sizes(void **state)
         assert_non_null(strstr(bolt.corruption, "invalid page size"));
     }
     buffer_free(&file);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_is_written_is_read),
-        cmocka_unit_test(test_one_of_the_first_pages_suffices),
-        cmocka_unit_test(test_no_root),
-        cmocka_unit_test(test_cut_files),
-        cmocka_unit_test(test_corruption),
-        cmocka_unit_test(test_invalid_page_sizes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,12 @@
 /* A random store is written as etcd's database, and reads back unchanged. */
 #include "etcd_files/etcd_db.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "../store/store_model.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "etcd_files/bolt.h"
 #include "kv/alarms.h"
@@ -170,9 +167,8 @@ static void check_users(const struct users *users, struct bytes payload)
     users_free(got);
 }
 
-static void test_there_and_back(void **state)
+TEST(test_there_and_back)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 30; seed++) {
         struct random random;
         struct model model;
@@ -220,9 +216,8 @@ static void test_there_and_back(void **state)
 }
 
 /* A key whose lease doesn't exist belongs to no lease, so that a later lease with the same id doesn't get it. */
-static void test_a_lease_that_is_gone(void **state)
+TEST(test_a_lease_that_is_gone)
 {
-    (void)state;
     struct store *store = store_new();
     const struct store_record *record;
     store_begin(store);
@@ -289,9 +284,8 @@ static struct buffer db_of(const struct change *changes, size_t count, uint64_t 
 #define KEY(key, create, mod, version) MESSAGE("\x0a\x01" key "\x10" create "\x18" mod "\x20" version "\x2a\x01v")
 
 /* Before etcd 3.6, a compaction drops the deletions of its own revision. A scheduled compaction may not have begun. */
-static void test_what_a_compaction_left(void **state)
+TEST(test_what_a_compaction_left)
 {
-    (void)state;
     static const struct change changes[] = {
         {2, 0, false, KEY("a", "\x02", "\x02", "\x01")}, {2, 1, false, KEY("d", "\x02", "\x02", "\x01")},
         {3, 0, false, KEY("b", "\x03", "\x03", "\x01")}, {3, 1, true, DELETED("d")},
@@ -329,9 +323,8 @@ static void test_what_a_compaction_left(void **state)
 
 /* One request deleted a million keys, and the compaction dropped these deletions. The generated keys that replace them
    must differ from existing keys. */
-static void test_many_dropped_deletions(void **state)
+TEST(test_many_dropped_deletions)
 {
-    (void)state;
     enum { DELETIONS = 1000000 };
     static const struct change changes[] = {
         {2, 0, false, MESSAGE("\x0a\x05\x00\x00\x00\x00\x07\x10\x02\x18\x02\x20\x01\x2a\x01v")},
@@ -362,9 +355,8 @@ static void expect_rejection(struct bytes db, const char *why)
     if (strstr(text, why) == NULL) fail_msg("\"%s\" doesn't contain \"%s\"", text, why);
 }
 
-static void test_what_is_rejected(void **state)
+TEST(test_what_is_rejected)
 {
-    (void)state;
     static const struct change gap[] = {{2, 0, false, KEY("a", "\x02", "\x02", "\x01")},
                                         {4, 0, false, KEY("b", "\x04", "\x04", "\x01")}};
     struct buffer db = db_of(gap, 2, 0);
@@ -390,9 +382,8 @@ static void test_what_is_rejected(void **state)
     expect_rejection(TEXT("something else that somebody wrote"), "not an etcd database");
 }
 
-static void test_corrupt_snapshots(void **state)
+TEST(test_corrupt_snapshots)
 {
-    (void)state;
     struct store *store = store_new();
     struct random random;
     struct model model;
@@ -434,10 +425,5 @@ static int end(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_there_and_back),         cmocka_unit_test(test_a_lease_that_is_gone),
-        cmocka_unit_test(test_what_a_compaction_left), cmocka_unit_test(test_many_dropped_deletions),
-        cmocka_unit_test(test_what_is_rejected),       cmocka_unit_test(test_corrupt_snapshots),
-    };
-    return cmocka_run_group_tests(tests, begin, end);
+    return unit_run(begin, end);
 }

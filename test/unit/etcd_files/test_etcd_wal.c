@@ -2,12 +2,9 @@
    test/compat/etcd/test_migration.py reads real logs. */
 #include "etcd_files/etcd_wal.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/protobuf_wire.h"
 
@@ -57,9 +54,8 @@ static void assert_entry(const struct etcd_wal *wal, size_t at, uint64_t index, 
     assert_true(bytes_equal(wal->entries[at].data, bytes_of_string(data)));
 }
 
-static void test_two_files(void **state)
+TEST(test_two_files)
 {
-    (void)state;
     char text[ERROR_TEXT_BYTES];
     struct etcd_wal wal = {.count = 0};
     struct buffer first = {.data = NULL}, second = {.data = NULL};
@@ -90,9 +86,8 @@ static void test_two_files(void **state)
 }
 
 /* The write of the last record may have missed any sector, while the other sectors were written. */
-static void test_torn_ends(void **state)
+TEST(test_torn_ends)
 {
-    (void)state;
     char text[ERROR_TEXT_BYTES];
     struct buffer file = {.data = NULL};
     checksum = 0;
@@ -126,9 +121,8 @@ static void append_snapshot(struct buffer *file, uint64_t index)
 }
 
 /* A member that was far behind got a snapshot instead of entries. */
-static void test_snapshots(void **state)
+TEST(test_snapshots)
 {
-    (void)state;
     char text[ERROR_TEXT_BYTES];
     struct buffer file = {.data = NULL};
     struct etcd_wal wal = {.count = 0};
@@ -152,9 +146,8 @@ static void test_snapshots(void **state)
     buffer_free(&file);
 }
 
-static void test_corruption(void **state)
+TEST(test_corruption)
 {
-    (void)state;
     char text[ERROR_TEXT_BYTES];
     struct buffer file = {.data = NULL};
     checksum = 0;
@@ -179,15 +172,4 @@ static void test_corruption(void **state)
     assert_non_null(strstr(text, "gap in the log"));
     etcd_wal_free(&wal);
     buffer_free(&file);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_two_files),
-        cmocka_unit_test(test_torn_ends),
-        cmocka_unit_test(test_snapshots),
-        cmocka_unit_test(test_corruption),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

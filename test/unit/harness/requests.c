@@ -1,11 +1,6 @@
 #include "requests.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 void requests_end(struct harness *harness)
 {

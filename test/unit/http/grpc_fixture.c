@@ -1,12 +1,8 @@
 #include "grpc_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 enum reaction { ECHO, UNARY, FAIL, SILENT, HOLD, STREAM, PLAIN };

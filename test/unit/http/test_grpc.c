@@ -1,12 +1,6 @@
 #include "http/grpc.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "grpc_fixture.h"
@@ -32,9 +26,8 @@ static void append_data(struct grpc_fixture *fixture, uint32_t stream, struct by
 
 /* ---- calls ---- */
 
-static void test_unary(void **state)
+TEST(test_unary)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     frame_append_preface(&fixture.in);
@@ -56,9 +49,8 @@ static void test_unary(void **state)
 
 /* The client may half-close with a separate frame, after the response was sent. The server resets the stream to signal
    that it needs nothing more. */
-static void test_unary_response_before_half_close(void **state)
+TEST(test_unary_response_before_half_close)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -77,9 +69,8 @@ static void test_unary_response_before_half_close(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_streaming_both_ways(void **state)
+TEST(test_streaming_both_ways)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -100,9 +91,8 @@ static void test_streaming_both_ways(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_a_message_in_parts(void **state)
+TEST(test_a_message_in_parts)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -130,9 +120,8 @@ static void test_a_message_in_parts(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_headers_come_before_the_first_message(void **state)
+TEST(test_headers_come_before_the_first_message)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -157,9 +146,8 @@ static void test_headers_come_before_the_first_message(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_error_at_once(void **state)
+TEST(test_error_at_once)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -171,9 +159,8 @@ static void test_error_at_once(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_every_piece(void **state)
+TEST(test_every_piece)
 {
-    (void)state;
     for (size_t piece = 1; piece <= 40; piece++) {
         struct grpc_fixture fixture;
         grpc_fixture_init(&fixture, NULL);
@@ -192,9 +179,8 @@ static void test_every_piece(void **state)
     }
 }
 
-static void test_canceled(void **state)
+TEST(test_canceled)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -243,9 +229,8 @@ static void expect_rejected(const char *headers, const char *response)
     grpc_fixture_free(&fixture);
 }
 
-static void test_rejected_headers(void **state)
+TEST(test_rejected_headers)
 {
-    (void)state;
     expect_rejected(
         "grpc-timeout: 1",
         ":status=400 content-type=application/grpc grpc-status=13 grpc-message=malformed grpc-timeout: \"1\"");
@@ -263,9 +248,8 @@ static void test_rejected_headers(void **state)
                                "grpc-encoding \"gzip\"");
 }
 
-static void test_rejected_methods_and_types(void **state)
+TEST(test_rejected_methods_and_types)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -305,9 +289,8 @@ static void expect_bad_frame(struct bytes data, bool end, const char *status)
     grpc_fixture_free(&fixture);
 }
 
-static void test_bad_frames(void **state)
+TEST(test_bad_frames)
 {
-    (void)state;
     expect_bad_frame(bytes_of("\1\0\0\0\1a", 6), true,
                      "grpc-status=13 grpc-message=grpc: compressed flag set with identity or empty encoding");
     expect_bad_frame(bytes_of("\2\0\0\0\1a", 6), true,
@@ -365,9 +348,8 @@ static bool send_some(struct grpc_fixture *fixture, struct sender *sender, int64
     return true;
 }
 
-static void test_many_large_messages_at_once(void **state)
+TEST(test_many_large_messages_at_once)
 {
-    (void)state;
     enum { STREAMS = 40, BYTES = 1024 * 1024 };
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
@@ -455,9 +437,8 @@ static void append_message(struct buffer *out, size_t size)
 
 /* After the client has learned the SETTINGS, its window must still be enough for the rest of a message that it has
    begun. */
-static void test_the_first_message_of_a_connection(void **state)
+TEST(test_the_first_message_of_a_connection)
 {
-    (void)state;
     static const size_t sizes[] = {16000, 17000, 40000, 65530, 70000, 200000, 1048576};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
         struct buffer message = {0};
@@ -469,9 +450,8 @@ static void test_the_first_message_of_a_connection(void **state)
 }
 
 /* The same holds for many small messages, for example from a client that creates thousands of watchers. */
-static void test_the_first_messages_of_a_connection(void **state)
+TEST(test_the_first_messages_of_a_connection)
 {
-    (void)state;
     static const size_t sizes[] = {1, 11, 100, 5000, 9000};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
         struct buffer messages = {0};
@@ -484,9 +464,8 @@ static void test_the_first_messages_of_a_connection(void **state)
 
 /* A stream sends one message after another, some larger than the window. The stream must never get stuck, nor get a
    larger window than it needs. */
-static void test_a_stream_of_messages_never_stalls(void **state)
+TEST(test_a_stream_of_messages_never_stalls)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -531,9 +510,8 @@ static void test_a_stream_of_messages_never_stalls(void **state)
 }
 
 /* Some clients pad each frame to hide the size of its contents. The server returns the window that the padding used. */
-static void test_padded_messages(void **state)
+TEST(test_padded_messages)
 {
-    (void)state;
     enum { DATA = 100, PADDING = 200, FRAMES = 1000, WHOLE = 1 + DATA + PADDING };
     for (int large = 0; large <= 1; large++) { /* one message over all frames, or one per frame */
         struct grpc_fixture fixture;
@@ -560,9 +538,8 @@ static void test_padded_messages(void **state)
 
 /* ---- holding ---- */
 
-static void test_held_call(void **state)
+TEST(test_held_call)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -588,9 +565,8 @@ static void test_held_call(void **state)
 }
 
 /* A client can send only one window of data to a held call. */
-static void test_held_call_fills_a_window(void **state)
+TEST(test_held_call_fills_a_window)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -609,9 +585,8 @@ static void test_held_call_fills_a_window(void **state)
 /* ---- backpressure on responses ---- */
 
 /* If the client's windows are too small for a complete response, the rest is sent when they open. */
-static void test_complete_responses_wait_for_windows(void **state)
+TEST(test_complete_responses_wait_for_windows)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     frame_append_preface(&fixture.in);
@@ -635,9 +610,8 @@ static void test_complete_responses_wait_for_windows(void **state)
 }
 
 /* All responses share the connection's window, and use no more than that. */
-static void test_responses_share_the_connections_window(void **state)
+TEST(test_responses_share_the_connections_window)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -656,9 +630,8 @@ static void test_responses_share_the_connections_window(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_waiting_bytes_and_low_water_mark(void **state)
+TEST(test_waiting_bytes_and_low_water_mark)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     frame_append_preface(&fixture.in);
@@ -694,9 +667,8 @@ static void test_waiting_bytes_and_low_water_mark(void **state)
 
 /* The handler sends a new message whenever the last one was sent. In one loop iteration, this continues only until the
    window is closed. */
-static void test_refilled_until_the_window_closes(void **state)
+TEST(test_refilled_until_the_window_closes)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     frame_append_preface(&fixture.in);
@@ -723,9 +695,8 @@ static void test_refilled_until_the_window_closes(void **state)
 }
 
 /* Many watches whose clients have read everything. Data that was sent no longer counts as memory in use. */
-static void test_idle_streams_keep_no_buffers(void **state)
+TEST(test_idle_streams_keep_no_buffers)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -744,9 +715,8 @@ static void test_idle_streams_keep_no_buffers(void **state)
 }
 
 /* Two responses share the bytes that a loop iteration may send. */
-static void test_large_responses_in_small_iterations(void **state)
+TEST(test_large_responses_in_small_iterations)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     frame_append_preface(&fixture.in);
@@ -782,35 +752,4 @@ static void test_large_responses_in_small_iterations(void **state)
     assert_memory_equal(text, "DATA 1 16384\nDATA 3 16384\n", 26);
     assert_int_equal(http2_memory_bytes(fixture.grpc) > before + 20000, false);
     grpc_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_unary),
-        cmocka_unit_test(test_unary_response_before_half_close),
-        cmocka_unit_test(test_streaming_both_ways),
-        cmocka_unit_test(test_a_message_in_parts),
-        cmocka_unit_test(test_headers_come_before_the_first_message),
-        cmocka_unit_test(test_error_at_once),
-        cmocka_unit_test(test_every_piece),
-        cmocka_unit_test(test_canceled),
-        cmocka_unit_test(test_rejected_headers),
-        cmocka_unit_test(test_rejected_methods_and_types),
-        cmocka_unit_test(test_bad_frames),
-        cmocka_unit_test(test_many_large_messages_at_once),
-        cmocka_unit_test(test_the_first_message_of_a_connection),
-        cmocka_unit_test(test_the_first_messages_of_a_connection),
-        cmocka_unit_test(test_a_stream_of_messages_never_stalls),
-        cmocka_unit_test(test_padded_messages),
-        cmocka_unit_test(test_held_call),
-        cmocka_unit_test(test_held_call_fills_a_window),
-        cmocka_unit_test(test_complete_responses_wait_for_windows),
-        cmocka_unit_test(test_responses_share_the_connections_window),
-        cmocka_unit_test(test_waiting_bytes_and_low_water_mark),
-        cmocka_unit_test(test_refilled_until_the_window_closes),
-        cmocka_unit_test(test_idle_streams_keep_no_buffers),
-        cmocka_unit_test(test_large_responses_in_small_iterations),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,12 @@
 #include "http/grpc.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "http/http1.h"
 
-static void test_random_messages_in_random_pieces(void **state)
+TEST(test_random_messages_in_random_pieces)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     for (int round = 0; round < 300; round++) {
@@ -62,9 +55,8 @@ static void assert_timeout(const char *text, bool valid, time_ns expected)
     if (valid) assert_true(timeout == expected);
 }
 
-static void test_timeouts(void **state)
+TEST(test_timeouts)
 {
-    (void)state;
     assert_timeout("1n", true, 1);
     assert_timeout("1u", true, 1000);
     assert_timeout("1m", true, TIME_NS_PER_MS);
@@ -87,9 +79,8 @@ static void test_timeouts(void **state)
     assert_timeout(" 1S", false, 0);
 }
 
-static void test_timeout_round_trips(void **state)
+TEST(test_timeout_round_trips)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 3);
     for (int i = 0; i < 10000; i++) {
@@ -115,9 +106,8 @@ static void assert_text(const char *text, const char *encoded)
     buffer_free(&back);
 }
 
-static void test_texts(void **state)
+TEST(test_texts)
 {
-    (void)state;
     assert_text("", "");
     assert_text("etcdserver: mvcc: required revision has been compacted",
                 "etcdserver: mvcc: required revision has been compacted");
@@ -127,15 +117,4 @@ static void test_texts(void **state)
     assert_text("a\xff"
                 "b",
                 "a%EF%BF%BDb");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_messages_in_random_pieces),
-        cmocka_unit_test(test_timeouts),
-        cmocka_unit_test(test_timeout_round_trips),
-        cmocka_unit_test(test_texts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 #include "http/http1.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 #define BODY_MAX 1000
@@ -117,9 +112,8 @@ static void run_scripts(const struct script *scripts, size_t count)
 #define H "Host: h\r\n"
 #define EMPTY_LINES_MAX "\r\n\r\n\r\n\r\n\r\n\r\n\r\n\r\n"
 
-static void test_request_lines(void **state)
+TEST(test_request_lines)
 {
-    (void)state;
     static const struct script scripts[] = {
         ACCEPTED("", ""),
         ACCEPTED("GET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
@@ -189,9 +183,8 @@ static void test_request_lines(void **state)
     RUN(scripts);
 }
 
-static void test_headers(void **state)
+TEST(test_headers)
 {
-    (void)state;
     static const struct script scripts[] = {
         ACCEPTED("GET / HTTP/1.1\r\nHost:h\r\nA: b c \t\r\nX-Y_z.1!~: \t \r\nE:\r\n\r\n",
                  "GET / Host=h A=b c X-Y_z.1!~= E=\n"),
@@ -232,9 +225,8 @@ static void test_headers(void **state)
     RUN(scripts);
 }
 
-static void test_content_length(void **state)
+TEST(test_content_length)
 {
-    (void)state;
     static const struct script scripts[] = {
         ACCEPTED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\n\r\nabc", "POST / Host=h Content-Length=3 body=abc\n"),
         ACCEPTED("POST / HTTP/1.1\r\n" H "content-LENGTH:003\t\r\n\r\nabc",
@@ -274,9 +266,8 @@ static void test_content_length(void **state)
 #define CHUNKED "POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\n\r\n"
 #define CHUNKED_AS "POST / Host=h Transfer-Encoding=chunked"
 
-static void test_chunked(void **state)
+TEST(test_chunked)
 {
-    (void)state;
     static const struct script scripts[] = {
         ACCEPTED(CHUNKED "0\r\n\r\n", CHUNKED_AS "\n"),
         ACCEPTED(CHUNKED "3\r\nabc\r\n0\r\n\r\n", CHUNKED_AS " body=abc\n"),
@@ -321,9 +312,8 @@ static void test_chunked(void **state)
 }
 
 /* Requests that two parsers could read differently. */
-static void test_smuggling(void **state)
+TEST(test_smuggling)
 {
-    (void)state;
     static const struct script scripts[] = {
         REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
                  ERR_BAD_REQUEST),
@@ -369,9 +359,8 @@ static void test_smuggling(void **state)
     RUN(scripts);
 }
 
-static void test_pipelined(void **state)
+TEST(test_pipelined)
 {
-    (void)state;
     static const struct script scripts[] = {
         ACCEPTED("GET /1 HTTP/1.1\r\n" H "\r\nPOST /2 HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\nab" CHUNKED
                  "1\r\nx\r\n0\r\nT: t\r\n\r\nDELETE /4 HTTP/1.1\r\n" H "\r\n\r\nGET /5 HTTP/1.1\r\n" H "\r\n",
@@ -414,9 +403,8 @@ static void assert_ends(struct bytes input, size_t request_count, enum error exp
     }
 }
 
-static void test_header_bytes_limit(void **state)
+TEST(test_header_bytes_limit)
 {
-    (void)state;
     struct buffer exact = request_of(HTTP1_HEADERS_BYTES_MAX);
     assert_ends(buffer_bytes(&exact), 1, ERR_NOT_READY);
     struct buffer above = request_of(HTTP1_HEADERS_BYTES_MAX + 1);
@@ -439,9 +427,8 @@ static void test_header_bytes_limit(void **state)
 }
 
 /* The largest key must fit, with each byte percent-encoded. The headers have a separate limit. */
-static void test_request_line_limit(void **state)
+TEST(test_request_line_limit)
 {
-    (void)state;
     for (size_t extra = 0; extra <= 1; extra++) {
         struct buffer out = {0};
         buffer_append_string(&out, "GET /");
@@ -454,9 +441,8 @@ static void test_request_line_limit(void **state)
     }
 }
 
-static void test_header_count_limit(void **state)
+TEST(test_header_count_limit)
 {
-    (void)state;
     for (unsigned extra = 0; extra <= 1; extra++) {
         struct buffer out = {0};
         buffer_append_string(&out, "GET / HTTP/1.1\r\n" H);
@@ -467,9 +453,8 @@ static void test_header_count_limit(void **state)
     }
 }
 
-static void test_trailers_and_extensions_limit(void **state)
+TEST(test_trailers_and_extensions_limit)
 {
-    (void)state;
     struct buffer out = {0};
     buffer_append_string(&out, CHUNKED "0\r\n");
     while (out.size < HTTP1_HEADERS_BYTES_MAX + 100)
@@ -497,9 +482,8 @@ static void test_trailers_and_extensions_limit(void **state)
     buffer_free(&out);
 }
 
-static void test_body_limit(void **state)
+TEST(test_body_limit)
 {
-    (void)state;
     struct buffer out = {0};
     buffer_append_format(&out, "POST / HTTP/1.1\r\n" H "Content-Length: %d\r\n\r\n", BODY_MAX);
     for (int i = 0; i < BODY_MAX; i++) buffer_append_byte(&out, 'x');
@@ -516,9 +500,8 @@ static void feed_text(struct http1_parser *parser, const char *text)
     http1_parser_feed(parser, bytes_of_string(text));
 }
 
-static void test_memory_grows_with_what_comes(void **state)
+TEST(test_memory_grows_with_what_comes)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(LARGE_BODY_MAX);
     struct http1_request request;
     feed_text(parser, "POST / HTTP/1.1\r\n" H "Content-Length: 2097152\r\n\r\n");
@@ -547,9 +530,8 @@ static void test_memory_grows_with_what_comes(void **state)
 }
 
 /* The framing bytes of chunks aren't kept. This body has six bytes on the wire for each of its own. */
-static void test_memory_of_small_chunks(void **state)
+TEST(test_memory_of_small_chunks)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(LARGE_BODY_MAX);
     struct http1_request request;
     feed_text(parser, CHUNKED);
@@ -571,9 +553,8 @@ static void test_memory_of_small_chunks(void **state)
     http1_parser_free(parser);
 }
 
-static void test_same_memory_for_every_request(void **state)
+TEST(test_same_memory_for_every_request)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(BODY_MAX);
     struct http1_request request;
     size_t first = 0;
@@ -590,9 +571,8 @@ static void test_same_memory_for_every_request(void **state)
 
 /* ---- the lifecycle of a connection ---- */
 
-static void test_views_live_while_feeding(void **state)
+TEST(test_views_live_while_feeding)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(BODY_MAX);
     struct http1_request request;
     feed_text(parser, "POST /first?q HTTP/1.1\r\n" H "A: b\r\nContent-Length: 3\r\n\r\nabcGET /sec");
@@ -620,9 +600,8 @@ static void test_views_live_while_feeding(void **state)
     http1_parser_free(parser);
 }
 
-static void test_full(void **state)
+TEST(test_full)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(LARGE_BODY_MAX);
     struct http1_request request;
     static uint8_t block[HTTP1_FEED_BYTES_MAX];
@@ -650,9 +629,8 @@ static void test_full(void **state)
     http1_parser_free(parser);
 }
 
-static void test_idle(void **state)
+TEST(test_idle)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(BODY_MAX);
     struct http1_request request;
     assert_true(http1_parser_idle(parser));
@@ -675,9 +653,8 @@ static void test_idle(void **state)
     http1_parser_free(parser);
 }
 
-static void test_errors_stay(void **state)
+TEST(test_errors_stay)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(BODY_MAX);
     struct http1_request request;
     feed_text(parser, "bad\r\n");
@@ -689,9 +666,8 @@ static void test_errors_stay(void **state)
     http1_parser_free(parser);
 }
 
-static void test_expect_continue(void **state)
+TEST(test_expect_continue)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(BODY_MAX);
     struct http1_request request;
     for (int round = 0; round < 2; round++) {
@@ -735,9 +711,8 @@ static void test_expect_continue(void **state)
     http1_parser_free(parser);
 }
 
-static void test_free_at_any_time(void **state)
+TEST(test_free_at_any_time)
 {
-    (void)state;
     static const char stream[] = "GET /a HTTP/1.1\r\n" H "\r\n" CHUNKED "3\r\nabc\r\n0\r\n\r\nPOST / HTTP/1.1\r\n";
     for (size_t size = 0; size < sizeof stream; size++) {
         struct http1_parser *parser = http1_parser_new(BODY_MAX);
@@ -750,9 +725,8 @@ static void test_free_at_any_time(void **state)
 }
 
 /* Random requests with random corruption: the size of the pieces never changes the outcome. */
-static void test_random_streams(void **state)
+TEST(test_random_streams)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 6);
     size_t rejected = 0, taken = 0;
@@ -802,32 +776,4 @@ static void test_random_streams(void **state)
     }
     assert_in_range(rejected, 300, 1500);
     assert_in_range(taken, 1500, 3000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_request_lines),
-        cmocka_unit_test(test_headers),
-        cmocka_unit_test(test_content_length),
-        cmocka_unit_test(test_chunked),
-        cmocka_unit_test(test_smuggling),
-        cmocka_unit_test(test_pipelined),
-        cmocka_unit_test(test_header_bytes_limit),
-        cmocka_unit_test(test_request_line_limit),
-        cmocka_unit_test(test_header_count_limit),
-        cmocka_unit_test(test_trailers_and_extensions_limit),
-        cmocka_unit_test(test_body_limit),
-        cmocka_unit_test(test_memory_grows_with_what_comes),
-        cmocka_unit_test(test_memory_of_small_chunks),
-        cmocka_unit_test(test_same_memory_for_every_request),
-        cmocka_unit_test(test_views_live_while_feeding),
-        cmocka_unit_test(test_full),
-        cmocka_unit_test(test_idle),
-        cmocka_unit_test(test_errors_stay),
-        cmocka_unit_test(test_expect_continue),
-        cmocka_unit_test(test_free_at_any_time),
-        cmocka_unit_test(test_random_streams),
-    };
-    return cmocka_run_group_tests_name("http1_parser", tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 #include "http/http1.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 static void assert_response(struct http_response response, const char *body, const char *expected)
 {
@@ -19,9 +14,8 @@ static void assert_response(struct http_response response, const char *body, con
     buffer_free(&out);
 }
 
-static void test_write(void **state)
+TEST(test_write)
 {
-    (void)state;
     assert_response((struct http_response){.status = 200, .body_bytes = 5}, "hello",
                     "HTTP/1.1 200 OK\r\nContent-Type: text/x\r\nContent-Length: 5\r\n\r\nhello");
     assert_response((struct http_response){.status = 404}, "",
@@ -39,9 +33,8 @@ static void test_write(void **state)
 }
 
 /* The headers tell proxies to pass events on at once. */
-static void test_write_open(void **state)
+TEST(test_write_open)
 {
-    (void)state;
     struct buffer out = {0};
     http1_response_head_open(&out, 200, "text/x", true, true);
     buffer_append_byte(&out, 0);
@@ -50,9 +43,8 @@ static void test_write_open(void **state)
     buffer_free(&out);
 }
 
-static void test_reason(void **state)
+TEST(test_reason)
 {
-    (void)state;
     assert_string_equal(http1_reason(404), "Not Found");
     assert_string_equal(http1_reason(302), "Found");
     for (int status = -1; status < 1000; status++) assert_non_null(http1_reason(status));
@@ -60,14 +52,4 @@ static void test_reason(void **state)
     for (int error = 0; error < ERROR_COUNT; error++) {
         assert_string_not_equal(http1_reason(error_http_status((enum error)error)), "Unknown");
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_write),
-        cmocka_unit_test(test_write_open),
-        cmocka_unit_test(test_reason),
-    };
-    return cmocka_run_group_tests_name("http1_response", tests, NULL, NULL);
 }

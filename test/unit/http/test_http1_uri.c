@@ -1,12 +1,6 @@
 #include "http/http1.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 
 static void assert_decodes(const char *encoded, const char *expected, size_t size)
@@ -19,9 +13,8 @@ static void assert_decodes(const char *encoded, const char *expected, size_t siz
     buffer_free(&out);
 }
 
-static void test_percent_decode(void **state)
+TEST(test_percent_decode)
 {
-    (void)state;
     assert_decodes("", "", 0);
     assert_decodes("abc", "abc", 3);
     assert_decodes("a+b", "a+b", 3);
@@ -39,9 +32,8 @@ static void test_percent_decode(void **state)
     }
 }
 
-static void test_percent_every_byte(void **state)
+TEST(test_percent_every_byte)
 {
-    (void)state;
     for (unsigned byte = 0; byte < 256; byte++) {
         struct buffer text = {0};
         buffer_append_format(&text, "x%%%02x%%%02X", byte, byte);
@@ -66,9 +58,8 @@ static void assert_parameter(const char *query, const char *name, const char *ex
     }
 }
 
-static void test_query_parameter(void **state)
+TEST(test_query_parameter)
 {
-    (void)state;
     assert_parameter("", "a", NULL);
     assert_parameter("a", "a", "");
     assert_parameter("a=", "a", "");
@@ -86,9 +77,8 @@ static void test_query_parameter(void **state)
     assert_null(http1_query_parameter(bytes_of(NULL, 0), "a").data);
 }
 
-static void test_request_header(void **state)
+TEST(test_request_header)
 {
-    (void)state;
     struct http1_parser *parser = http1_parser_new(0);
     http1_parser_feed(parser, bytes_of_string("GET / HTTP/1.1\r\nHost: h\r\nX-A: 1\r\nx-a: 2\r\nX-E:\r\n\r\n"));
     struct http1_request request;
@@ -100,15 +90,4 @@ static void test_request_header(void **state)
     assert_null(http1_request_header(&request, "x").data);
     assert_null(http1_request_header(&request, "x-ab").data);
     http1_parser_free(parser);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_percent_decode),
-        cmocka_unit_test(test_percent_every_byte),
-        cmocka_unit_test(test_query_parameter),
-        cmocka_unit_test(test_request_header),
-    };
-    return cmocka_run_group_tests_name("http1_uri", tests, NULL, NULL);
 }

@@ -1,21 +1,14 @@
 #include "http/http2.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/work.h"
 #include "grpc_fixture.h"
 
 /* ---- plain requests ---- */
 
-static void test_plain_requests(void **state)
+TEST(test_plain_requests)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -38,9 +31,8 @@ static void test_plain_requests(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_plain_bodies(void **state)
+TEST(test_plain_bodies)
 {
-    (void)state;
     for (size_t piece = 0; piece <= 7; piece++) {
         struct grpc_fixture fixture;
         grpc_fixture_init(&fixture, NULL);
@@ -65,9 +57,8 @@ static void test_plain_bodies(void **state)
 }
 
 /* The server opens the window for a body of unknown length, and for one of known length. */
-static void test_large_bodies(void **state)
+TEST(test_large_bodies)
 {
-    (void)state;
     for (int known = 0; known <= 1; known++) {
         struct grpc_fixture fixture;
         grpc_fixture_init(&fixture, NULL);
@@ -109,9 +100,8 @@ static void test_large_bodies(void **state)
     }
 }
 
-static void test_too_large_bodies(void **state)
+TEST(test_too_large_bodies)
 {
-    (void)state;
     struct http2_limits limits = http2_limits_default();
     limits.http_body_bytes_max = 10;
     struct grpc_fixture fixture;
@@ -135,9 +125,8 @@ static void test_too_large_bodies(void **state)
 
 /* A client that is too slow sends the rest before it receives the reset. The server must not treat that rest as a
    complete body. */
-static void test_the_rest_of_a_slow_body(void **state)
+TEST(test_the_rest_of_a_slow_body)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -154,9 +143,8 @@ static void test_the_rest_of_a_slow_body(void **state)
 }
 
 /* A response that is written in parts after the callback. The handler finds the stream by its ID. */
-static void test_plain_stream(void **state)
+TEST(test_plain_stream)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -183,9 +171,8 @@ static void test_plain_stream(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_connect(void **state)
+TEST(test_connect)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -202,9 +189,8 @@ static void test_connect(void **state)
 
 /* ---- malformed requests are stream errors, malformed frames are connection errors ---- */
 
-static void test_malformed_requests(void **state)
+TEST(test_malformed_requests)
 {
-    (void)state;
     static const char *const bad[] = {"X-Upper: a", "connection: close", "te: gzip", "transfer-encoding: chunked",
                                       "a: b\x01",   ":late: pseudo"};
     struct grpc_fixture fixture;
@@ -228,9 +214,8 @@ static void test_malformed_requests(void **state)
 }
 
 /* etcd's Go client 3.5.0 sends an invalid :authority (etcd issue 13192). */
-static void test_invalid_host_from_an_old_etcd_client(void **state)
+TEST(test_invalid_host_from_an_old_etcd_client)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -247,9 +232,8 @@ static void test_invalid_host_from_an_old_etcd_client(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_broken_connections(void **state)
+TEST(test_broken_connections)
 {
-    (void)state;
     static const struct {
         enum frame_type type;
         uint8_t flags;
@@ -281,9 +265,8 @@ static void test_broken_connections(void **state)
 
 /* ---- flow control and scheduling ---- */
 
-static void test_trailers_need_no_window(void **state)
+TEST(test_trailers_need_no_window)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -297,9 +280,8 @@ static void test_trailers_need_no_window(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_a_large_response_does_not_delay_a_later_one(void **state)
+TEST(test_a_large_response_does_not_delay_a_later_one)
 {
-    (void)state;
     static uint8_t large[60000];
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
@@ -316,9 +298,8 @@ static void test_a_large_response_does_not_delay_a_later_one(void **state)
 }
 
 /* Padding counts against the window. A message that would fit without it must still be able to arrive. */
-static void test_padding_does_not_block_a_message(void **state)
+TEST(test_padding_does_not_block_a_message)
 {
-    (void)state;
     static uint8_t padded[16384] = {255, 0, 0, 0, 0x3f, 0xfb}; /* a message that fills the window exactly */
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
@@ -334,9 +315,8 @@ static void test_padding_does_not_block_a_message(void **state)
 }
 
 /* Without any budget, each call still makes progress, and the last frame doesn't wait for further input. */
-static void test_feeding_stops_at_the_work_budget(void **state)
+TEST(test_feeding_stops_at_the_work_budget)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -357,9 +337,8 @@ static void test_feeding_stops_at_the_work_budget(void **state)
 
 /* ---- shutdown ---- */
 
-static void test_shutdown(void **state)
+TEST(test_shutdown)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -385,9 +364,8 @@ static void test_shutdown(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_shutdown_of_an_idle_connection(void **state)
+TEST(test_shutdown_of_an_idle_connection)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -402,9 +380,8 @@ static void test_shutdown_of_an_idle_connection(void **state)
 
 /* ---- memory ---- */
 
-static void test_memory_of_an_idle_connection(void **state)
+TEST(test_memory_of_an_idle_connection)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     exchange_prefaces(&fixture);
@@ -420,28 +397,4 @@ static void test_memory_of_an_idle_connection(void **state)
     assert_int_equal(http2_memory_bytes(fixture.grpc), idle); /* no memory is left behind */
     assert_in_range(idle, 1, 32 * 1024);
     grpc_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_plain_requests),
-        cmocka_unit_test(test_plain_bodies),
-        cmocka_unit_test(test_large_bodies),
-        cmocka_unit_test(test_too_large_bodies),
-        cmocka_unit_test(test_the_rest_of_a_slow_body),
-        cmocka_unit_test(test_plain_stream),
-        cmocka_unit_test(test_connect),
-        cmocka_unit_test(test_malformed_requests),
-        cmocka_unit_test(test_invalid_host_from_an_old_etcd_client),
-        cmocka_unit_test(test_broken_connections),
-        cmocka_unit_test(test_trailers_need_no_window),
-        cmocka_unit_test(test_a_large_response_does_not_delay_a_later_one),
-        cmocka_unit_test(test_padding_does_not_block_a_message),
-        cmocka_unit_test(test_feeding_stops_at_the_work_budget),
-        cmocka_unit_test(test_shutdown),
-        cmocka_unit_test(test_shutdown_of_an_idle_connection),
-        cmocka_unit_test(test_memory_of_an_idle_connection),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,13 +4,7 @@
  */
 #include "http/http2.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/work.h"
 #include "grpc_fixture.h"
 
@@ -54,9 +48,8 @@ static void assert_still_open(struct grpc_fixture *fixture)
 }
 
 /* CVE-2023-44487: requests that are reset at once cost the server much work, and the client almost nothing. */
-static void test_rapid_reset(void **state)
+TEST(test_rapid_reset)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     size_t fed = 0;
@@ -81,9 +74,8 @@ static void test_rapid_reset(void **state)
 }
 
 /* If a client cancels 50 calls per second for an hour, the client or the server is slow. This isn't an attack. */
-static void test_many_timeouts_are_no_rapid_reset(void **state)
+TEST(test_many_timeouts_are_no_rapid_reset)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     uint32_t stream = 1;
@@ -100,9 +92,8 @@ static void test_many_timeouts_are_no_rapid_reset(void **state)
 }
 
 /* CVE-2025-8671: frames that make the server reset the request, again and again. */
-static void test_made_you_reset(void **state)
+TEST(test_made_you_reset)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     for (uint32_t i = 0; i < 5000; i++) {
@@ -124,9 +115,8 @@ static void test_made_you_reset(void **state)
 }
 
 /* CVE-2024-27316 and others: a header block that never ends. */
-static void test_continuation_flood(void **state)
+TEST(test_continuation_flood)
 {
-    (void)state;
     for (size_t size = 0; size <= 100; size += 100) {
         struct grpc_fixture fixture;
         begin(&fixture);
@@ -147,9 +137,8 @@ static void test_continuation_flood(void **state)
 }
 
 /* A header block in a few frames is allowed. */
-static void test_a_few_continuations(void **state)
+TEST(test_a_few_continuations)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     struct buffer block = {0};
@@ -170,9 +159,8 @@ static void test_a_few_continuations(void **state)
 }
 
 /* CVE-2019-9515. */
-static void test_settings_flood(void **state)
+TEST(test_settings_flood)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     for (int i = 0; i < 100; i++) frame_append_setting(&fixture.in, 4, 65535);
@@ -185,9 +173,8 @@ static void test_settings_flood(void **state)
 }
 
 /* One frame tries to change the window of all streams thousands of times. */
-static void test_many_settings_in_a_frame(void **state)
+TEST(test_many_settings_in_a_frame)
 {
-    (void)state;
     enum { STREAMS = 1000, SETTINGS = 2700 };
     struct grpc_fixture fixture;
     begin(&fixture);
@@ -217,9 +204,8 @@ static void test_many_settings_in_a_frame(void **state)
 }
 
 /* CVE-2019-9512, and grpc-go's limit for keepalive pings. */
-static void test_ping_flood(void **state)
+TEST(test_ping_flood)
 {
-    (void)state;
     static const struct bytes payload = {(const uint8_t *)"12345678", 8};
     struct grpc_fixture fixture;
     begin(&fixture);
@@ -233,9 +219,8 @@ static void test_ping_flood(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_keepalive_pings(void **state)
+TEST(test_keepalive_pings)
 {
-    (void)state;
     static const struct bytes payload = {(const uint8_t *)"12345678", 8};
     struct grpc_fixture fixture;
     begin(&fixture);
@@ -280,9 +265,8 @@ static void flood(enum frame_type type, struct bytes payload, uint32_t stream)
     grpc_fixture_free(&fixture);
 }
 
-static void test_frames_without_effect(void **state)
+TEST(test_frames_without_effect)
 {
-    (void)state;
     flood(FRAME_DATA, (struct bytes){0}, 1);
     flood(FRAME_PRIORITY, bytes_of("\0\0\0\0\1", 5), 7);
     flood(FRAME_WINDOW_UPDATE, bytes_of("\0\0\0\1", 4), 0);
@@ -290,9 +274,8 @@ static void test_frames_without_effect(void **state)
 }
 
 /* Frames of unknown types are ignored (RFC 9113 §5.5), and use no memory. */
-static void test_unknown_frames(void **state)
+TEST(test_unknown_frames)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     size_t before = http2_memory_bytes(fixture.grpc);
@@ -315,9 +298,8 @@ static void assert_flood_is_interrupted(struct grpc_fixture *fixture)
 }
 
 /* These frames reach no handler, and most of them no callback of nghttp2. They must not delay other clients. */
-static void test_ignored_frames_count_as_work(void **state)
+TEST(test_ignored_frames_count_as_work)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
@@ -345,9 +327,8 @@ static void test_ignored_frames_count_as_work(void **state)
 }
 
 /* Each frame looks up its stream. If the IDs collide in nghttp2's table, a lookup scans all streams, several times. */
-static void test_frames_cost_more_with_many_streams(void **state)
+TEST(test_frames_cost_more_with_many_streams)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     for (uint32_t i = 0; i < 1000; i++) frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
@@ -359,9 +340,8 @@ static void test_frames_cost_more_with_many_streams(void **state)
 
 /* A client uploads many bodies, and then ends them all in one packet. Each END_STREAM may make the handler parse a
    body. */
-static void test_ends_of_bodies_respect_the_work_budget(void **state)
+TEST(test_ends_of_bodies_respect_the_work_budget)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     for (uint32_t id = 1; id <= 5; id += 2) frame_append_request(&fixture.in, id, "POST", "/wait", NULL, false);
@@ -395,9 +375,8 @@ static void append_repeated_field(struct grpc_fixture *fixture, const char *name
 }
 
 /* A request of 20 bytes can make the server check 60 KB of fields, or percent-encode 4 KB for an error message. */
-static void test_repeated_fields_count_as_work(void **state)
+TEST(test_repeated_fields_count_as_work)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     append_repeated_field(&fixture, "x", "", 14);
@@ -431,9 +410,8 @@ static void append_large_request(struct grpc_fixture *fixture, uint32_t stream, 
     buffer_free(&block);
 }
 
-static void test_large_headers(void **state)
+TEST(test_large_headers)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     append_large_request(&fixture, 1, 1, HTTP2_HEADER_LIST_BYTES_MAX - 1000);
@@ -456,9 +434,8 @@ static void test_large_headers(void **state)
 }
 
 /* A field of 4,000 bytes goes into the dynamic table. Then each byte of the block repeats this field. */
-static void test_hpack_bomb(void **state)
+TEST(test_hpack_bomb)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     static char value[4001];
@@ -481,9 +458,8 @@ static void test_hpack_bomb(void **state)
 }
 
 /* CVE-2019-9517 and similar: a response whose window stays closed must not stay in memory forever. */
-static void test_stalled_response(void **state)
+TEST(test_stalled_response)
 {
-    (void)state;
     static uint8_t large[1000000];
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
@@ -518,9 +494,8 @@ static void test_stalled_response(void **state)
 }
 
 /* A response waits, and the client sends window updates of one byte. Each costs the server a frame of ten bytes. */
-static void test_tiny_windows(void **state)
+TEST(test_tiny_windows)
 {
-    (void)state;
     static uint8_t large[1000000];
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
@@ -556,9 +531,8 @@ static void test_tiny_windows(void **state)
 }
 
 /* A client that updates its window often, but reads the data, is served. */
-static void test_a_busy_reader(void **state)
+TEST(test_a_busy_reader)
 {
-    (void)state;
     static uint8_t part[1000];
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
@@ -579,9 +553,8 @@ static void test_a_busy_reader(void **state)
 }
 
 /* The three forms of Slowloris. */
-static void test_slow_requests(void **state)
+TEST(test_slow_requests)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     fixture.now += 11 * TIME_NS_PER_S;
@@ -628,9 +601,8 @@ static void test_slow_requests(void **state)
 }
 
 /* Frames needn't end where messages do. A stream that always has an incomplete message isn't slow for that reason. */
-static void test_each_message_has_its_own_timeout(void **state)
+TEST(test_each_message_has_its_own_timeout)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
@@ -647,9 +619,8 @@ static void test_each_message_has_its_own_timeout(void **state)
 
 /* A client sends as many incomplete messages as it can. Memory is limited for the whole connection, and the other calls
    fail with a status. */
-static void test_many_incomplete_messages(void **state)
+TEST(test_many_incomplete_messages)
 {
-    (void)state;
     static uint8_t part[16384] = {0, 0, 0x10, 0, 0}; /* the beginning of a message of 1 MiB */
     struct grpc_fixture fixture;
     begin(&fixture);
@@ -668,9 +639,8 @@ static void test_many_incomplete_messages(void **state)
 }
 
 /* A client opens as many streams as it can, and none of them ever ends. */
-static void test_many_streams(void **state)
+TEST(test_many_streams)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     size_t before = http2_memory_bytes(fixture.grpc);
@@ -688,9 +658,8 @@ static void test_many_streams(void **state)
     grpc_fixture_free(&fixture);
 }
 
-static void test_no_preface(void **state)
+TEST(test_no_preface)
 {
-    (void)state;
     struct grpc_fixture fixture;
     grpc_fixture_init(&fixture, NULL);
     buffer_append_string(&fixture.in, "GET / HTTP/1.1\r\nHost: node\r\n\r\n");
@@ -701,9 +670,8 @@ static void test_no_preface(void **state)
 }
 
 /* Calls at full speed, with everything else that clients send, while no time passes. */
-static void test_honest_work_is_never_an_attack(void **state)
+TEST(test_honest_work_is_never_an_attack)
 {
-    (void)state;
     struct grpc_fixture fixture;
     begin(&fixture);
     uint32_t stream = 1;
@@ -719,37 +687,4 @@ static void test_honest_work_is_never_an_attack(void **state)
         }
     }
     grpc_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rapid_reset),
-        cmocka_unit_test(test_many_timeouts_are_no_rapid_reset),
-        cmocka_unit_test(test_made_you_reset),
-        cmocka_unit_test(test_continuation_flood),
-        cmocka_unit_test(test_a_few_continuations),
-        cmocka_unit_test(test_settings_flood),
-        cmocka_unit_test(test_many_settings_in_a_frame),
-        cmocka_unit_test(test_ping_flood),
-        cmocka_unit_test(test_keepalive_pings),
-        cmocka_unit_test(test_frames_without_effect),
-        cmocka_unit_test(test_unknown_frames),
-        cmocka_unit_test(test_ignored_frames_count_as_work),
-        cmocka_unit_test(test_frames_cost_more_with_many_streams),
-        cmocka_unit_test(test_ends_of_bodies_respect_the_work_budget),
-        cmocka_unit_test(test_repeated_fields_count_as_work),
-        cmocka_unit_test(test_large_headers),
-        cmocka_unit_test(test_hpack_bomb),
-        cmocka_unit_test(test_stalled_response),
-        cmocka_unit_test(test_tiny_windows),
-        cmocka_unit_test(test_a_busy_reader),
-        cmocka_unit_test(test_slow_requests),
-        cmocka_unit_test(test_each_message_has_its_own_timeout),
-        cmocka_unit_test(test_many_incomplete_messages),
-        cmocka_unit_test(test_many_streams),
-        cmocka_unit_test(test_no_preface),
-        cmocka_unit_test(test_honest_work_is_never_an_attack),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,14 +4,9 @@
  */
 #include "http/http2_client.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/release.h"
 #include "grpc_fixture.h"
 #include "http/http2_internal.h"
@@ -104,9 +99,8 @@ static void unary(struct client_fixture *fixture, const char *path, const char *
     http2_finish(call, NULL, 0);
 }
 
-static void test_unary(void **state)
+TEST(test_unary)
 {
-    (void)state;
     for (size_t piece = 0; piece <= 10; piece++) {
         struct client_fixture fixture;
         begin(&fixture);
@@ -124,9 +118,8 @@ static void test_unary(void **state)
     }
 }
 
-static void test_metadata_and_timeout(void **state)
+TEST(test_metadata_and_timeout)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     struct http2_field fields[] = {
@@ -139,9 +132,8 @@ static void test_metadata_and_timeout(void **state)
     end(&fixture);
 }
 
-static void test_plain_requests(void **state)
+TEST(test_plain_requests)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     /* The second path is stored at the same address as the first. */
@@ -164,9 +156,8 @@ static void test_plain_requests(void **state)
     end(&fixture);
 }
 
-static void test_streaming(void **state)
+TEST(test_streaming)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     struct http2_stream *call = open_call(&fixture, "/t/Echo", "a");
@@ -187,9 +178,8 @@ static void test_streaming(void **state)
     end(&fixture);
 }
 
-static void test_large_messages(void **state)
+TEST(test_large_messages)
 {
-    (void)state;
     static uint8_t large[1024 * 1024 + 1];
     struct client_fixture fixture;
     begin(&fixture);
@@ -209,9 +199,8 @@ static void test_large_messages(void **state)
     end(&fixture);
 }
 
-static void test_cancel(void **state)
+TEST(test_cancel)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     struct http2_stream *call = open_call(&fixture, "/t/Silent", "a");
@@ -234,9 +223,8 @@ static void test_cancel(void **state)
     end(&fixture);
 }
 
-static void test_more_streams_than_the_server_allows(void **state)
+TEST(test_more_streams_than_the_server_allows)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     fixture.server.quiet = true;
@@ -250,9 +238,8 @@ static void test_more_streams_than_the_server_allows(void **state)
     end(&fixture);
 }
 
-static void test_graceful_shutdown(void **state)
+TEST(test_graceful_shutdown)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     struct http2_stream *call = open_call(&fixture, "/t/Echo", "a");
@@ -270,9 +257,8 @@ static void test_graceful_shutdown(void **state)
     end(&fixture);
 }
 
-static void test_connection_lost(void **state)
+TEST(test_connection_lost)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     open_call(&fixture, "/t/Silent", "a");
@@ -285,9 +271,8 @@ static void test_connection_lost(void **state)
     end(&fixture);
 }
 
-static void test_connection_lost_in_the_trailers(void **state)
+TEST(test_connection_lost_in_the_trailers)
 {
-    (void)state;
     bool is_complete = false;
     for (size_t received = 1; !is_complete; received++) {
         struct client_fixture fixture;
@@ -310,9 +295,8 @@ static void test_connection_lost_in_the_trailers(void **state)
     }
 }
 
-static void test_ping(void **state)
+TEST(test_ping)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     carry(&fixture);
@@ -368,9 +352,8 @@ static void expect_of(const char *headers, const char *data, size_t data_size, c
     end(&fixture);
 }
 
-static void test_unusual_responses(void **state)
+TEST(test_unusual_responses)
 {
-    (void)state;
     expect_of(":status=200 grpc-status=7 grpc-message=a%20b", NULL, 0, NULL, false, 0, "closed a 7 responded: a b\n");
     expect_of(":status=404", NULL, 0, NULL, false, 0,
               "closed a 12 responded: the server responded with an HTTP error instead of gRPC\n");
@@ -389,9 +372,8 @@ static void test_unusual_responses(void **state)
 }
 
 /* GOAWAY names the last stream that the server has handled. Later calls, and calls that wait, may be sent elsewhere. */
-static void test_goaway_in_the_middle(void **state)
+TEST(test_goaway_in_the_middle)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     open_call(&fixture, "/t/Silent", "a");
@@ -417,9 +399,8 @@ static void test_goaway_in_the_middle(void **state)
 }
 
 /* A connection has 2^30 stream IDs. It finishes the calls that got one, and accepts no more. */
-static void test_the_last_stream_id(void **state)
+TEST(test_the_last_stream_id)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     assert_int_equal(nghttp2_session_set_next_stream_id(fixture.client->session, INT32_MAX - 2), 0);
@@ -438,9 +419,8 @@ static void test_the_last_stream_id(void **state)
 }
 
 /* Ping acknowledgments use memory until the server reads them. */
-static void test_a_flood_of_pings(void **state)
+TEST(test_a_flood_of_pings)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     struct buffer pings = {0};
@@ -457,9 +437,8 @@ static void test_a_flood_of_pings(void **state)
 }
 
 /* The server neither acknowledges the SETTINGS that disable push, nor reads. */
-static void test_a_flood_of_promises(void **state)
+TEST(test_a_flood_of_promises)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     open_call(&fixture, "/t/Silent", "a");
@@ -480,9 +459,8 @@ static void test_a_flood_of_promises(void **state)
     end(&fixture);
 }
 
-static void test_no_http2_at_all(void **state)
+TEST(test_no_http2_at_all)
 {
-    (void)state;
     struct client_fixture fixture;
     begin(&fixture);
     unary(&fixture, "/t/Unary", "a", bytes_of_string("x"));
@@ -493,28 +471,4 @@ static void test_no_http2_at_all(void **state)
     assert_true(http2_client_is_draining(fixture.client));
     buffer_free(&bytes);
     end(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_unary),
-        cmocka_unit_test(test_metadata_and_timeout),
-        cmocka_unit_test(test_plain_requests),
-        cmocka_unit_test(test_streaming),
-        cmocka_unit_test(test_large_messages),
-        cmocka_unit_test(test_cancel),
-        cmocka_unit_test(test_more_streams_than_the_server_allows),
-        cmocka_unit_test(test_graceful_shutdown),
-        cmocka_unit_test(test_connection_lost),
-        cmocka_unit_test(test_connection_lost_in_the_trailers),
-        cmocka_unit_test(test_ping),
-        cmocka_unit_test(test_unusual_responses),
-        cmocka_unit_test(test_goaway_in_the_middle),
-        cmocka_unit_test(test_the_last_stream_id),
-        cmocka_unit_test(test_a_flood_of_pings),
-        cmocka_unit_test(test_a_flood_of_promises),
-        cmocka_unit_test(test_no_http2_at_all),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

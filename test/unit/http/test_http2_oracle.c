@@ -8,15 +8,9 @@
  */
 #include "http/http2.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 
+#include "../unit.h"
 #include "base/check.h"
 #include "base/random.h"
 #include "base/types.h"
@@ -464,14 +458,7 @@ static void compare(uint64_t seed)
     buffer_free(&theirs.fields);
 }
 
-static void test_random_connections(void **state)
+TEST(test_random_connections)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < CONNECTIONS; seed++) compare(seed);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_random_connections)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

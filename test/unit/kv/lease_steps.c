@@ -1,11 +1,6 @@
 #include "lease_steps.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 struct harness *lease_harness(uint32_t count)
 {

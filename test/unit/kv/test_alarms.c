@@ -1,15 +1,10 @@
 /* Alarms: every member rejects the same commands, alarms are replicated, and an exceeded quota raises one. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
 #include "../txn_maker.h"
+#include "../unit.h"
 
 static struct bytes key(const char *text)
 {
@@ -55,9 +50,8 @@ static struct entry *delete_in_txn(void)
     return command_txn(&(struct txn){.success = &delete, .success_count = 1});
 }
 
-static void test_no_space(void **state)
+TEST(test_no_space)
 {
-    (void)state;
     struct harness *harness = three();
     assert_int_equal(outcome_of(harness, command_put(key("a"), key("1"), 0)), ERR_OK);
     assert_int_equal(outcome_of(harness, command_lease_grant(7, 1000)), ERR_OK);
@@ -82,9 +76,8 @@ static void test_no_space(void **state)
     requests_end(harness);
 }
 
-static void test_corrupt(void **state)
+TEST(test_corrupt)
 {
-    (void)state;
     struct harness *harness = three();
     assert_int_equal(outcome_of(harness, command_put(key("a"), key("1"), 0)), ERR_OK);
     assert_int_equal(count_of(harness, command_alarm(0, ALARM_CORRUPT, true)), 1);
@@ -99,9 +92,8 @@ static void test_corrupt(void **state)
 }
 
 /* Commands that members propose themselves are deferred, too, and executed afterward. */
-static void test_corrupt_alarm_defers_internal_commands(void **state)
+TEST(test_corrupt_alarm_defers_internal_commands)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 13, .any_commands = true, .history_bytes_budget = 2000};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -128,9 +120,8 @@ static void test_corrupt_alarm_defers_internal_commands(void **state)
 
 /* A member that lost the alarms would apply the next put differently, and the harness compares the results. The
    snapshot also holds users, because the types of chunks have a fixed order. */
-static void test_in_a_snapshot(void **state)
+TEST(test_in_a_snapshot)
 {
-    (void)state;
     struct harness *harness = three();
     member_id leader = harness_leader(harness);
     struct users_change role = {.kind = ROLE_ADD, .name = key("reader")};
@@ -154,9 +145,8 @@ static void test_in_a_snapshot(void **state)
     requests_end(harness);
 }
 
-static void test_the_quota(void **state)
+TEST(test_the_quota)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 12, .any_commands = true};
     struct harness *harness = harness_new(&options);
     for (member_id id = 1; id <= 3; id++) harness->members[id].kv_config.quota_bytes = 20000;
@@ -191,9 +181,8 @@ static void test_the_quota(void **state)
     requests_end(harness);
 }
 
-static void test_invalid_payloads(void **state)
+TEST(test_invalid_payloads)
 {
-    (void)state;
     struct alarms alarms = {.count = 0};
     uint8_t payload[32] = {0};
     assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 0)), ERR_OK);
@@ -204,17 +193,4 @@ static void test_invalid_payloads(void **state)
     assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 32)), ERR_CORRUPT_FILE); /* the same alarm twice */
     payload[24] = ALARM_NO_SPACE;
     assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 32)), ERR_CORRUPT_FILE); /* in the wrong order */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_space),
-        cmocka_unit_test(test_corrupt),
-        cmocka_unit_test(test_corrupt_alarm_defers_internal_commands),
-        cmocka_unit_test(test_in_a_snapshot),
-        cmocka_unit_test(test_the_quota),
-        cmocka_unit_test(test_invalid_payloads),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 #include "kv/command.h"
 #include "store/store.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "../commands.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -19,9 +13,8 @@ static struct command decoded(const struct entry *entry)
     return command;
 }
 
-static void test_put(void **state)
+TEST(test_put)
 {
-    (void)state;
     struct entry *entry = command_put(bytes_of_string("key"), bytes_of_string("value"), 77);
     struct command command = decoded(entry);
     assert_int_equal(command.kind, COMMAND_PUT);
@@ -45,9 +38,8 @@ static void test_put(void **state)
 }
 
 /* Checks the format byte by byte, because other members and later versions read it. */
-static void test_bytes(void **state)
+TEST(test_bytes)
 {
-    (void)state;
     static const uint8_t expected[] = {
         0x11, 0x22, 0x33, 0x44, 0x55, 0x66, 0x77, 0x88, /* origin */
         2,    0,    0,    0,    0,    0,    0,    0,    /* incarnation */
@@ -62,9 +54,8 @@ static void test_bytes(void **state)
     entry_unref(entry);
 }
 
-static void test_delete_and_compact(void **state)
+TEST(test_delete_and_compact)
 {
-    (void)state;
     struct entry *entry = command_delete(bytes_of_string("key"));
     struct command command = decoded(entry);
     assert_int_equal(command.kind, COMMAND_DELETE);
@@ -79,9 +70,8 @@ static void test_delete_and_compact(void **state)
     entry_unref(entry);
 }
 
-static void test_put_reserves_space(void **state)
+TEST(test_put_reserves_space)
 {
-    (void)state;
     uint8_t *key, *value;
     struct entry *entry = command_new_put(2, 3, &key, &value);
     memcpy(key, "kk", 2);
@@ -92,9 +82,8 @@ static void test_put_reserves_space(void **state)
     entry_unref(entry);
 }
 
-static void test_largest(void **state)
+TEST(test_largest)
 {
-    (void)state;
     size_t value_bytes = ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX;
     uint8_t *key, *value;
     struct entry *entry = command_new_put(STORE_KEY_BYTES_MAX, value_bytes, &key, &value);
@@ -116,9 +105,8 @@ static void check_first_key(const struct entry *entry)
     assert_true(key.data >= payload.data && key.data + key.size <= payload.data + payload.size);
 }
 
-static void first_keys_are_found_without_decoding(void **state)
+TEST(first_keys_are_found_without_decoding)
 {
-    (void)state;
     struct bytes key = bytes_of_string("first"), other = bytes_of_string("other");
     struct txn_compare compares[] = {{.key = key}, {.key = other}};
     struct txn_op op = {.kind = TXN_PUT, .put = {.key = other, .value = key}};
@@ -164,9 +152,8 @@ static void set_payload(uint8_t *payload, uint8_t kind, uint32_t key_bytes, uint
     put_u64(payload + 32, argument);
 }
 
-static void test_corrupt(void **state)
+TEST(test_corrupt)
 {
-    (void)state;
     uint8_t payload[COMMAND_HEADER_BYTES + 4] = {0};
     memcpy(payload + COMMAND_HEADER_BYTES, "kkvv", 4);
     static const struct {
@@ -243,9 +230,8 @@ static void test_corrupt(void **state)
     assert_int_equal(decode_payload(payload, COMMAND_HEADER_BYTES + 1), ERR_OK);
 }
 
-static void test_key_too_long(void **state)
+TEST(test_key_too_long)
 {
-    (void)state;
     size_t size = COMMAND_HEADER_BYTES + STORE_KEY_BYTES_MAX + 1;
     uint8_t *payload = mem_alloc_zero(size);
     set_payload(payload, COMMAND_PUT, STORE_KEY_BYTES_MAX, 0);
@@ -255,9 +241,8 @@ static void test_key_too_long(void **state)
     mem_free(payload);
 }
 
-static void test_random_bytes(void **state)
+TEST(test_random_bytes)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 9);
     int taken = 0;
@@ -272,20 +257,4 @@ static void test_random_bytes(void **state)
         taken += decode_payload(payload, size) == ERR_OK;
     }
     assert_in_range(taken, 500, 10000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_put),
-        cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_delete_and_compact),
-        cmocka_unit_test(test_put_reserves_space),
-        cmocka_unit_test(first_keys_are_found_without_decoding),
-        cmocka_unit_test(test_largest),
-        cmocka_unit_test(test_corrupt),
-        cmocka_unit_test(test_key_too_long),
-        cmocka_unit_test(test_random_bytes),
-    };
-    return cmocka_run_group_tests_name("command", tests, NULL, NULL);
 }

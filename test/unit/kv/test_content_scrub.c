@@ -1,13 +1,8 @@
 /* The content scrub detects corruption in a member's memory, and bars that member, within a bounded number of
    entries. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "kv/kv_internal.h"
 #include "kv/kv_snapshot.h"
@@ -121,9 +116,8 @@ static void flip(struct harness *harness, member_id id, uint32_t key, enum flip 
     }
 }
 
-static void test_a_flip_is_found(void **state)
+TEST(test_a_flip_is_found)
 {
-    (void)state;
     raft_index latest = 0;
     for (int of_leader = 0; of_leader <= 1; of_leader++) {
         for (int what = 0; what < FLIP_COUNT; what++) {
@@ -147,9 +141,8 @@ static void test_a_flip_is_found(void **state)
 }
 
 /* Any key is found from any position of the scrub. */
-static void test_a_flip_of_any_key(void **state)
+TEST(test_a_flip_of_any_key)
 {
-    (void)state;
     for (uint32_t key = 1; key < HARNESS_KEYS; key += 3) {
         member_id leader;
         struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
@@ -164,9 +157,8 @@ static void test_a_flip_of_any_key(void **state)
 
 /* The log's record of all members' requests (replog/core/dedup.h) isn't part of any key, but is compared as
    well. */
-static void test_a_flip_beside_the_keys(void **state)
+TEST(test_a_flip_beside_the_keys)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
     member_id odd = harness_follower(harness);
@@ -178,9 +170,8 @@ static void test_a_flip_beside_the_keys(void **state)
 }
 
 /* A difference that is overwritten before the scrub reads it has no effect. */
-static void test_overwritten_in_time(void **state)
+TEST(test_overwritten_in_time)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
     member_id odd = harness_follower(harness);
@@ -215,9 +206,8 @@ static void run_to_mid_scrub(struct harness *harness, member_id leader)
     } while (cursor_of(harness, leader).size == 0 || applied(harness, leader) % INTERVAL != INTERVAL / 2);
 }
 
-static void test_resumes_after_a_restart_from_a_snapshot(void **state)
+TEST(test_resumes_after_a_restart_from_a_snapshot)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
     member_id other = harness_follower(harness);
@@ -257,9 +247,8 @@ static void test_resumes_after_a_restart_from_a_snapshot(void **state)
     end(harness);
 }
 
-static void test_resumes_after_a_snapshot_is_installed(void **state)
+TEST(test_resumes_after_a_snapshot_is_installed)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
     member_id away = harness_follower(harness);
@@ -280,9 +269,8 @@ static void test_resumes_after_a_snapshot_is_installed(void **state)
 
 /* One member frees compacted records at once, one is blocked by a snapshot that never finishes, and one restarts
    repeatedly. */
-static void test_when_members_free_makes_no_difference(void **state)
+TEST(test_when_members_free_makes_no_difference)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .history_bytes_budget = 2000};
     options.content_scrub = (struct content_scrub_limits){.interval = 2, .keys_max = 3, .bytes_max = 30};
     member_id leader;
@@ -317,9 +305,8 @@ static void test_when_members_free_makes_no_difference(void **state)
 
 /* ---- as bytes ---- */
 
-static void test_encode_decode(void **state)
+TEST(test_encode_decode)
 {
-    (void)state;
     struct content_scrub scrub, loaded;
     struct buffer out = {0};
     content_scrub_init(&scrub, &limits);
@@ -369,9 +356,8 @@ static void test_encode_decode(void **state)
 }
 
 /* A snapshot of a version without the scrub switches it off, also in later snapshots. */
-static void test_a_snapshot_from_before(void **state)
+TEST(test_a_snapshot_from_before)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 1}, &leader);
     run_to_mid_scrub(harness, leader);
@@ -396,20 +382,4 @@ static void test_a_snapshot_from_before(void **state)
         buffer_free(&copy);
     }
     end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_flip_is_found),
-        cmocka_unit_test(test_a_flip_of_any_key),
-        cmocka_unit_test(test_a_flip_beside_the_keys),
-        cmocka_unit_test(test_overwritten_in_time),
-        cmocka_unit_test(test_resumes_after_a_restart_from_a_snapshot),
-        cmocka_unit_test(test_resumes_after_a_snapshot_is_installed),
-        cmocka_unit_test(test_when_members_free_makes_no_difference),
-        cmocka_unit_test(test_encode_decode),
-        cmocka_unit_test(test_a_snapshot_from_before),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

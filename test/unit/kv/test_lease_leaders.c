@@ -1,11 +1,6 @@
 /* Leases when the leader changes: the remaining time that a new leader assumes, and the checkpoints in the log. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "kv/lessor.h"
 #include "lease_steps.h"
@@ -32,9 +27,8 @@ static member_id depose(struct harness *harness, member_id old)
 /* ---- leader changes ---- */
 
 /* A deposed leader can neither renew a lease nor revoke it. */
-static void test_deposed_leader(void **state)
+TEST(test_deposed_leader)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id old = harness_elect(harness);
     lease_grant(harness, old, 1, 2);
@@ -71,9 +65,8 @@ static void test_deposed_leader(void **state)
 }
 
 /* A deposed leader forwards its pending requests to the new leader. */
-static void test_forwarded_by_a_deposed_leader(void **state)
+TEST(test_forwarded_by_a_deposed_leader)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id old = harness_elect(harness), next = old % 3 + 1;
     lease_keep_leadership(harness, next % 3 + 1);
@@ -95,9 +88,8 @@ static void test_forwarded_by_a_deposed_leader(void **state)
     requests_end(harness);
 }
 
-static void test_deposed_leader_for_good(void **state)
+TEST(test_deposed_leader_for_good)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id old = harness_elect(harness);
     lease_grant(harness, old, 1, 2);
@@ -117,9 +109,8 @@ static void test_deposed_leader_for_good(void **state)
 
 /* A new leader gives each lease its full TTL plus one election timeout, counted from when it may serve
    (kv/lessor.h). */
-static void test_new_leader_extends(void **state)
+TEST(test_new_leader_extends)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 5);
@@ -139,9 +130,8 @@ static void test_new_leader_extends(void **state)
     requests_end(harness);
 }
 
-static void test_revoke_lost_with_its_leader(void **state)
+TEST(test_revoke_lost_with_its_leader)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 2);
@@ -163,9 +153,8 @@ static void test_revoke_lost_with_its_leader(void **state)
 }
 
 /* A leader that was partitioned and replaced can't revoke a lease that the new leader has renewed. */
-static void test_pause(void **state)
+TEST(test_pause)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 4);
@@ -186,9 +175,8 @@ static void test_pause(void **state)
     requests_end(harness);
 }
 
-static void test_all_restart(void **state)
+TEST(test_all_restart)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 5);
@@ -204,9 +192,8 @@ static void test_all_restart(void **state)
 }
 
 /* The new leader got the leases from a snapshot. */
-static void test_after_a_snapshot(void **state)
+TEST(test_after_a_snapshot)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), behind = harness_follower(harness);
     harness_crash(harness, behind, true);
@@ -235,9 +222,8 @@ static void test_after_a_snapshot(void **state)
 
 /* ---- the remaining time in the log ---- */
 
-static void test_remaining_time_survives(void **state)
+TEST(test_remaining_time_survives)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 80);
@@ -260,9 +246,8 @@ static void test_remaining_time_survives(void **state)
 }
 
 /* No leader stays long enough for the usual interval of checkpoints. */
-static void test_leases_end_under_leaders_that_come_and_go(void **state)
+TEST(test_leases_end_under_leaders_that_come_and_go)
 {
-    (void)state;
     static const int64_t ttls[] = {5, 20, 60};
     static const time_ns reigns[] = {3 * S, 4 * S, 6 * S, 9 * S};
     for (size_t i = 0; i < ARRAY_COUNT(ttls) * ARRAY_COUNT(reigns); i++) {
@@ -285,9 +270,8 @@ static void test_leases_end_under_leaders_that_come_and_go(void **state)
 }
 
 /* The checkpoint in the log has little time left. The renewal must reset it before being acknowledged. */
-static void test_renewal_of_a_checkpointed_lease(void **state)
+TEST(test_renewal_of_a_checkpointed_lease)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 40);
@@ -326,9 +310,8 @@ static void test_renewal_of_a_checkpointed_lease(void **state)
 }
 
 /* Nothing can be proposed during a leadership transfer. The final leader responds. */
-static void test_reset_during_a_leadership_transfer(void **state)
+TEST(test_reset_during_a_leadership_transfer)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), next = leader % 3 + 1;
     lease_grant(harness, leader, 1, 40);
@@ -348,9 +331,8 @@ static void test_reset_during_a_leadership_transfer(void **state)
 }
 
 /* A renewal comes while a checkpoint is in progress. The leader treats the checkpoint as written. */
-static void test_renewal_during_a_checkpoint(void **state)
+TEST(test_renewal_during_a_checkpoint)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 40);
@@ -379,9 +361,8 @@ static void test_renewal_during_a_checkpoint(void **state)
 }
 
 /* If the holder renews in time, the log gets entries only once after each leader change. */
-static void test_renewed_leases_stay_out_of_the_log(void **state)
+TEST(test_renewed_leases_stay_out_of_the_log)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 30);
@@ -398,25 +379,4 @@ static void test_renewed_leases_stay_out_of_the_log(void **state)
     assert_in_range(entries[0], 1, 6);
     assert_int_equal(entries[1], 0);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_deposed_leader),
-        cmocka_unit_test(test_forwarded_by_a_deposed_leader),
-        cmocka_unit_test(test_deposed_leader_for_good),
-        cmocka_unit_test(test_new_leader_extends),
-        cmocka_unit_test(test_revoke_lost_with_its_leader),
-        cmocka_unit_test(test_pause),
-        cmocka_unit_test(test_all_restart),
-        cmocka_unit_test(test_after_a_snapshot),
-        cmocka_unit_test(test_remaining_time_survives),
-        cmocka_unit_test(test_leases_end_under_leaders_that_come_and_go),
-        cmocka_unit_test(test_renewal_of_a_checkpointed_lease),
-        cmocka_unit_test(test_reset_during_a_leadership_transfer),
-        cmocka_unit_test(test_renewal_during_a_checkpoint),
-        cmocka_unit_test(test_renewed_leases_stay_out_of_the_log),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

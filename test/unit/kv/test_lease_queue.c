@@ -1,12 +1,6 @@
 #include "kv/lease_queue.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -34,9 +28,8 @@ static void assert_first(const struct lease_queue *queue, const struct lease *le
     assert_int_equal(first->lease->deadline, first->due);
 }
 
-static void test_random(void **state)
+TEST(test_random)
 {
-    (void)state;
     struct lease *leases = mem_alloc_zero(LEASES * sizeof leases[0]);
     struct lease_queue queue = {0};
     struct random random;
@@ -68,9 +61,8 @@ static void test_random(void **state)
     mem_free(leases);
 }
 
-static void test_filled_at_once(void **state)
+TEST(test_filled_at_once)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 5);
     for (uint32_t count = 0; count <= LEASES; count += 1 + count / 3) {
@@ -87,13 +79,4 @@ static void test_filled_at_once(void **state)
         lease_queue_free(&queue);
         mem_free(leases);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random),
-        cmocka_unit_test(test_filled_at_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

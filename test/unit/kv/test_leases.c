@@ -1,11 +1,6 @@
 /* Leases under one leader: expiry, renewals, and requests that travel between members. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "kv/lessor.h"
 #include "lease_steps.h"
@@ -13,9 +8,8 @@
 #define MS TIME_NS_PER_MS
 #define S TIME_NS_PER_S
 
-static void test_ttl_min(void **state)
+TEST(test_ttl_min)
 {
-    (void)state;
     assert_int_equal(lessor_ttl_min_s(1000 * MS), 2);
     assert_int_equal(lessor_ttl_min_s(1 * MS), 1);
     assert_int_equal(lessor_ttl_min_s(2000 * MS), 3);
@@ -24,9 +18,8 @@ static void test_ttl_min(void **state)
 
 /* ---- expiry ---- */
 
-static void test_expiry(void **state)
+TEST(test_expiry)
 {
-    (void)state;
     for (uint32_t count = 1; count <= 3; count += 2) {
         struct harness *harness = lease_harness(count);
         member_id leader = harness_elect(harness);
@@ -61,9 +54,8 @@ static void test_expiry(void **state)
 }
 
 /* While no lease is due, the lessor writes nothing to the log. */
-static void test_quiet(void **state)
+TEST(test_quiet)
 {
-    (void)state;
     struct harness *harness = lease_harness(1);
     harness_elect(harness);
     lease_grant(harness, 1, 1, 3600);
@@ -73,9 +65,8 @@ static void test_quiet(void **state)
     requests_end(harness);
 }
 
-static void test_revoked_by_a_client(void **state)
+TEST(test_revoked_by_a_client)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 2);
@@ -92,9 +83,8 @@ static void test_revoked_by_a_client(void **state)
     requests_end(harness);
 }
 
-static void test_leases_expire_and_are_renewed_on_a_full_disk(void **state)
+TEST(test_leases_expire_and_are_renewed_on_a_full_disk)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_keep_leadership(harness, harness_follower(harness));
@@ -111,9 +101,8 @@ static void test_leases_expire_and_are_renewed_on_a_full_disk(void **state)
     requests_end(harness);
 }
 
-static void test_exhausted_disk(void **state)
+TEST(test_exhausted_disk)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_keep_leadership(harness, harness_follower(harness));
@@ -138,9 +127,8 @@ static void test_exhausted_disk(void **state)
 
 /* ---- renewals and times ---- */
 
-static void test_renewal(void **state)
+TEST(test_renewal)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 3);
@@ -167,9 +155,8 @@ static void test_renewal(void **state)
     requests_end(harness);
 }
 
-static void test_time(void **state)
+TEST(test_time)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 9);
@@ -192,9 +179,8 @@ static void test_time(void **state)
 
 /* A follower responds only when it has applied as much as the leader had, so that the lease's keys can be read
    there. */
-static void test_follower_responds_when_applied(void **state)
+TEST(test_follower_responds_when_applied)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 30);
@@ -215,9 +201,8 @@ static void test_follower_responds_when_applied(void **state)
 }
 
 /* A renewal is acknowledged only after a quorum has confirmed the leader since the request arrived. */
-static void test_renewal_waits_for_a_quorum(void **state)
+TEST(test_renewal_waits_for_a_quorum)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 30);
@@ -234,9 +219,8 @@ static void test_renewal_waits_for_a_quorum(void **state)
 }
 
 /* The lease's deadline passes while the renewal waits for confirmation. The renewal came in time. */
-static void test_renewal_just_before_the_deadline(void **state)
+TEST(test_renewal_just_before_the_deadline)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 2);
@@ -250,9 +234,8 @@ static void test_renewal_just_before_the_deadline(void **state)
     requests_end(harness);
 }
 
-static void test_renewal_of_an_expired_lease(void **state)
+TEST(test_renewal_of_an_expired_lease)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 2);
@@ -288,9 +271,8 @@ static void test_renewal_of_an_expired_lease(void **state)
     requests_end(harness);
 }
 
-static void test_too_many(void **state)
+TEST(test_too_many)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 11, .requests_max = 4};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -309,9 +291,8 @@ static void test_too_many(void **state)
 
 /* ---- forwarding to the leader ---- */
 
-static void test_no_leader(void **state)
+TEST(test_no_leader)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     harness_start(harness, 1);
     uint64_t early = harness_time(harness, 1, 1);
@@ -327,9 +308,8 @@ static void test_no_leader(void **state)
     requests_end(harness);
 }
 
-static void test_lost_in_transit(void **state)
+TEST(test_lost_in_transit)
 {
-    (void)state;
     for (int variant = 0; variant < 2; variant++) {
         struct harness *harness = lease_harness(3);
         member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -357,9 +337,8 @@ static void test_lost_in_transit(void **state)
     }
 }
 
-static void test_late_and_repeated_responses(void **state)
+TEST(test_late_and_repeated_responses)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 3, .duplicates = true};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -388,9 +367,8 @@ static void test_late_and_repeated_responses(void **state)
 }
 
 /* The leader has crashed. The request waits for the next leader, and is sent to it. */
-static void test_next_leader_responds(void **state)
+TEST(test_next_leader_responds)
 {
-    (void)state;
     for (int variant = 0; variant < 2; variant++) {
         struct harness_options options = {.count = 3, .seed = 5, .request_timeout = 20 * S, .forward_timeout = 15 * S};
         struct harness *harness = harness_new(&options);
@@ -408,9 +386,8 @@ static void test_next_leader_responds(void **state)
     }
 }
 
-static void test_rejected_by_a_follower(void **state)
+TEST(test_rejected_by_a_follower)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 30);
@@ -430,9 +407,8 @@ static void test_rejected_by_a_follower(void **state)
 
 /* The receiver responds that it isn't the leader, and no other leader is known. The request is retried a little
    later. */
-static void test_rejected_temporarily(void **state)
+TEST(test_rejected_temporarily)
 {
-    (void)state;
     struct harness *harness = lease_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 30);
@@ -529,16 +505,14 @@ static void random_run(uint64_t seed)
     requests_end(harness);
 }
 
-static void test_random(void **state)
+TEST(test_random)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 30; seed++) random_run(seed);
 }
 
 /* An attacker who knows the seed could choose keys that collide. Also, no ID may be used twice. */
-static void test_new_ids_do_not_reveal_the_seed(void **state)
+TEST(test_new_ids_do_not_reveal_the_seed)
 {
-    (void)state;
     struct harness_options options = {.count = 1, .seed = 1}, others = {.count = 1, .seed = 2};
     struct harness *one = harness_new(&options), *other = harness_new(&others);
     harness_start_all(one);
@@ -556,32 +530,4 @@ static void test_new_ids_do_not_reveal_the_seed(void **state)
     for (uint64_t count = 0; count < 3; count++) assert_true(id != kv_new_lease_id(kv, count));
     harness_free(one);
     harness_free(other);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ttl_min),
-        cmocka_unit_test(test_expiry),
-        cmocka_unit_test(test_quiet),
-        cmocka_unit_test(test_revoked_by_a_client),
-        cmocka_unit_test(test_leases_expire_and_are_renewed_on_a_full_disk),
-        cmocka_unit_test(test_exhausted_disk),
-        cmocka_unit_test(test_renewal),
-        cmocka_unit_test(test_time),
-        cmocka_unit_test(test_follower_responds_when_applied),
-        cmocka_unit_test(test_renewal_waits_for_a_quorum),
-        cmocka_unit_test(test_renewal_just_before_the_deadline),
-        cmocka_unit_test(test_renewal_of_an_expired_lease),
-        cmocka_unit_test(test_too_many),
-        cmocka_unit_test(test_no_leader),
-        cmocka_unit_test(test_lost_in_transit),
-        cmocka_unit_test(test_late_and_repeated_responses),
-        cmocka_unit_test(test_next_leader_responds),
-        cmocka_unit_test(test_rejected_by_a_follower),
-        cmocka_unit_test(test_rejected_temporarily),
-        cmocka_unit_test(test_new_ids_do_not_reveal_the_seed),
-        cmocka_unit_test(test_random),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

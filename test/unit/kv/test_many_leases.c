@@ -1,13 +1,8 @@
 /* Hundreds of thousands of leases: the work per loop iteration is bounded, and the log gets few entries. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "kv/kv_internal.h"
 #include "kv/lessor.h"
 
@@ -63,9 +58,8 @@ static void assert_rests(const struct single_node *single_node)
     assert_true(replog_deadline(single_node->member->replog) > single_node->harness->now);
 }
 
-static void test_many_expire(void **state)
+TEST(test_many_expire)
 {
-    (void)state;
     struct single_node single_node;
     alone_start(&single_node);
     alone_grant(&single_node, MANY, 5);
@@ -93,9 +87,8 @@ static void test_many_expire(void **state)
 }
 
 /* The log's writes don't complete. The work in progress is limited, and the member doesn't spin. */
-static void test_work_in_flight_is_bounded(void **state)
+TEST(test_work_in_flight_is_bounded)
 {
-    (void)state;
     static const struct {
         int64_t ttl_s, passed_s;
         uint64_t in_flight;
@@ -120,9 +113,8 @@ static void test_work_in_flight_is_bounded(void **state)
     }
 }
 
-static void test_many_checkpoints(void **state)
+TEST(test_many_checkpoints)
 {
-    (void)state;
     struct single_node single_node;
     alone_start(&single_node);
     alone_grant(&single_node, MANY, 480);
@@ -147,9 +139,8 @@ static void test_many_checkpoints(void **state)
 }
 
 /* The client that revokes the lease waits until all keys are deleted. Other clients don't wait. */
-static void test_many_keys(void **state)
+TEST(test_many_keys)
 {
-    (void)state;
     struct single_node single_node;
     alone_start(&single_node);
     alone_grant(&single_node, 1, 60);
@@ -178,15 +169,4 @@ static void test_many_keys(void **state)
     assert_int_equal(status.proposals_pending, 0);
     assert_rests(&single_node);
     requests_end(single_node.harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_many_expire),
-        cmocka_unit_test(test_work_in_flight_is_bounded),
-        cmocka_unit_test(test_many_checkpoints),
-        cmocka_unit_test(test_many_keys),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

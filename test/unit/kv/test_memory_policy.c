@@ -1,15 +1,10 @@
 /* What a cluster does when its store outgrows the memory limit: it compacts, and then rejects growth. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "kv/memory_policy.h"
 
 #define SMALL 1000000u
@@ -97,9 +92,8 @@ static unsigned fill(struct harness *harness, member_id id, size_t value_bytes, 
     return count_max;
 }
 
-static void test_full_and_back(void **state)
+TEST(test_full_and_back)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){SMALL, SMALL, SMALL});
     unsigned count = fill(harness, 2, VALUE_BYTES, 100);
     assert_in_range(count, 67, 76);
@@ -134,9 +128,8 @@ static void test_full_and_back(void **state)
     requests_end(harness);
 }
 
-static void test_history_gives_way_first(void **state)
+TEST(test_history_gives_way_first)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, SMALL, SMALL});
     for (unsigned i = 0; i < 300; i++) {
         assert_int_equal(put(harness, 1, i % 10, VALUE_BYTES), ERR_OK);
@@ -147,9 +140,8 @@ static void test_history_gives_way_first(void **state)
     requests_end(harness);
 }
 
-static void test_tombstones_are_freed(void **state)
+TEST(test_tombstones_are_freed)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL / 5});
     unsigned count = fill(harness, 1, 1, 10000);
     assert_in_range(count, 500, 9999);
@@ -159,9 +151,8 @@ static void test_tombstones_are_freed(void **state)
     requests_end(harness);
 }
 
-static void test_a_minority_limits_nobody(void **state)
+TEST(test_a_minority_limits_nobody)
 {
-    (void)state;
     for (uint32_t learners = 0; learners <= 1; learners++) {
         struct harness_options options = {.count = 3, .learners = learners};
         struct harness *harness = start(options, (uint64_t[]){LARGE, LARGE, SMALL});
@@ -173,9 +164,8 @@ static void test_a_minority_limits_nobody(void **state)
     }
 }
 
-static void test_a_member_that_the_quorum_needs(void **state)
+TEST(test_a_member_that_the_quorum_needs)
 {
-    (void)state;
     for (member_id witness = 0; witness <= 3; witness += 3) {
         struct harness_options options = {.count = 3, .witness = witness};
         struct harness *harness = start(options, (uint64_t[]){LARGE, SMALL, LARGE});
@@ -187,9 +177,8 @@ static void test_a_member_that_the_quorum_needs(void **state)
     }
 }
 
-static void test_a_small_leader_hands_over(void **state)
+TEST(test_a_small_leader_hands_over)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, LARGE, LARGE});
     assert_int_equal(fill(harness, 1, VALUE_BYTES, 76), 76);
     hosts[1].measurement.limit_bytes = SMALL;
@@ -207,9 +196,8 @@ static void report_archive(struct harness *harness, store_revision revision)
                      ERR_OK);
 }
 
-static void test_history_that_an_archive_lacks_goes_last(void **state)
+TEST(test_history_that_an_archive_lacks_goes_last)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
     const struct store *store = store_of(harness, 1);
     report_archive(harness, 10);
@@ -230,9 +218,8 @@ static void test_history_that_an_archive_lacks_goes_last(void **state)
     requests_end(harness);
 }
 
-static void test_an_overflow_neither_compacts_nor_rejects(void **state)
+TEST(test_an_overflow_neither_compacts_nor_rejects)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
     hosts[1].measurement.overflow_bytes = LARGE;
     harness_run(harness, 2 * TIME_NS_PER_S);
@@ -242,9 +229,8 @@ static void test_an_overflow_neither_compacts_nor_rejects(void **state)
 }
 
 /* The limit falls to a quarter of the data, and rises again. */
-static void test_the_limit_may_change(void **state)
+TEST(test_the_limit_may_change)
 {
-    (void)state;
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
     assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
     assert_int_equal(kv_capacity_bytes(harness->members[1].kv, 0), SMALL / 4 * 3);
@@ -257,20 +243,4 @@ static void test_the_limit_may_change(void **state)
     harness_run(harness, 2 * TIME_NS_PER_S);
     assert_int_equal(put(harness, 1, 50, 1), ERR_OK);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_full_and_back),
-        cmocka_unit_test(test_history_gives_way_first),
-        cmocka_unit_test(test_tombstones_are_freed),
-        cmocka_unit_test(test_a_minority_limits_nobody),
-        cmocka_unit_test(test_a_member_that_the_quorum_needs),
-        cmocka_unit_test(test_a_small_leader_hands_over),
-        cmocka_unit_test(test_history_that_an_archive_lacks_goes_last),
-        cmocka_unit_test(test_an_overflow_neither_compacts_nor_rejects),
-        cmocka_unit_test(test_the_limit_may_change),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

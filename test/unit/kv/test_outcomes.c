@@ -1,14 +1,9 @@
 /* Commands whose responses contain more than numbers, on three members: the client's response is correct, and all members
    agree. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/requests.h"
 #include "../txn_maker.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "store/store.h"
 
@@ -77,9 +72,8 @@ static void assert_record(const struct store_record *record, const char *key, co
 
 /* ---- puts and deletes ---- */
 
-static void test_put_with_previous(void **state)
+TEST(test_put_with_previous)
 {
-    (void)state;
     struct harness *harness = new_harness(1);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     for (int i = 0; i < 2; i++) {
@@ -104,9 +98,8 @@ static void test_put_with_previous(void **state)
 }
 
 /* `count` says whether the key existed, whatever else was requested. */
-static void test_put_that_keeps(void **state)
+TEST(test_put_that_keeps)
 {
-    (void)state;
     struct harness *harness = new_harness(2);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     command(harness, leader, command_lease_grant(5, 600), ERR_OK);
@@ -140,9 +133,8 @@ static void test_put_that_keeps(void **state)
     end(harness);
 }
 
-static void test_delete_of_a_range(void **state)
+TEST(test_delete_of_a_range)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     static const char *const keys[] = {"d", "b", "a", "c"};
@@ -188,9 +180,8 @@ static struct entry *update(const char *key, store_revision mod_revision, const 
     return command_txn(&txn);
 }
 
-static void test_transaction(void **state)
+TEST(test_transaction)
 {
-    (void)state;
     struct harness *harness = new_harness(4);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("one")});
@@ -220,9 +211,8 @@ static void test_transaction(void **state)
     end(harness);
 }
 
-static void test_rejected_transaction(void **state)
+TEST(test_rejected_transaction)
 {
-    (void)state;
     struct harness *harness = new_harness(5);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("one")});
@@ -245,9 +235,8 @@ static void test_rejected_transaction(void **state)
 
 /* The command times out here, and is applied later. No client waits for its outcome, so none is kept. Otherwise it
    would leak. */
-static void test_applied_after_its_timeout(void **state)
+TEST(test_applied_after_its_timeout)
 {
-    (void)state;
     struct harness *harness = new_harness(7);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("one")});
@@ -271,9 +260,8 @@ static void test_applied_after_its_timeout(void **state)
 }
 
 /* The member crashes between the response and the end of the loop iteration. The uncollected outcome is freed. */
-static void test_uncollected_outcome_is_freed(void **state)
+TEST(test_uncollected_outcome_is_freed)
 {
-    (void)state;
     struct harness *harness = new_harness(8);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("one")});
@@ -301,9 +289,8 @@ static void test_uncollected_outcome_is_freed(void **state)
 
 /* ---- leases ---- */
 
-static void test_leases(void **state)
+TEST(test_leases)
 {
-    (void)state;
     struct harness *harness = new_harness(9);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     command(harness, follower, command_lease_grant(5, 600), ERR_OK);
@@ -346,9 +333,8 @@ static struct entry *random_change_of_a_key(struct random *random)
 
 /* A lease that exists only for its keys is revoked when the last of them is deleted. Other leases aren't. This holds on
    all members, however they got the lease, and with or without deadlines. */
-static void test_leases_that_end_with_their_keys(void **state)
+TEST(test_leases_that_end_with_their_keys)
 {
-    (void)state;
     struct harness *harness = new_harness(12);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     struct random random;
@@ -381,9 +367,8 @@ static void test_leases_that_end_with_their_keys(void **state)
 
 /* A snapshot with more leases than one chunk holds, while leases are granted, checkpointed and revoked. A member that
    loads it, and continues from its index, must end with the same state as the others. */
-static void test_snapshot_among_changes(void **state)
+TEST(test_snapshot_among_changes)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 10, .any_commands = true, .log_tail = 1};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), away = harness_follower(harness);
@@ -417,9 +402,8 @@ static void test_snapshot_among_changes(void **state)
 
 /* If a command gives another result on one member, that member's hash differs at once, even if the command changed
    nothing there. */
-static void test_the_hash_sees_errors(void **state)
+TEST(test_the_hash_sees_errors)
 {
-    (void)state;
     struct harness_options options = {.count = 3,
                                       .seed = 11,
                                       .any_commands = true,
@@ -509,9 +493,8 @@ static void count_outcomes(struct mixed_run *run)
     }
 }
 
-static void test_random_runs(void **state)
+TEST(test_random_runs)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct harness_options options = {
             .count = 3, .seed = seed, .any_commands = true, .snapshot_log_bytes_min = 20000, .make_snapshots = true};
@@ -537,23 +520,4 @@ static void test_random_runs(void **state)
         arena_free(&run.arena);
         end(harness);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_put_with_previous),
-        cmocka_unit_test(test_put_that_keeps),
-        cmocka_unit_test(test_delete_of_a_range),
-        cmocka_unit_test(test_transaction),
-        cmocka_unit_test(test_rejected_transaction),
-        cmocka_unit_test(test_applied_after_its_timeout),
-        cmocka_unit_test(test_uncollected_outcome_is_freed),
-        cmocka_unit_test(test_leases),
-        cmocka_unit_test(test_leases_that_end_with_their_keys),
-        cmocka_unit_test(test_snapshot_among_changes),
-        cmocka_unit_test(test_the_hash_sees_errors),
-        cmocka_unit_test(test_random_runs),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Quotas by prefix: the rules, checked against what transactions really do; their encoding; and the reports. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "../commands.h"
 #include "../txn_maker.h"
+#include "../unit.h"
 #include "kv/prefix_quota.h"
 #include "store/txn_evaluation.h"
 
@@ -54,9 +49,8 @@ static bool passes(const struct txn *txn)
     return true;
 }
 
-static void test_a_full_prefix_gets_no_new_keys(void **state)
+TEST_WITH(test_a_full_prefix_gets_no_new_keys, begin, end)
 {
-    (void)state;
     change("a/", 2, 0);
     assert_true(passes(TXN(PUT("a/1", 1))));
     assert_false(passes(TXN(PUT("a/2", 1), PUT("b", 1), PUT("a/3", 1))));
@@ -81,9 +75,8 @@ static void test_a_full_prefix_gets_no_new_keys(void **state)
     assert_true(passes(TXN(PUT("a/5", 1))));
 }
 
-static void test_updates_have_headroom(void **state)
+TEST_WITH(test_updates_have_headroom, begin, end)
 {
-    (void)state;
     change("a/", 0, 100000);
     assert_false(passes(TXN(PUT("a/1", 100000 - 2))));
     assert_true(passes(TXN(PUT("a/1", 100000 - 3))));
@@ -99,9 +92,8 @@ static void test_updates_have_headroom(void **state)
     assert_true(passes(TXN(PUT("a/1", 100), PUT("a/2", 99000))));
 }
 
-static void test_only_the_selected_branch_counts(void **state)
+TEST_WITH(test_only_the_selected_branch_counts, begin, end)
 {
-    (void)state;
     change("a/", 1, 0);
     assert_true(passes(TXN(PUT("a/1", 1))));
     struct txn_compare is_missing = {COMPARE_EQUAL, COMPARE_VERSION, .key = TEXT("a/1")};
@@ -113,9 +105,8 @@ static void test_only_the_selected_branch_counts(void **state)
     assert_false(passes(TXN(nested)));
 }
 
-static void test_wildcards_and_nesting(void **state)
+TEST_WITH(test_wildcards_and_nesting, begin, end)
 {
-    (void)state;
     change("r/*/", 1, 0);
     change("r/pods/", 3, 0);
     change("r/pods/*/", 2, 0);
@@ -153,9 +144,8 @@ static struct key_totals scan_totals(const char *prefix)
     return totals;
 }
 
-static void test_no_transaction_gets_past_a_limit(void **state)
+TEST_WITH(test_no_transaction_gets_past_a_limit, begin, end)
 {
-    (void)state;
     const struct bytes keys[] = {TEXT("a/1"),   TEXT("a/2"),   TEXT("a/x/1"), TEXT("a/x/2"),   TEXT("a/x/3"),
                                  TEXT("a/y/1"), TEXT("a/y/2"), TEXT("\xff"),  TEXT("\xff\xff")};
     change("a/", 3, 0);
@@ -194,9 +184,8 @@ static void put_many(const char *format, unsigned count, size_t value_bytes)
     store_end(store);
 }
 
-static void test_totals_need_no_scan(void **state)
+TEST_WITH(test_totals_need_no_scan, begin, end)
 {
-    (void)state;
     put_many("k/%05u", 30000, 10);
     put_many("k/%05u", 20000, 30);
     store_begin(store);
@@ -215,9 +204,8 @@ static void test_totals_need_no_scan(void **state)
     assert_int_equal(work_done(), before);
 }
 
-static void test_the_survey_finds_large_prefixes_among_many(void **state)
+TEST_WITH(test_the_survey_finds_large_prefixes_among_many, begin, end)
 {
-    (void)state;
     put_many("u/%05u/k", 10000, 0);
     put_many("u/07000/%u", 90, 0);
     put_many("u/09000/%u", 1, 8000);
@@ -230,9 +218,8 @@ static void test_the_survey_finds_large_prefixes_among_many(void **state)
     assert_true(bytes_equal(survey.uses[1].prefix, TEXT("u/09000/")));
 }
 
-static void test_the_dominant_prefix(void **state)
+TEST_WITH(test_the_dominant_prefix, begin, end)
 {
-    (void)state;
     assert_int_equal(prefix_find_dominant(&quotas, store).prefix.size, 0);
     put_many("r/pods/%u", 300, 10);
     put_many("r/events/%u/e", 10, 1000);
@@ -243,9 +230,8 @@ static void test_the_dominant_prefix(void **state)
     assert_int_equal(prefix_find_dominant(&quotas, store).prefix.size, 0);
 }
 
-static void test_limits_and_encodings(void **state)
+TEST_WITH(test_limits_and_encodings, begin, end)
 {
-    (void)state;
     const char *const invalid[] = {"", "*", "a*/", "a/*", "a/*/b/", "*/*/"};
     for (size_t i = 0; i < ARRAY_COUNT(invalid); i++) {
         struct command command = {COMMAND_PREFIX_QUOTA, .prefix_quota = {TEXT(invalid[i]), {1, 1}}};
@@ -275,22 +261,4 @@ static void test_limits_and_encodings(void **state)
     assert_int_equal(prefix_quotas_decode(&quotas, buffer_bytes(&payload)), ERR_OK);
     assert_false(passes(TXN(PUT("99/a", 0), PUT("99/b", 0))));
     buffer_free(&payload);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_full_prefix_gets_no_new_keys),
-        TEST(test_updates_have_headroom),
-        TEST(test_only_the_selected_branch_counts),
-        TEST(test_wildcards_and_nesting),
-        TEST(test_no_transaction_gets_past_a_limit),
-        TEST(test_totals_need_no_scan),
-        TEST(test_the_survey_finds_large_prefixes_among_many),
-        TEST(test_the_dominant_prefix),
-        TEST(test_limits_and_encodings),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* How long history is kept: by age, by number of revisions, and by budget. A new leader continues the same rule. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "kv/retention.h"
 
 static const struct store *store_of(const struct harness *harness, member_id id)
@@ -47,9 +42,8 @@ static void follow(struct harness *harness, store_revision *newest, int from_s, 
     }
 }
 
-static void test_by_age(void **state)
+TEST(test_by_age)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 41};
     struct harness *harness = harness_new(&options);
     for (member_id id = 1; id <= 3; id++) harness->members[id].kv_config.history_age = 10 * TIME_NS_PER_S;
@@ -74,9 +68,8 @@ static void test_by_age(void **state)
 }
 
 /* A member that has just started doesn't know the age of its revisions, and treats none as older than its start. */
-static void test_a_start_makes_nothing_older(void **state)
+TEST(test_a_start_makes_nothing_older)
 {
-    (void)state;
     struct harness_options options = {.count = 1, .seed = 42};
     struct harness *harness = harness_new(&options);
     harness->members[1].kv_config.history_age = 10 * TIME_NS_PER_S;
@@ -92,9 +85,8 @@ static void test_a_start_makes_nothing_older(void **state)
     requests_end(harness);
 }
 
-static void test_by_number(void **state)
+TEST(test_by_number)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 43};
     struct harness *harness = harness_new(&options);
     for (member_id id = 1; id <= 3; id++) harness->members[id].kv_config.history_revisions = 20;
@@ -110,9 +102,8 @@ static void test_by_number(void **state)
 }
 
 /* A leader with too many unapplied entries rejects the compaction, and proposes it again as soon as it can. */
-static void test_a_rejected_compaction_is_repeated(void **state)
+TEST(test_a_rejected_compaction_is_repeated)
 {
-    (void)state;
     struct harness_options options = {.count = 1, .seed = 48, .value_bytes = 3000, .unapplied_bytes_max = 1000};
     struct harness *harness = harness_new(&options);
     harness->members[1].kv_config.history_revisions = 20;
@@ -130,9 +121,8 @@ static void test_a_rejected_compaction_is_repeated(void **state)
 }
 
 /* Without a configured rule, little history is kept at any age, and much history only until it is old. */
-static void test_by_itself(void **state)
+TEST(test_by_itself)
 {
-    (void)state;
     enum { VALUE_BYTES = 1000000 };
     struct harness_options options = {
         .count = 1, .seed = 44, .value_bytes = VALUE_BYTES, .history_bytes_budget = 4 * RETENTION_BYTES_FREE};
@@ -165,9 +155,8 @@ static void assert_budget(struct harness *harness, uint64_t bytes)
     }
 }
 
-static void test_the_smallest_member_budget_applies(void **state)
+TEST(test_the_smallest_member_budget_applies)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 45};
     struct harness *harness = harness_new(&options);
     for (member_id id = 1; id <= 3; id++) harness->members[id].config.memory_budget = 10000 * id;
@@ -197,9 +186,8 @@ static void test_the_smallest_member_budget_applies(void **state)
     requests_end(harness);
 }
 
-static void test_the_budget_cuts_in(void **state)
+TEST(test_the_budget_cuts_in)
 {
-    (void)state;
     enum { VALUE_BYTES = 1000, BUDGET = 50000 };
     struct harness_options options = {
         .count = 3, .seed = 46, .value_bytes = VALUE_BYTES, .history_bytes_budget = BUDGET};
@@ -218,9 +206,8 @@ static void test_the_budget_cuts_in(void **state)
 }
 
 /* The quota limits live data. History is compacted to make space, and doesn't stop writes. */
-static void test_history_is_compacted_to_make_space(void **state)
+TEST(test_history_is_compacted_to_make_space)
 {
-    (void)state;
     enum { VALUE_BYTES = 1000, QUOTA = 100000 };
     struct harness_options options = {.count = 3, .seed = 47, .value_bytes = VALUE_BYTES};
     struct harness *harness = harness_new(&options);
@@ -233,19 +220,4 @@ static void test_history_is_compacted_to_make_space(void **state)
     assert_false(alarms_any(kv_alarms(harness->members[leader].kv), ALARM_NO_SPACE));
     assert_true(store_history_bytes(store_of(harness, leader)) > QUOTA / 3);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_by_age),
-        cmocka_unit_test(test_a_start_makes_nothing_older),
-        cmocka_unit_test(test_by_number),
-        cmocka_unit_test(test_a_rejected_compaction_is_repeated),
-        cmocka_unit_test(test_by_itself),
-        cmocka_unit_test(test_the_smallest_member_budget_applies),
-        cmocka_unit_test(test_the_budget_cuts_in),
-        cmocka_unit_test(test_history_is_compacted_to_make_space),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

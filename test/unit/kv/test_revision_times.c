@@ -1,13 +1,8 @@
 /* The timestamps of revisions: the markers in isolation, and how a leader writes its clock to the log. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "base/random.h"
 #include "kv/revision_times.h"
 
@@ -40,9 +35,8 @@ static store_revision revision_at(const struct revision_times *times, int64_t se
     return range.first == range.last ? range.first : AMBIGUOUS;
 }
 
-static void markers_agree_with_a_time_for_each_revision(void **state)
+TEST(markers_agree_with_a_time_for_each_revision)
 {
-    (void)state;
     static int64_t made[3000];
     struct revision_times times = {.markers = {0}};
     store_revision current = 1, compacted = 0;
@@ -70,9 +64,8 @@ static void markers_agree_with_a_time_for_each_revision(void **state)
     buffer_free(&times.markers);
 }
 
-static void markers_are_limited_and_checked_when_loaded(void **state)
+TEST(markers_are_limited_and_checked_when_loaded)
 {
-    (void)state;
     struct revision_times times = {.markers = {0}}, loaded = {.markers = {0}};
     store_revision current = 5; /* older revisions have no timestamps */
     assert_int_equal(reach_of(&times, 0, current), REVISION_TIMES_UNKNOWN);
@@ -89,9 +82,8 @@ static void markers_are_limited_and_checked_when_loaded(void **state)
     buffer_free(&loaded.markers);
 }
 
-static void times_reset_once_those_of_a_wrong_clock_are_compacted(void **state)
+TEST(times_reset_once_those_of_a_wrong_clock_are_compacted)
 {
-    (void)state;
     struct revision_times times = {.markers = {0}};
     revision_times_record(&times, (struct clock_reading){.second = NOON}, 0, 1);
     revision_times_record(&times, (struct clock_reading){.second = 2 * (int64_t)NOON}, 0, 5);
@@ -161,9 +153,8 @@ static void check_periods(const struct period *periods, size_t count)
 #define CHECK_PERIODS(...)                                                                                             \
     check_periods((const struct period[]){__VA_ARGS__}, ARRAY_COUNT(((const struct period[]){__VA_ARGS__})))
 
-static void a_clock_that_was_wrong_spoils_only_its_own_period(void **state)
+TEST(a_clock_that_was_wrong_spoils_only_its_own_period)
 {
-    (void)state;
     static const int64_t errors_s[] = {-1000 * HOUR, -HOUR, -30, 30, HOUR, 1000 * HOUR};
     for (size_t i = 0; i < ARRAY_COUNT(errors_s); i++) {
         int64_t error_s = errors_s[i];
@@ -175,9 +166,8 @@ static void a_clock_that_was_wrong_spoils_only_its_own_period(void **state)
     CHECK_PERIODS({0, 0, true}, {-HOUR, 0, false}, {HOUR, 0, false}, {0, 0, true});
 }
 
-static void a_restart_hides_no_wrong_clock_that_was_seen(void **state)
+TEST(a_restart_hides_no_wrong_clock_that_was_seen)
 {
-    (void)state;
     CHECK_PERIODS({0, 0, true}, {0, 20, true}, {0, HOUR, true});
     CHECK_PERIODS({0, 0, true}, {-HOUR, 0, false}, {0, 20, true});
     CHECK_PERIODS({0, 0, true}, {-HOUR, 20, false}, {0, 20, true});
@@ -186,9 +176,8 @@ static void a_restart_hides_no_wrong_clock_that_was_seen(void **state)
     CHECK_PERIODS({0, 0, true}, {HOUR, 0, false}, {0, 0, true}, {0, 2 * HOUR, true});
 }
 
-static void a_small_correction_leaves_old_times_alone(void **state)
+TEST(a_small_correction_leaves_old_times_alone)
 {
-    (void)state;
     struct revision_times times = {.markers = {0}};
     revision_times_record(&times, (struct clock_reading){.second = NOON}, 0, 1);
     revision_times_record(&times, (struct clock_reading){.second = NOON + HOUR}, 0, 2);
@@ -198,9 +187,8 @@ static void a_small_correction_leaves_old_times_alone(void **state)
     buffer_free(&times.markers);
 }
 
-static void segments_are_limited(void **state)
+TEST(segments_are_limited)
 {
-    (void)state;
     struct revision_times times = {.markers = {0}};
     store_revision current = 1;
     for (; current <= REVISION_TIMES_SEGMENTS_MAX + 2; current++) {
@@ -253,9 +241,8 @@ static void assert_trusted(struct harness *harness, member_id id, int64_t error_
     assert_string_equal(found, expected);
 }
 
-static void leaders_log_their_clock_once_a_second_and_when_it_changes(void **state)
+TEST(leaders_log_their_clock_once_a_second_and_when_it_changes)
 {
-    (void)state;
     struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 7});
     member_id first = harness_elect(harness), follower = first % 3 + 1;
     assert_int_equal(put(harness, 0, 3), 4);
@@ -275,19 +262,4 @@ static void leaders_log_their_clock_once_a_second_and_when_it_changes(void **sta
         if (id != first) assert_trusted(harness, id, 0, "++++--+");
     }
     harness_free(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(markers_agree_with_a_time_for_each_revision),
-        cmocka_unit_test(markers_are_limited_and_checked_when_loaded),
-        cmocka_unit_test(times_reset_once_those_of_a_wrong_clock_are_compacted),
-        cmocka_unit_test(a_clock_that_was_wrong_spoils_only_its_own_period),
-        cmocka_unit_test(a_restart_hides_no_wrong_clock_that_was_seen),
-        cmocka_unit_test(a_small_correction_leaves_old_times_alone),
-        cmocka_unit_test(segments_are_limited),
-        cmocka_unit_test(leaders_log_their_clock_once_a_second_and_when_it_changes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

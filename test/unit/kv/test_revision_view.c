@@ -1,13 +1,8 @@
 /* Views keep a revision readable between steps, but not for extremely slow readers. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 
 #define KEYS 8u
 #define VALUE_BYTES 400000u
@@ -22,9 +17,8 @@ static const struct store_record *value_at(const struct store *store, uint32_t k
 }
 
 /* All keys are overwritten repeatedly, while the history is compacted. */
-static void test_lost_when_it_keeps_too_much(void **state)
+TEST(test_lost_when_it_keeps_too_much)
 {
-    (void)state;
     struct harness_options options = {
         .count = 1, .seed = 1, .value_bytes = VALUE_BYTES, .history_bytes_budget = 2 * VALUE_BYTES};
     struct harness *harness = harness_new(&options);
@@ -57,9 +51,8 @@ static void test_lost_when_it_keeps_too_much(void **state)
     requests_end(harness);
 }
 
-static void test_lost_with_the_state(void **state)
+TEST(test_lost_with_the_state)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 2};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -80,13 +73,4 @@ static void test_lost_with_the_state(void **state)
     assert_null(kv_view_store(kv, &view));
     kv_view_close(kv, &view);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lost_when_it_keeps_too_much),
-        cmocka_unit_test(test_lost_with_the_state),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,8 @@
  */
 #include "kv/command.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
 #include "../txn_maker.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "store/store.h"
 
@@ -132,9 +128,8 @@ static struct txn_maker maker_of(struct random *random, struct arena *arena)
                               .wild = true};
 }
 
-static void random_transactions_come_back(void **state)
+TEST(random_transactions_come_back)
 {
-    (void)state;
     struct random random;
     struct arena arena = {.chunks = NULL};
     random_seed(&random, 1);
@@ -156,9 +151,8 @@ static void random_transactions_come_back(void **state)
 }
 
 /* Old logs contain this layout, so the test repeats it in full. */
-static void the_layout_is_the_one_of_the_header(void **state)
+TEST(the_layout_is_the_one_of_the_header)
 {
-    (void)state;
     struct txn_compare compare = {.result = COMPARE_LESS,
                                   .target = COMPARE_VALUE,
                                   .key = bytes_of_string("k"),
@@ -213,9 +207,8 @@ static void the_layout_is_the_one_of_the_header(void **state)
 
 /* ---- corruption ---- */
 
-static void every_truncation_is_rejected_and_every_byte_more(void **state)
+TEST(every_truncation_is_rejected_and_every_byte_more)
 {
-    (void)state;
     struct random random;
     struct arena arena = {.chunks = NULL};
     random_seed(&random, 2);
@@ -234,9 +227,8 @@ static void every_truncation_is_rejected_and_every_byte_more(void **state)
 }
 
 /* Changed bytes are rejected, or encode to the same bytes again. The decoder neither ignores nor invents anything. */
-static void flipped_bytes_are_rejected_or_round_trip(void **state)
+TEST(flipped_bytes_are_rejected_or_round_trip)
 {
-    (void)state;
     struct random random;
     struct arena arena = {.chunks = NULL};
     random_seed(&random, 3);
@@ -287,9 +279,8 @@ static bool is_rejected_with(const struct txn_op *op, size_t at, uint8_t byte)
     return rejected;
 }
 
-static void numbers_out_of_range_are_rejected(void **state)
+TEST(numbers_out_of_range_are_rejected)
 {
-    (void)state;
     struct txn_op range = {.kind = TXN_RANGE, .range = {.key = bytes_of_string("k")}};
     struct txn_op put = {.kind = TXN_PUT, .put = {.key = bytes_of_string("k")}};
     struct txn_op delete = {.kind = TXN_DELETE, .delete = {.key = bytes_of_string("k")}};
@@ -313,9 +304,8 @@ static void numbers_out_of_range_are_rejected(void **state)
     }
 }
 
-static void keys_have_a_length(void **state)
+TEST(keys_have_a_length)
 {
-    (void)state;
     static const uint8_t zeros[STORE_KEY_BYTES_MAX + 1];
     static const size_t sizes[] = {0, 1, STORE_KEY_BYTES_MAX, STORE_KEY_BYTES_MAX + 1};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
@@ -352,9 +342,8 @@ static struct txn nested(unsigned depth, struct arena *arena)
     return txn;
 }
 
-static void nesting_has_a_depth(void **state)
+TEST(nesting_has_a_depth)
 {
-    (void)state;
     struct arena arena = {.chunks = NULL};
     for (unsigned depth = 1; depth <= TXN_DEPTH_MAX; depth++) {
         struct txn txn = nested(depth, &arena), back;
@@ -375,9 +364,8 @@ static void nesting_has_a_depth(void **state)
 }
 
 /* Without a check, counts that are too large for the input would allocate large arrays at every level of nesting. */
-static void counts_claim_no_more_memory_than_the_input_justifies(void **state)
+TEST(counts_claim_no_more_memory_than_the_input_justifies)
 {
-    (void)state;
     for (unsigned kind = 0; kind < 3; kind++) {
         struct buffer bytes = {.data = NULL};
         for (unsigned i = 0; i < TXN_DEPTH_MAX; i++) {
@@ -404,19 +392,4 @@ static void counts_claim_no_more_memory_than_the_input_justifies(void **state)
     assert_false(is_rejected(buffer_bytes(&bytes)));
     buffer_free(&bytes);
     mem_free(compares);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_transactions_come_back),
-        cmocka_unit_test(the_layout_is_the_one_of_the_header),
-        cmocka_unit_test(every_truncation_is_rejected_and_every_byte_more),
-        cmocka_unit_test(flipped_bytes_are_rejected_or_round_trip),
-        cmocka_unit_test(numbers_out_of_range_are_rejected),
-        cmocka_unit_test(keys_have_a_length),
-        cmocka_unit_test(nesting_has_a_depth),
-        cmocka_unit_test(counts_claim_no_more_memory_than_the_input_justifies),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Users: the effects and errors of each change, and permissions, also with random roles. Users survive a snapshot, and
    permissions are checked again when a command is applied. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "kv/permissions.h"
@@ -59,9 +54,8 @@ static struct users *with_ann(void)
     return users;
 }
 
-static void test_one_change_enables_with_a_root_password(void **state)
+TEST(test_one_change_enables_with_a_root_password)
 {
-    (void)state;
     struct users_change first = {USERS_ENABLE_WITH_ROOT, .secret = text("first")}, second = first;
     second.secret = text("second");
     for (int has_root = 0; has_root <= 1; has_root++) {
@@ -92,9 +86,8 @@ static void test_one_change_enables_with_a_root_password(void **state)
     }
 }
 
-static void test_enabling_needs_root(void **state)
+TEST(test_enabling_needs_root)
 {
-    (void)state;
     struct users *users = users_new();
     assert_int_equal(change(users, USERS_ENABLE, "", ""), ERR_NO_ROOT_USER);
     change(users, USER_ADD, "root", "");
@@ -112,9 +105,8 @@ static void test_enabling_needs_root(void **state)
     users_free(users);
 }
 
-static void test_invalid_changes_return_specific_errors(void **state)
+TEST(test_invalid_changes_return_specific_errors)
 {
-    (void)state;
     struct users *users = with_ann();
     uint64_t revision = users->revision;
     assert_int_equal(change(users, USER_ADD, "", ""), ERR_NO_USER_NAME);
@@ -133,9 +125,8 @@ static void test_invalid_changes_return_specific_errors(void **state)
     users_free(users);
 }
 
-static void test_a_new_password_makes_another_user_of_it(void **state)
+TEST(test_a_new_password_makes_another_user_of_it)
 {
-    (void)state;
     struct users *users = with_ann();
     grant(users, "staff", PERMISSION_READ, text("a"), text(""));
     struct caller before = caller_of(users, "ann");
@@ -146,9 +137,8 @@ static void test_a_new_password_makes_another_user_of_it(void **state)
     users_free(users);
 }
 
-static void test_permissions_unite(void **state)
+TEST(test_permissions_unite)
 {
-    (void)state;
     struct users *users = with_ann();
     change(users, ROLE_ADD, "guests", "");
     change(users, USER_GRANT, "ann", "guests");
@@ -207,9 +197,8 @@ static void choose_range(struct random *random, struct buffer *key, struct buffe
     if (kind > 1) make_key((uint32_t)random_below(random, 12), range_end);
 }
 
-static void test_ranges_by_chance(void **state)
+TEST(test_ranges_by_chance)
 {
-    (void)state;
     struct random random = {0};
     random_seed(&random, 7);
     struct buffer key = {0}, range_end = {0};
@@ -249,9 +238,8 @@ static void test_ranges_by_chance(void **state)
 
 /* ---- in a snapshot ---- */
 
-static void test_encoding(void **state)
+TEST(test_encoding)
 {
-    (void)state;
     struct users *users = with_ann(), *copy = NULL;
     grant(users, "staff", PERMISSION_READ, text("a"), text("c"));
     grant(users, "staff", PERMISSION_WRITE, text("x"), bytes_of("", 1));
@@ -296,9 +284,8 @@ static enum error apply_change(struct harness *harness, uint64_t user, enum user
     return apply(harness, &(struct command){COMMAND_USERS, .user = user, .users = change});
 }
 
-static void test_permissions_count_when_a_command_is_applied(void **state)
+TEST(test_permissions_count_when_a_command_is_applied)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 12, .any_commands = true};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
@@ -325,9 +312,8 @@ static void test_permissions_count_when_a_command_is_applied(void **state)
     harness_free(harness);
 }
 
-static void test_the_first_secret_stays(void **state)
+TEST(test_the_first_secret_stays)
 {
-    (void)state;
     struct users *users = with_ann();
     assert_int_equal(users->secret.size, 0);
     struct users_change first = {.kind = USERS_SECRET, .secret = text("first")}, second = first;
@@ -343,9 +329,8 @@ static void test_the_first_secret_stays(void **state)
     users_free(users);
 }
 
-static void test_only_a_later_generation_replaces_the_secret(void **state)
+TEST(test_only_a_later_generation_replaces_the_secret)
 {
-    (void)state;
     struct users *users = with_ann();
     const struct {
         uint8_t proposed;
@@ -363,9 +348,8 @@ static void test_only_a_later_generation_replaces_the_secret(void **state)
     users_free(users);
 }
 
-static void test_denials_are_noted_down(void **state)
+TEST(test_denials_are_noted_down)
 {
-    (void)state;
     struct users *users = with_ann();
     struct caller ann = caller_of(users, "ann");
     struct denial *denial = &users->denial;
@@ -382,22 +366,4 @@ static void test_denials_are_noted_down(void **state)
     assert_int_equal(permissions_check_admin(users, &ann), ERR_DENIED);
     assert_int_equal(denial->count, 2);
     users_free(users);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_enabling_needs_root),
-        cmocka_unit_test(test_one_change_enables_with_a_root_password),
-        cmocka_unit_test(test_invalid_changes_return_specific_errors),
-        cmocka_unit_test(test_a_new_password_makes_another_user_of_it),
-        cmocka_unit_test(test_permissions_unite),
-        cmocka_unit_test(test_ranges_by_chance),
-        cmocka_unit_test(test_encoding),
-        cmocka_unit_test(test_the_first_secret_stays),
-        cmocka_unit_test(test_only_a_later_generation_replaces_the_secret),
-        cmocka_unit_test(test_denials_are_noted_down),
-        cmocka_unit_test(test_permissions_count_when_a_command_is_applied),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Watchers of a member whose store is replaced by a snapshot of the leader, or compacted. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
+#include "../unit.h"
 #include "test/unit/store/store_invariants.h"
 
 static struct watch_owner owner;
@@ -78,9 +73,8 @@ static member_id live_through_a_snapshot(struct harness *harness)
     return away;
 }
 
-static void test_over_a_snapshot(void **state)
+TEST(test_over_a_snapshot)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 5, .snapshot_log_bytes_min = 2000, .make_snapshots = true};
     struct harness *harness = harness_new(&options);
     member_id away = live_through_a_snapshot(harness);
@@ -91,9 +85,8 @@ static void test_over_a_snapshot(void **state)
 }
 
 /* The snapshot's history begins after the revision that the watcher needs next. */
-static void test_a_snapshot_too_late(void **state)
+TEST(test_a_snapshot_too_late)
 {
-    (void)state;
     struct harness_options options = {
         .count = 3, .seed = 5, .snapshot_log_bytes_min = 2000, .make_snapshots = true, .history_bytes_budget = 2000};
     struct harness *harness = harness_new(&options);
@@ -103,9 +96,8 @@ static void test_a_snapshot_too_late(void **state)
 }
 
 /* Compacted revisions are kept until they have been delivered to the watchers, and then freed automatically. */
-static void test_compacted_before_delivery(void **state)
+TEST(test_compacted_before_delivery)
 {
-    (void)state;
     struct harness_options options = {.count = 1, .any_commands = true};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -124,14 +116,4 @@ static void test_compacted_before_delivery(void **state)
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
     assert_true(store_logical_bytes(store) < 10 * sizeof value);
     end(harness, leader);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_over_a_snapshot),
-        cmocka_unit_test(test_a_snapshot_too_late),
-        cmocka_unit_test(test_compacted_before_delivery),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

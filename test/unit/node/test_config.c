@@ -2,19 +2,14 @@
  * The configuration: precedence, the rule for paths, and invalid input. All problems are reported at once, each with
  * its field.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "../unit.h"
 #include "base/mem.h"
 #include "node/config.h"
 #include "node/join.h"
@@ -64,9 +59,8 @@ static void load_good(struct config *config, const char *arguments, const char *
 
 /* ---- values and their sources ---- */
 
-static void defaults_are_the_documented_ones(void **state)
+TEST(defaults_are_the_documented_ones)
 {
-    (void)state;
     struct config config;
     load_good(&config, "--id=node-1", "");
     assert_string_equal(config_text(&config, SETTING_NODE_ID), "node-1");
@@ -95,9 +89,8 @@ static void defaults_are_the_documented_ones(void **state)
     config_free(&config);
 }
 
-static void the_specified_launch_line_is_understood(void **state)
+TEST(the_specified_launch_line_is_understood)
 {
-    (void)state;
     struct config config;
     load_good(&config,
               "--id=node-1\n--api-port=7777\n--rpc-port=6666\n--log-entry-path=D/log\n"
@@ -113,9 +106,8 @@ static void the_specified_launch_line_is_understood(void **state)
     config_free(&config);
 }
 
-static void settings_of_the_members_are_understood(void **state)
+TEST(settings_of_the_members_are_understood)
 {
-    (void)state;
     struct config config;
     load_good(&config,
               "--id=a\n--join=b:1,c:2\n--learner\n--max-learners=0\n--strict-reconfig-check=false\n"
@@ -137,9 +129,8 @@ static void settings_of_the_members_are_understood(void **state)
 
 /* Container engines keep the quotes in an environment file. Windows editors add a byte order mark and CRLF line
    endings. */
-static void stray_quotes_and_whitespace_are_removed(void **state)
+TEST(stray_quotes_and_whitespace_are_removed)
 {
-    (void)state;
     struct config config;
     own_directory_write("c.json", "\xEF\xBB\xBF{\"api_port\": 1001,\r\n\"rpc_port\": 1002}\r\n");
     load_good(&config, "--config-file=c.json\n--data-dir='some where'\r", "NODE_ID=\"one\"\nCORACLE_LOG_LEVEL=warn\r");
@@ -153,9 +144,8 @@ static void stray_quotes_and_whitespace_are_removed(void **state)
     config_free(&config);
 }
 
-static void flag_beats_environment_beats_file_beats_default(void **state)
+TEST(flag_beats_environment_beats_file_beats_default)
 {
-    (void)state;
     own_directory_write("c.json",
                         "{\"node_id\": \"from-file\", \"api_port\": 1001, \"rpc_port\": 1002, "
                         "\"rpc_timeout_in_millis\": 1003, \"force_start\": true, \"max_request_bytes\": \"64KiB\"}");
@@ -175,9 +165,8 @@ static void flag_beats_environment_beats_file_beats_default(void **state)
     config_free(&config);
 }
 
-static void the_original_images_variables_are_read(void **state)
+TEST(the_original_images_variables_are_read)
 {
-    (void)state;
     struct config config;
     load_good(&config, "", "NODE_ID=pod-0\nCLUSTER_CONFIG_PATH=/etc/podinfo\nRUNNING_IN_K8S_ENV=true");
     assert_string_equal(config_text(&config, SETTING_NODE_ID), "pod-0");
@@ -195,18 +184,16 @@ static void the_original_images_variables_are_read(void **state)
     config_free(&config);
 }
 
-static void an_empty_variable_is_not_set(void **state)
+TEST(an_empty_variable_is_not_set)
 {
-    (void)state;
     struct config config;
     load_good(&config, "--id=a", "CORACLE_API_PORT=\nNODE_ID=");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 7777);
     config_free(&config);
 }
 
-static void a_kubernetes_service_link_is_no_port(void **state)
+TEST(a_kubernetes_service_link_is_no_port)
 {
-    (void)state;
     struct config config;
     load_good(&config, "--id=a", "CORACLE_API_PORT=tcp://10.96.0.7:7777");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 7777);
@@ -217,9 +204,8 @@ static void a_kubernetes_service_link_is_no_port(void **state)
     config_free(&config);
 }
 
-static void flags_accept_values_in_both_forms(void **state)
+TEST(flags_accept_values_in_both_forms)
 {
-    (void)state;
     struct config config;
     load_good(&config, "--id\na\n--api-port\n1\n--heartbeat-interval=7\n--force-start\n--rpc-port=2", "");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 1);
@@ -231,9 +217,8 @@ static void flags_accept_values_in_both_forms(void **state)
     config_free(&config);
 }
 
-static void every_setting_has_a_flag_a_variable_and_a_field(void **state)
+TEST(every_setting_has_a_flag_a_variable_and_a_field)
 {
-    (void)state;
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const struct setting *setting = &settings_table[i];
         assert_non_null(setting->field);
@@ -362,9 +347,8 @@ static const struct bad_case bad_cases[] = {
      "--raft-state-path); use a different path for each\n"},
 };
 
-static void bad_input_is_named_by_field(void **state)
+TEST(bad_input_is_named_by_field)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(bad_cases); i++) {
         const struct bad_case *bad = &bad_cases[i];
         if (bad->file != NULL) own_directory_write("c.json", bad->file);
@@ -376,9 +360,8 @@ static void bad_input_is_named_by_field(void **state)
     }
 }
 
-static void broken_json_is_named_with_its_line(void **state)
+TEST(broken_json_is_named_with_its_line)
 {
-    (void)state;
     own_directory_write("c.json", "{\"api_port\": 1,\n \"rpc_port\": }");
     struct config config;
     char *problems = load(&config, "--id=a\n--config-file=c.json", "");
@@ -393,9 +376,8 @@ static void broken_json_is_named_with_its_line(void **state)
     config_free(&config);
 }
 
-static void all_problems_come_at_once(void **state)
+TEST(all_problems_come_at_once)
 {
-    (void)state;
     own_directory_write("c.json", "{\"aip_port\": 1, \"rpc_port\": \"x\"}");
     struct config config;
     char *problems = load(
@@ -418,9 +400,8 @@ static void all_problems_come_at_once(void **state)
     config_free(&config);
 }
 
-static void limits_are_inclusive(void **state)
+TEST(limits_are_inclusive)
 {
-    (void)state;
     struct config config;
     load_good(&config, "--id=a\n--api-port=65535\n--rpc-port=1\n--heartbeat=333\n--election-timeout=1000", "");
     config_free(&config);
@@ -440,9 +421,8 @@ static void limits_are_inclusive(void **state)
 }
 
 /* Accepts the same values as etcd. */
-static void retention_takes_hours_durations_and_revisions(void **state)
+TEST(retention_takes_hours_durations_and_revisions)
 {
-    (void)state;
     const uint64_t minute = 60000, hour = 60 * minute;
     static const struct {
         const char *text;
@@ -504,9 +484,8 @@ static void check_path(const char *path, const char *file_name, const char *expe
     mem_free(resolved);
 }
 
-static void a_directory_gets_our_file_inside(void **state)
+TEST(a_directory_gets_our_file_inside)
 {
-    (void)state;
     assert_int_equal(mkdir("there", 0700), 0);
     own_directory_write("file", "x");
     check_path("there", "state", "there/state");
@@ -518,9 +497,8 @@ static void a_directory_gets_our_file_inside(void **state)
     check_path("/", "state", "/state");
 }
 
-static void paths_that_can_be_used_are_left_as_they_were(void **state)
+TEST(paths_that_can_be_used_are_left_as_they_were)
 {
-    (void)state;
     struct config config;
     struct buffer problems = {0};
     load_good(&config, "--id=a\n--data-dir=deep/er/data", "");
@@ -530,9 +508,8 @@ static void paths_that_can_be_used_are_left_as_they_were(void **state)
     config_free(&config);
 }
 
-static void paths_that_cant_be_used_are_named(void **state)
+TEST(paths_that_cant_be_used_are_named)
 {
-    (void)state;
     struct config config;
     struct buffer problems = {0};
     own_directory_write("file", "x");
@@ -555,9 +532,8 @@ static void paths_that_cant_be_used_are_named(void **state)
     config_free(&config);
 }
 
-static void a_duplicate_path_is_not_blamed_for_the_existing_file(void **state)
+TEST(a_duplicate_path_is_not_blamed_for_the_existing_file)
 {
-    (void)state;
     struct config config;
     struct buffer problems = {0};
     char *text = load(&config, "--id=a\n--log-entry-path=same\n--log-metadata-path=same", "");
@@ -572,9 +548,8 @@ static void a_duplicate_path_is_not_blamed_for_the_existing_file(void **state)
 
 /* ---- printing ---- */
 
-static void printing_shows_value_and_origin(void **state)
+TEST(printing_shows_value_and_origin)
 {
-    (void)state;
     struct config config;
     struct buffer text = {0};
     load_good(&config, "--id=a\n--api-port=81\n--raft-state-path=S/\n--force-start", "CORACLE_RPC_PORT=82");
@@ -591,9 +566,8 @@ static void printing_shows_value_and_origin(void **state)
     config_free(&config);
 }
 
-static void help_names_every_flag(void **state)
+TEST(help_names_every_flag)
 {
-    (void)state;
     struct buffer text = {0};
     config_help(&text);
     buffer_append_byte(&text, '\0');
@@ -605,9 +579,8 @@ static void help_names_every_flag(void **state)
     buffer_free(&text);
 }
 
-static void asking_for_help_needs_nothing_else(void **state)
+TEST(asking_for_help_needs_nothing_else)
 {
-    (void)state;
     struct config config;
     load_good(&config, "--help", "");
     assert_true(config.help);
@@ -622,29 +595,5 @@ static void asking_for_help_needs_nothing_else(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(defaults_are_the_documented_ones),
-        cmocka_unit_test(the_specified_launch_line_is_understood),
-        cmocka_unit_test(settings_of_the_members_are_understood),
-        cmocka_unit_test(flag_beats_environment_beats_file_beats_default),
-        cmocka_unit_test(stray_quotes_and_whitespace_are_removed),
-        cmocka_unit_test(the_original_images_variables_are_read),
-        cmocka_unit_test(an_empty_variable_is_not_set),
-        cmocka_unit_test(a_kubernetes_service_link_is_no_port),
-        cmocka_unit_test(flags_accept_values_in_both_forms),
-        cmocka_unit_test(every_setting_has_a_flag_a_variable_and_a_field),
-        cmocka_unit_test(bad_input_is_named_by_field),
-        cmocka_unit_test(broken_json_is_named_with_its_line),
-        cmocka_unit_test(all_problems_come_at_once),
-        cmocka_unit_test(limits_are_inclusive),
-        cmocka_unit_test(retention_takes_hours_durations_and_revisions),
-        cmocka_unit_test(a_directory_gets_our_file_inside),
-        cmocka_unit_test(paths_that_can_be_used_are_left_as_they_were),
-        cmocka_unit_test(paths_that_cant_be_used_are_named),
-        cmocka_unit_test(a_duplicate_path_is_not_blamed_for_the_existing_file),
-        cmocka_unit_test(printing_shows_value_and_origin),
-        cmocka_unit_test(help_names_every_flag),
-        cmocka_unit_test(asking_for_help_needs_nothing_else),
-    };
-    return cmocka_run_group_tests_name("config", tests, own_directory_enter, own_directory_leave);
+    return unit_run(own_directory_enter, own_directory_leave);
 }

@@ -2,14 +2,8 @@
  * A node with the real ports starts, locks out a second node, releases its TCP ports, and reports why it couldn't
  * start.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <arpa/inet.h>
 #include <signal.h>
@@ -17,6 +11,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
+#include "../unit.h"
 #include "node/config.h"
 #include "node/context.h"
 #include "own_directory.h"
@@ -84,9 +79,8 @@ static void free_ports(uint16_t *first, uint16_t *second)
     close(b);
 }
 
-static void the_configuration_reaches_the_server(void **state)
+TEST(the_configuration_reaches_the_server)
 {
-    (void)state;
     struct node node;
     struct server_config server;
     configure(&node, "d", 81, 82);
@@ -117,9 +111,8 @@ static void the_configuration_reaches_the_server(void **state)
     config_free(&node.config);
 }
 
-static void a_node_starts_and_stops_without_having_run(void **state)
+TEST(a_node_starts_and_stops_without_having_run)
 {
-    (void)state;
     struct node node;
     uint16_t api;
     uint16_t rpc;
@@ -151,9 +144,8 @@ static pid_t signal_when_it_runs(uint16_t api_port)
     _exit(0);
 }
 
-static void a_signal_shuts_down_gracefully(void **state)
+TEST(a_signal_shuts_down_gracefully)
 {
-    (void)state;
     struct node node;
     uint16_t api;
     uint16_t rpc;
@@ -167,9 +159,8 @@ static void a_signal_shuts_down_gracefully(void **state)
     assert_int_equal(node.error.failure_count, 0);
 }
 
-static void a_second_node_on_the_same_data_is_rejected(void **state)
+TEST(a_second_node_on_the_same_data_is_rejected)
 {
-    (void)state;
     struct node first;
     struct node second;
     uint16_t api;
@@ -187,9 +178,8 @@ static void a_second_node_on_the_same_data_is_rejected(void **state)
     assert_true(destroy(&first));
 }
 
-static void a_port_in_use_is_named(void **state)
+TEST(a_port_in_use_is_named)
 {
-    (void)state;
     struct node node;
     uint16_t used;
     uint16_t rpc;
@@ -211,9 +201,8 @@ static void a_port_in_use_is_named(void **state)
 }
 
 /* The data directory was copied to a node that is meant to join the first one. */
-static void data_of_another_node_are_rejected(void **state)
+TEST(data_of_another_node_are_rejected)
 {
-    (void)state;
     struct node node;
     uint16_t api;
     uint16_t rpc;
@@ -233,13 +222,5 @@ static void data_of_another_node_are_rejected(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_configuration_reaches_the_server),
-        cmocka_unit_test(a_node_starts_and_stops_without_having_run),
-        cmocka_unit_test(a_signal_shuts_down_gracefully),
-        cmocka_unit_test(a_second_node_on_the_same_data_is_rejected),
-        cmocka_unit_test(a_port_in_use_is_named),
-        cmocka_unit_test(data_of_another_node_are_rejected),
-    };
-    return cmocka_run_group_tests_name("context", tests, own_directory_enter, own_directory_leave);
+    return unit_run(own_directory_enter, own_directory_leave);
 }

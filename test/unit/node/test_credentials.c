@@ -2,15 +2,11 @@
  * test_credentials.c - the cluster secret and the join token, with the changes that editors, shells and copying
  * introduce.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
 #include <stdio.h>
 #include <unistd.h>
 
+#include "../unit.h"
 #include "node/config.h"
 #include "node/credentials.h"
 #include "own_directory.h"
@@ -50,9 +46,8 @@ static struct join_token token_of(uint32_t member_count)
     return token;
 }
 
-static void whitespace_around_a_secret_is_ignored(void **state)
+TEST(whitespace_around_a_secret_is_ignored)
 {
-    (void)state;
     static const char *const contents[] = {SECRET "\n", SECRET " \r\nmore\n", "\n\t " SECRET, "\xef\xbb\xbf" SECRET};
     struct node_credentials bare, other;
     assert_int_equal(read_secret(SECRET, false, &bare), ERR_OK);
@@ -63,9 +58,8 @@ static void whitespace_around_a_secret_is_ignored(void **state)
     }
 }
 
-static void a_short_secret_is_rejected(void **state)
+TEST(a_short_secret_is_rejected)
 {
-    (void)state;
     static const char *const contents[] = {"", "\n", &SECRET[1], "0123456789abcdef                \n",
                                            "short\n" SECRET};
     struct node_credentials credentials;
@@ -79,9 +73,8 @@ static void a_short_secret_is_rejected(void **state)
     assert_non_null(strstr(message, "give it to all nodes. Keep their data"));
 }
 
-static void a_token_is_read_back_with_whitespace_around_it(void **state)
+TEST(a_token_is_read_back_with_whitespace_around_it)
 {
-    (void)state;
     for (uint32_t count = 1; count <= MEMBERS_MAX; count++) {
         struct join_token token = token_of(count);
         char text[JOIN_TOKEN_TEXT_BYTES], padded[JOIN_TOKEN_TEXT_BYTES + 3];
@@ -96,9 +89,8 @@ static void a_token_is_read_back_with_whitespace_around_it(void **state)
     }
 }
 
-static void a_truncated_or_mistyped_token_is_rejected(void **state)
+TEST(a_truncated_or_mistyped_token_is_rejected)
 {
-    (void)state;
     struct join_token token = token_of(3);
     char text[JOIN_TOKEN_TEXT_BYTES];
     join_token_format(&token, text);
@@ -118,9 +110,8 @@ static void a_truncated_or_mistyped_token_is_rejected(void **state)
     assert_null(strstr(message, "0102fe"));
 }
 
-static void a_token_names_only_valid_members(void **state)
+TEST(a_token_names_only_valid_members)
 {
-    (void)state;
     struct join_token token = token_of(MEMBERS_MAX - 1);
     assert_false(join_token_add_member(&token, bytes_of_string("")));
     assert_false(join_token_add_member(&token, bytes_of_string("00000000000000000000000000000000")));
@@ -129,9 +120,8 @@ static void a_token_names_only_valid_members(void **state)
     assert_false(join_token_add_member(&token, bytes_of_string("0123456789abcdef0123456789abcdef")));
 }
 
-static void a_token_of_0_4_may_stay_in_the_settings_of_a_member(void **state)
+TEST(a_token_of_0_4_may_stay_in_the_settings_of_a_member)
 {
-    (void)state;
     static const char token[] = "00112233445566778899aabbccddeeff";
     struct node_credentials credentials;
     assert_int_equal(read_flag("join-token", token, true, &credentials), ERR_OK);
@@ -141,13 +131,5 @@ static void a_token_of_0_4_may_stay_in_the_settings_of_a_member(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(whitespace_around_a_secret_is_ignored),
-        cmocka_unit_test(a_short_secret_is_rejected),
-        cmocka_unit_test(a_token_is_read_back_with_whitespace_around_it),
-        cmocka_unit_test(a_truncated_or_mistyped_token_is_rejected),
-        cmocka_unit_test(a_token_names_only_valid_members),
-        cmocka_unit_test(a_token_of_0_4_may_stay_in_the_settings_of_a_member),
-    };
-    return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
+    return unit_run(own_directory_enter, own_directory_leave);
 }

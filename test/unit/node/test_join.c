@@ -2,20 +2,15 @@
  * Join modes: the contents of the cluster file and of the downward API's directory, and the address where a node
  * listens.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include <netinet/in.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "../unit.h"
 #include "base/mem.h"
 #include "node/config.h"
 #include "node/join.h"
@@ -30,9 +25,8 @@ static const char *text_of(struct buffer *buffer)
 
 /* ---- addresses ---- */
 
-static void addresses_are_host_and_port(void **state)
+TEST(addresses_are_host_and_port)
 {
-    (void)state;
     static const struct {
         const char *text, *host; /* host is NULL if the text is rejected */
         uint16_t port;
@@ -84,9 +78,8 @@ static void addresses_are_host_and_port(void **state)
     assert_false(member_url_parse(bytes_of(text, longest + 4), &url));
 }
 
-static void sockets_are_addresses(void **state)
+TEST(sockets_are_addresses)
 {
-    (void)state;
     static const struct {
         const char *text, *path; /* path is NULL if the text is no socket */
         const char *again;       /* the URL, formatted again */
@@ -121,9 +114,8 @@ static void sockets_are_addresses(void **state)
     assert_false(member_socket_parse(bytes_of(text, longest + 1), &url));
 }
 
-static void loopback_is_recognized(void **state)
+TEST(loopback_is_recognized)
 {
-    (void)state;
     assert_true(join_host_is_loopback("localhost"));
     assert_true(join_host_is_loopback("LocalHost"));
     assert_true(join_host_is_loopback("127.0.0.1"));
@@ -140,9 +132,8 @@ static void loopback_is_recognized(void **state)
 
 #define ROW(id, rpc, api) "{\"node_id\":\"" id "\",\"rpc_url\":\"" rpc "\",\"api_url\":\"" api "\"}"
 
-static void a_cluster_file_names_the_members(void **state)
+TEST(a_cluster_file_names_the_members)
 {
-    (void)state;
     struct configuration cluster;
     struct buffer problems = {0};
     assert_true(join_static_parse(bytes_of_string("[" ROW("node-1", "localhost:6666", "localhost:7777") "," ROW(
@@ -214,9 +205,8 @@ static const struct {
      "addresses\n"},
 };
 
-static void bad_cluster_files_are_explained(void **state)
+TEST(bad_cluster_files_are_explained)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(bad_files); i++) {
         struct configuration cluster;
         struct buffer problems = {0};
@@ -226,9 +216,8 @@ static void bad_cluster_files_are_explained(void **state)
     }
 }
 
-static void a_cluster_file_that_is_no_json_is_named(void **state)
+TEST(a_cluster_file_that_is_no_json_is_named)
 {
-    (void)state;
     static const char *const texts[] = {"", "[", "[{]", "nonsense", "[{\"node_id\":\"a\",\"node_id\":\"b\"}]", "\xff"};
     for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
         struct configuration cluster;
@@ -240,9 +229,8 @@ static void a_cluster_file_that_is_no_json_is_named(void **state)
     }
 }
 
-static void a_missing_or_huge_file_is_named(void **state)
+TEST(a_missing_or_huge_file_is_named)
 {
-    (void)state;
     struct configuration cluster;
     struct buffer problems = {0};
     assert_false(join_static_read("gone.json", &cluster, &problems));
@@ -265,9 +253,8 @@ static void a_missing_or_huge_file_is_named(void **state)
 
 #define LABELS "app=\"coracle\"\nraft-cluster/id=\"coracle\"\nraft-cluster/size=\"3\"\nraft-cluster/svcName=\"peers\"\n"
 
-static void labels_name_the_pods(void **state)
+TEST(labels_name_the_pods)
 {
-    (void)state;
     struct configuration cluster;
     struct buffer problems = {0};
     assert_true(join_k8s_parse(bytes_of_string(LABELS), bytes_of_string("prod"), 0, 6666, 7777, &cluster, &problems));
@@ -331,9 +318,8 @@ static const struct {
      "most 61 lowercase letters, digits and '-'\n"},
 };
 
-static void the_size_is_one_digit(void **state)
+TEST(the_size_is_one_digit)
 {
-    (void)state;
     assert_int_equal(join_k8s_parse_size(bytes_of_string("1")), 1);
     assert_int_equal(join_k8s_parse_size(bytes_of_string("7\r\n")), 7);
     static const char *const invalid[] = {"", "\n", "0", "8", "13", " 3", "-1", "3\n3"};
@@ -342,9 +328,8 @@ static void the_size_is_one_digit(void **state)
     assert_int_equal(join_k8s_parse_size(bytes_of("3\0", 2)), 0);
 }
 
-static void bad_labels_are_explained(void **state)
+TEST(bad_labels_are_explained)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(bad_labels); i++) {
         struct configuration cluster;
         struct buffer problems = {0};
@@ -355,9 +340,8 @@ static void bad_labels_are_explained(void **state)
     }
 }
 
-static void values_that_end_early_are_malformed(void **state)
+TEST(values_that_end_early_are_malformed)
 {
-    (void)state;
     static const char *const values[] = {"", "\"", "x", "\"x", "x\"", "\"a\"b\"", "\"a\\n\"", "\"a\\\"\""};
     for (size_t i = 0; i < ARRAY_COUNT(values); i++) {
         char labels[200];
@@ -371,9 +355,8 @@ static void values_that_end_early_are_malformed(void **state)
     }
 }
 
-static void the_downward_directory_is_read(void **state)
+TEST(the_downward_directory_is_read)
 {
-    (void)state;
     struct configuration cluster;
     struct buffer problems = {0};
     /* Kubernetes creates a directory of links into a dated directory. */
@@ -427,9 +410,8 @@ static void release(struct resolved *resolved)
 
 #define ARGUMENTS(...) ((char *[]){__VA_ARGS__, NULL})
 
-static void without_a_cluster_a_node_is_alone_on_loopback(void **state)
+TEST(without_a_cluster_a_node_is_alone_on_loopback)
 {
-    (void)state;
     struct resolved resolved;
     assert_true(resolve(&resolved, ARGUMENTS("--id=one", "--api-port=81")));
     assert_int_equal(resolved.cluster.count, 1);
@@ -440,9 +422,8 @@ static void without_a_cluster_a_node_is_alone_on_loopback(void **state)
     release(&resolved);
 }
 
-static void the_listening_address_follows_the_members_entry(void **state)
+TEST(the_listening_address_follows_the_members_entry)
 {
-    (void)state;
     static const struct {
         const char *rpc, *api, *requested, *expected; /* expected is NULL for any address */
     } cases[] = {
@@ -477,9 +458,8 @@ static void the_listening_address_follows_the_members_entry(void **state)
     }
 }
 
-static void ports_left_at_their_defaults_are_the_files(void **state)
+TEST(ports_left_at_their_defaults_are_the_files)
 {
-    (void)state;
     struct resolved resolved;
     own_directory_write(
         "c.json", "[" ROW("a", "localhost:7101", "localhost:7201") "," ROW(
@@ -495,9 +475,8 @@ static void ports_left_at_their_defaults_are_the_files(void **state)
 }
 
 /* So all hosts of a cluster can have the same settings. */
-static void a_node_is_named_after_its_host(void **state)
+TEST(a_node_is_named_after_its_host)
 {
-    (void)state;
     struct resolved resolved;
     char machine[256] = "", rows[1024];
     gethostname(machine, sizeof machine - 1);
@@ -514,9 +493,8 @@ static void a_node_is_named_after_its_host(void **state)
     release(&resolved);
 }
 
-static void an_even_number_of_members_is_warned_of(void **state)
+TEST(an_even_number_of_members_is_warned_of)
 {
-    (void)state;
     struct resolved resolved;
     own_directory_write("c.json",
                         "[" ROW("a", "localhost:1", "localhost:2") "," ROW("b", "localhost:3", "localhost:4") "]");
@@ -526,9 +504,8 @@ static void an_even_number_of_members_is_warned_of(void **state)
     release(&resolved);
 }
 
-static void problems_of_settings_and_cluster_come_together(void **state)
+TEST(problems_of_settings_and_cluster_come_together)
 {
-    (void)state;
     struct resolved resolved;
     own_directory_write("c.json", "[" ROW("a", "localhost:1", "localhost:2") "]");
     assert_false(resolve(&resolved, ARGUMENTS("--id=z", "--cluster-config-path=c.json", "--heartbeat=0")));
@@ -580,9 +557,8 @@ static void problems_of_settings_and_cluster_come_together(void **state)
     release(&resolved);
 }
 
-static void problems_of_both_files_of_a_pod_come_together(void **state)
+TEST(problems_of_both_files_of_a_pod_come_together)
 {
-    (void)state;
     struct resolved resolved;
     assert_int_equal(mkdir("half", 0700), 0);
     own_directory_write("half/labels", "raft-cluster/id=\"x\"\nraft-cluster/size=\"9\"\n");
@@ -608,9 +584,8 @@ static void problems_of_both_files_of_a_pod_come_together(void **state)
     release(&resolved);
 }
 
-static void a_port_of_the_file_may_collide_with_one_given(void **state)
+TEST(a_port_of_the_file_may_collide_with_one_given)
 {
-    (void)state;
     struct resolved resolved;
     own_directory_write("c.json", "[" ROW("a", "localhost:7777", "localhost:80") "]");
     /* The file's rpc_port is the same as the requested api_port. */
@@ -627,9 +602,8 @@ static void a_port_of_the_file_may_collide_with_one_given(void **state)
 
 /* ---- joining an existing cluster ---- */
 
-static void a_joining_node_contacts_the_given_members(void **state)
+TEST(a_joining_node_contacts_the_given_members)
 {
-    (void)state;
     struct resolved resolved;
     assert_true(resolve(&resolved, ARGUMENTS("--id=node-4", "--join=127.0.0.1:6661,http://[::1]:6662",
                                              "--rpc-port=6664", "--api-port=7774")));
@@ -655,9 +629,8 @@ static void a_joining_node_contacts_the_given_members(void **state)
 }
 
 /* A name can have several addresses, and some of them may belong to machines that are down. */
-static void a_new_node_has_the_address_that_reaches_a_member(void **state)
+TEST(a_new_node_has_the_address_that_reaches_a_member)
 {
-    (void)state;
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1)};
     socklen_t size = sizeof address;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
@@ -674,9 +647,8 @@ static void a_new_node_has_the_address_that_reaches_a_member(void **state)
     close(fd);
 }
 
-static void addresses_with_https_need_a_certificate(void **state)
+TEST(addresses_with_https_need_a_certificate)
 {
-    (void)state;
     struct resolved resolved;
     own_directory_write("c.json", "[" ROW("a", "https://localhost:1", "localhost:2") "]");
     assert_false(resolve(&resolved, ARGUMENTS("--id=a", "--cluster-config-path=c.json")));
@@ -691,9 +663,8 @@ static void addresses_with_https_need_a_certificate(void **state)
     release(&resolved);
 }
 
-static void invalid_join_addresses_are_explained(void **state)
+TEST(invalid_join_addresses_are_explained)
 {
-    (void)state;
     static const char *const bad[] = {
         "--join=",
         "--join=10.0.0.1",
@@ -719,9 +690,8 @@ static void invalid_join_addresses_are_explained(void **state)
 }
 
 /* The StatefulSet was scaled up. */
-static void a_further_pod_joins_the_first_ones(void **state)
+TEST(a_further_pod_joins_the_first_ones)
 {
-    (void)state;
     assert_int_equal(mkdir("scaled", 0700), 0);
     own_directory_write("scaled/labels", LABELS);
     own_directory_write("scaled/k8s-ns", "prod");
@@ -755,32 +725,5 @@ static void a_further_pod_joins_the_first_ones(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(addresses_are_host_and_port),
-        cmocka_unit_test(sockets_are_addresses),
-        cmocka_unit_test(loopback_is_recognized),
-        cmocka_unit_test(a_cluster_file_names_the_members),
-        cmocka_unit_test(bad_cluster_files_are_explained),
-        cmocka_unit_test(a_cluster_file_that_is_no_json_is_named),
-        cmocka_unit_test(a_missing_or_huge_file_is_named),
-        cmocka_unit_test(labels_name_the_pods),
-        cmocka_unit_test(the_size_is_one_digit),
-        cmocka_unit_test(bad_labels_are_explained),
-        cmocka_unit_test(values_that_end_early_are_malformed),
-        cmocka_unit_test(the_downward_directory_is_read),
-        cmocka_unit_test(without_a_cluster_a_node_is_alone_on_loopback),
-        cmocka_unit_test(the_listening_address_follows_the_members_entry),
-        cmocka_unit_test(ports_left_at_their_defaults_are_the_files),
-        cmocka_unit_test(a_node_is_named_after_its_host),
-        cmocka_unit_test(an_even_number_of_members_is_warned_of),
-        cmocka_unit_test(problems_of_settings_and_cluster_come_together),
-        cmocka_unit_test(problems_of_both_files_of_a_pod_come_together),
-        cmocka_unit_test(a_port_of_the_file_may_collide_with_one_given),
-        cmocka_unit_test(a_joining_node_contacts_the_given_members),
-        cmocka_unit_test(a_new_node_has_the_address_that_reaches_a_member),
-        cmocka_unit_test(addresses_with_https_need_a_certificate),
-        cmocka_unit_test(invalid_join_addresses_are_explained),
-        cmocka_unit_test(a_further_pod_joins_the_first_ones),
-    };
-    return cmocka_run_group_tests_name("join", tests, own_directory_enter, own_directory_leave);
+    return unit_run(own_directory_enter, own_directory_leave);
 }

@@ -1,15 +1,10 @@
 /*
  * Components start in order and stop in reverse, whichever of them fails. The error holds and logs all failures.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdio.h>
 
+#include "../unit.h"
 #include "base/bytes.h"
 #include "base/types.h"
 #include "node/lifecycle.h"
@@ -92,9 +87,8 @@ static const struct {
      ERR_NETWORK},
 };
 
-static void components_start_in_order_and_stop_in_reverse(void **state)
+TEST(components_start_in_order_and_stop_in_reverse)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(stories); i++) {
         struct fixture fixture = {.failing = stories[i].failing};
         struct lifecycle lifecycle = {
@@ -115,9 +109,8 @@ static void components_start_in_order_and_stop_in_reverse(void **state)
     }
 }
 
-static void a_component_without_a_stop_is_skipped(void **state)
+TEST(a_component_without_a_stop_is_skipped)
 {
-    (void)state;
     static const struct lifecycle_component two[] = {{"part a", start_a, NULL}, {"part b", start_b, stop_b}};
     struct fixture fixture = {.failing = ""};
     struct lifecycle lifecycle = {.components = two, .component_count = 2, .user = &fixture};
@@ -127,9 +120,8 @@ static void a_component_without_a_stop_is_skipped(void **state)
     assert_string_equal(fixture.trace, "+a +b -b ");
 }
 
-static void it_starts_again_after_it_stopped(void **state)
+TEST(it_starts_again_after_it_stopped)
 {
-    (void)state;
     struct fixture fixture = {.failing = "+b"};
     struct lifecycle lifecycle = {
         .components = components, .component_count = ARRAY_COUNT(components), .user = &fixture};
@@ -141,9 +133,8 @@ static void it_starts_again_after_it_stopped(void **state)
     assert_string_equal(fixture.trace, "+a +b +c -c -b -a ");
 }
 
-static void a_long_text_is_truncated_and_excess_failures_are_dropped(void **state)
+TEST(a_long_text_is_truncated_and_excess_failures_are_dropped)
 {
-    (void)state;
     struct lifecycle_error error = {0};
     struct log_lines lines = {.logger.write = keep_line};
     char longer[2 * ERROR_TEXT_BYTES];
@@ -157,15 +148,4 @@ static void a_long_text_is_truncated_and_excess_failures_are_dropped(void **stat
     size_t line = strlen("could not start p cause=\"\"\n") + ERROR_TEXT_BYTES - 1;
     assert_int_equal(lines.text.size, LIFECYCLE_COMPONENTS_MAX * line);
     buffer_free(&lines.text);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(components_start_in_order_and_stop_in_reverse),
-        cmocka_unit_test(a_component_without_a_stop_is_skipped),
-        cmocka_unit_test(it_starts_again_after_it_stopped),
-        cmocka_unit_test(a_long_text_is_truncated_and_excess_failures_are_dropped),
-    };
-    return cmocka_run_group_tests_name("lifecycle", tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* The share of the available memory that a node uses, by default and with explicit settings. */
 #include "node/config.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "node/context.h"
 #include "node/memory_budget.h"
 #include "own_directory.h"
@@ -44,9 +38,8 @@ static struct server_config share(char *setting, uint64_t limit_bytes)
     return server;
 }
 
-static void a_small_machine_gets_small_buffers(void **state)
+TEST(a_small_machine_gets_small_buffers)
 {
-    (void)state;
     struct server_config server = share(NULL, GIB);
     assert_int_equal(server.memory_limit_bytes, GIB);
     assert_int_equal(server.connection_memory_max, 64 * MIB);
@@ -56,9 +49,8 @@ static void a_small_machine_gets_small_buffers(void **state)
     assert_true(server.quota_bytes > 100 * GIB && server.member.memory_budget > 100 * GIB);
 }
 
-static void a_large_machine_has_the_defaults(void **state)
+TEST(a_large_machine_has_the_defaults)
 {
-    (void)state;
     struct server_config defaults, server = share(NULL, 256 * GIB);
     server_config_defaults(&defaults);
     assert_int_equal(server.quota_bytes, defaults.quota_bytes);
@@ -67,18 +59,16 @@ static void a_large_machine_has_the_defaults(void **state)
     assert_int_equal(server.connection_memory_max, defaults.connection_memory_max);
 }
 
-static void the_lower_limit_applies(void **state)
+TEST(the_lower_limit_applies)
 {
-    (void)state;
     char limit[] = "--memory-limit-bytes=2GiB";
     assert_int_equal(share(limit, 6 * GIB).memory_limit_bytes, 2 * GIB);
     assert_int_equal(share(limit, 6 * GIB).connection_memory_max, 128 * MIB);
     assert_int_equal(share(limit, GIB).memory_limit_bytes, GIB);
 }
 
-static void what_is_set_for_others_stays(void **state)
+TEST(what_is_set_for_others_stays)
 {
-    (void)state;
     char history[] = "--history-bytes=3GiB", connections[] = "--connection-memory-bytes=1GiB";
     char quota[] = "--quota-backend-bytes=8GiB";
     assert_int_equal(share(quota, 4 * GIB).quota_bytes, 8 * GIB);
@@ -86,17 +76,15 @@ static void what_is_set_for_others_stays(void **state)
     assert_int_equal(share(connections, 4 * GIB).connection_memory_max, GIB);
 }
 
-static void hardly_any_memory_is_worth_a_warning(void **state)
+TEST(hardly_any_memory_is_worth_a_warning)
 {
-    (void)state;
     assert_int_equal(share(NULL, 64 * MIB).memory_limit_bytes, 64 * MIB);
     assert_int_equal(warnings, 1);
     assert_int_equal(share(NULL, 64 * MIB).member.cache_bytes_max, MIB);
 }
 
-static void a_waiting_follower_has_space_for_its_entries(void **state)
+TEST(a_waiting_follower_has_space_for_its_entries)
 {
-    (void)state;
     for (uint64_t limit_bytes = 64 * MIB; limit_bytes <= 4 * GIB; limit_bytes *= 2) {
         struct member_config member = share(NULL, limit_bytes).member;
         assert_true(member.unapplied_bytes_max + member.inflight_bytes_max <= limit_bytes / 16);
@@ -104,9 +92,8 @@ static void a_waiting_follower_has_space_for_its_entries(void **state)
     }
 }
 
-static void a_witness_needs_little_memory(void **state)
+TEST(a_witness_needs_little_memory)
 {
-    (void)state;
     char witness[] = "--witness";
     struct server_config server = share(witness, 64 * MIB);
     assert_int_equal(warnings, 0);
@@ -116,14 +103,5 @@ static void a_witness_needs_little_memory(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_small_machine_gets_small_buffers),
-        cmocka_unit_test(a_large_machine_has_the_defaults),
-        cmocka_unit_test(the_lower_limit_applies),
-        cmocka_unit_test(what_is_set_for_others_stays),
-        cmocka_unit_test(hardly_any_memory_is_worth_a_warning),
-        cmocka_unit_test(a_waiting_follower_has_space_for_its_entries),
-        cmocka_unit_test(a_witness_needs_little_memory),
-    };
-    return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
+    return unit_run(own_directory_enter, own_directory_leave);
 }

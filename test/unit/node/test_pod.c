@@ -1,12 +1,7 @@
 /* The rules of pod.h, for all sizes, ordinals and volumes, and all results of a round of queries. */
 #include "node/pod.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 #define RESULT_COUNT (PEER_QUERY_IN_CLUSTER + 1)
 
@@ -28,9 +23,8 @@ static bool other_pod_is_member(const struct pod_facts *facts)
     return false;
 }
 
-static void test_pod_0_bootstraps_only_if_no_pod_can_have_data(void **state)
+TEST(test_pod_0_bootstraps_only_if_no_pod_can_have_data)
 {
-    (void)state;
     for (uint32_t size = 1; size <= VOTERS_MAX; size++) {
         struct pod_facts facts = {.size = size, .volume = POD_VOLUME_EMPTY};
         unsigned bootstrap_count = 0;
@@ -72,9 +66,8 @@ static void check_volumes(struct pod_facts facts)
 }
 
 /* One pod has any result, and all others share another one. */
-static void test_every_other_pod_resumes_joins_or_stands_by(void **state)
+TEST(test_every_other_pod_resumes_joins_or_stands_by)
 {
-    (void)state;
     struct pod_facts facts = {0};
     for (facts.size = 1; facts.size <= VOTERS_MAX; facts.size++) {
         for (facts.ordinal = 0; facts.ordinal <= MEMBERS_MAX; facts.ordinal++) {
@@ -85,13 +78,4 @@ static void test_every_other_pod_resumes_joins_or_stands_by(void **state)
             }
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pod_0_bootstraps_only_if_no_pod_can_have_data),
-        cmocka_unit_test(test_every_other_pod_resumes_joins_or_stands_by),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,13 +7,9 @@
 #ifndef CORACLE_TEST_OS_NET_HARNESS_H
 #define CORACLE_TEST_OS_NET_HARNESS_H
 
-#include <setjmp.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/logger.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"

@@ -1,13 +1,9 @@
 /* Passwords are hashed on another thread, and also verified against hashes from other implementations. */
 #include "os/crypto/bcrypt.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 static struct os_loop *loop;
 static struct os_passwords *passwords;
@@ -67,9 +63,8 @@ static void wait_for(unsigned count)
     os_loop_run(loop);
 }
 
-static void a_hash_matches_only_its_password(void **state)
+TEST_WITH(a_hash_matches_only_its_password, begin, finish)
 {
-    (void)state;
     assert_int_equal(submit(0, "secret", ""), ERR_OK);
     assert_int_equal(submit(1, "secret", ""), ERR_OK);
     wait_for(2);
@@ -89,9 +84,8 @@ static void a_hash_matches_only_its_password(void **state)
 }
 
 /* The test vector of the first free implementation of bcrypt, which other implementations also use. */
-static void hashes_of_other_implementations_are_understood(void **state)
+TEST_WITH(hashes_of_other_implementations_are_understood, begin, finish)
 {
-    (void)state;
     const char *hash = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
     assert_int_equal(submit(0, "U*U", hash), ERR_OK);
     assert_int_equal(submit(1, "U*V", hash), ERR_OK);
@@ -132,9 +126,8 @@ static void make_hash(const char *password, char hash[PASSWORD_HASH_BYTES])
     memcpy(hash, results[0].hash, PASSWORD_HASH_BYTES);
 }
 
-static void guesses_delay_no_other_user(void **state)
+TEST_WITH(guesses_delay_no_other_user, begin, finish)
 {
-    (void)state;
     char alices[PASSWORD_HASH_BYTES], bobs[PASSWORD_HASH_BYTES];
     make_hash("alice's", alices);
     make_hash("bob's", bobs);
@@ -148,9 +141,8 @@ static void guesses_delay_no_other_user(void **state)
     }
 }
 
-static void guesses_at_a_user_do_not_delay_her_on_another_machine(void **state)
+TEST_WITH(guesses_at_a_user_do_not_delay_her_on_another_machine, begin, finish)
 {
-    (void)state;
     char alices[PASSWORD_HASH_BYTES];
     make_hash("alice's", alices);
     unsigned taken = guess(100, 1, alices);
@@ -163,9 +155,8 @@ static void guesses_at_a_user_do_not_delay_her_on_another_machine(void **state)
 
 /* Without the password cache, this request would complete last, because the same host has guessed this user's
    password. */
-static void a_correct_password_is_cached(void **state)
+TEST_WITH(a_correct_password_is_cached, begin, finish)
 {
-    (void)state;
     char alices[PASSWORD_HASH_BYTES], newer[PASSWORD_HASH_BYTES];
     make_hash("alice's", alices);
     make_hash("alice's", newer);
@@ -184,9 +175,8 @@ static void a_correct_password_is_cached(void **state)
 }
 
 /* An impatient client sends the same password again and again. */
-static void a_password_that_waits_twice_is_hashed_once(void **state)
+TEST_WITH(a_password_that_waits_twice_is_hashed_once, begin, finish)
 {
-    (void)state;
     char alices[PASSWORD_HASH_BYTES];
     make_hash("alice's", alices);
     assert_int_equal(submit(0, "alice's", alices), ERR_OK);
@@ -198,9 +188,8 @@ static void a_password_that_waits_twice_is_hashed_once(void **state)
     assert_true(results[200].position < results[150].position);
 }
 
-static void long_passwords_are_compared_as_bcrypt_does(void **state)
+TEST_WITH(long_passwords_are_compared_as_bcrypt_does, begin, finish)
 {
-    (void)state;
     char longest[PASSWORD_HASH_BYTES] = "", longer[600] = "";
     memset(longest, 'x', 72);
     memset(longer, 'x', sizeof longer - 1);
@@ -215,19 +204,4 @@ static void long_passwords_are_compared_as_bcrypt_does(void **state)
     assert_int_equal(results[1].error, ERR_OK);
     assert_int_equal(results[2].error, ERR_OK);
     assert_int_equal(results[3].error, ERR_BAD_PASSWORD);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
-    const struct CMUnitTest tests[] = {
-        TEST(a_hash_matches_only_its_password),
-        TEST(hashes_of_other_implementations_are_understood),
-        TEST(guesses_delay_no_other_user),
-        TEST(guesses_at_a_user_do_not_delay_her_on_another_machine),
-        TEST(a_correct_password_is_cached),
-        TEST(a_password_that_waits_twice_is_hashed_once),
-        TEST(long_passwords_are_compared_as_bcrypt_does),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,16 @@
 #include "os/crypto/certificate.h"
 
 #include <dirent.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "../unit.h"
 #include "base/types.h"
 
 #define NOW ((int64_t)1798761600) /* 2027-01-01 */
@@ -106,9 +103,8 @@ static int verify(const struct certificate *certificate, const struct certificat
 
 /* ---- the uses of a new certificate ---- */
 
-static void a_ca_signs_for_servers_and_clients(void **state)
+TEST_WITH(a_ca_signs_for_servers_and_clients, NULL, no_error_is_left)
 {
-    (void)state;
     static const char *const hosts[] = {"node-1.example.org", "10.0.0.1", "::1"};
     struct certificate_pair ca = make_ca("harbour"), other = make_ca("harbour");
     struct certificate_request request = request_of("node-1", CERTIFICATE_SERVER | CERTIFICATE_CLIENT, hosts, 3);
@@ -138,9 +134,8 @@ static void a_ca_signs_for_servers_and_clients(void **state)
     certificate_pair_free(&other);
 }
 
-static void a_client_cannot_pretend_to_be_a_server(void **state)
+TEST_WITH(a_client_cannot_pretend_to_be_a_server, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour");
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
     struct certificate_request server = request_of("shop", CERTIFICATE_SERVER, NULL, 0);
@@ -162,9 +157,8 @@ static void a_client_cannot_pretend_to_be_a_server(void **state)
     certificate_pair_free(&ca);
 }
 
-static void a_self_signed_certificate_is_trusted_by_itself_alone(void **state)
+TEST_WITH(a_self_signed_certificate_is_trusted_by_itself_alone, NULL, no_error_is_left)
 {
-    (void)state;
     static const char *const hosts[] = {"localhost"};
     struct certificate_request request = request_of("node-1", CERTIFICATE_SERVER, hosts, 1);
     struct certificate_pair first = make(&request, NULL), second = make(&request, NULL);
@@ -177,9 +171,8 @@ static void a_self_signed_certificate_is_trusted_by_itself_alone(void **state)
     certificate_pair_free(&second);
 }
 
-static void it_is_valid_a_little_before_it_was_made(void **state)
+TEST_WITH(it_is_valid_a_little_before_it_was_made, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour");
     struct certificate_request request = request_of("node-1", CERTIFICATE_SERVER, NULL, 0);
     struct certificate_pair node = make(&request, &ca);
@@ -204,9 +197,8 @@ static void it_is_valid_a_little_before_it_was_made(void **state)
     certificate_pair_free(&ca);
 }
 
-static void dates_beyond_2050_have_another_form(void **state)
+TEST_WITH(dates_beyond_2050_have_another_form, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
     request.days = CERTIFICATE_DAYS_MAX;
     struct certificate_pair ca = make(&request, NULL);
@@ -216,9 +208,8 @@ static void dates_beyond_2050_have_another_form(void **state)
     certificate_pair_free(&ca);
 }
 
-static void a_renewed_certificate_keeps_its_key(void **state)
+TEST_WITH(a_renewed_certificate_keeps_its_key, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour");
     struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
     request.key = ca.key;
@@ -244,9 +235,8 @@ static void a_renewed_certificate_keeps_its_key(void **state)
     certificate_pair_free(&ca);
 }
 
-static void cas_with_other_key_types_can_sign(void **state)
+TEST_WITH(cas_with_other_key_types_can_sign, NULL, no_error_is_left)
 {
-    (void)state;
     EVP_PKEY *keys[] = {EVP_RSA_gen(2048), EVP_EC_gen("P-384"), EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")};
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
@@ -262,9 +252,8 @@ static void cas_with_other_key_types_can_sign(void **state)
     }
 }
 
-static void weak_keys_and_signatures_are_noticed(void **state)
+TEST_WITH(weak_keys_and_signatures_are_noticed, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour");
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
     struct certificate_pair alice = make(&client, &ca);
@@ -290,9 +279,8 @@ static void weak_keys_and_signatures_are_noticed(void **state)
 
 /* ---- hosts ---- */
 
-static void hosts_are_covered_by_name_or_address(void **state)
+TEST_WITH(hosts_are_covered_by_name_or_address, NULL, no_error_is_left)
 {
-    (void)state;
     static const char *const hosts[] = {"node-1.example.org", "*.boats.example.org", "10.0.0.1",
                                         "[2001:db8::1]",      "_grpc.example.org.",  "LOCALHOST"};
     static const struct {
@@ -336,9 +324,8 @@ static void hosts_are_covered_by_name_or_address(void **state)
     certificate_pair_free(&pair);
 }
 
-static void an_address_given_as_a_name_covers_nothing(void **state)
+TEST_WITH(an_address_given_as_a_name_covers_nothing, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_request request = request_of("a", CERTIFICATE_SERVER, NULL, 0);
     struct certificate_pair pair = make(&request, NULL);
     GENERAL_NAMES *names = GENERAL_NAMES_new();
@@ -357,9 +344,8 @@ static void an_address_given_as_a_name_covers_nothing(void **state)
     certificate_pair_free(&pair);
 }
 
-static void invalid_hosts_are_rejected(void **state)
+TEST_WITH(invalid_hosts_are_rejected, NULL, no_error_is_left)
 {
-    (void)state;
     static const char *const hosts[] = {"",    "https://a", "a:2379",    "a b",        "a..b",   ".a",
                                         "*",   "a.*.b",     "*a.b",      "10.0.0.256", "10.0.0", "1",
                                         "::g", "a/b",       "b\xc3\xbc", "a\nb",       "*.",     "a,b",
@@ -392,9 +378,8 @@ static void invalid_hosts_are_rejected(void **state)
 
 /* ---- subjects ---- */
 
-static void names_are_unicode_and_have_a_limit(void **state)
+TEST_WITH(names_are_unicode_and_have_a_limit, NULL, no_error_is_left)
 {
-    (void)state;
     char long_name[66];
     memset(long_name, 'n', sizeof long_name);
     long_name[65] = '\0';
@@ -441,9 +426,8 @@ static struct certificate *named(const struct bytes *names, size_t count)
     return certificate;
 }
 
-static void a_common_name_cannot_be_taken_for_another(void **state)
+TEST_WITH(a_common_name_cannot_be_taken_for_another, NULL, no_error_is_left)
 {
-    (void)state;
     const struct bytes two[] = {bytes_of_string("alice"), bytes_of_string("bob")};
     const struct bytes with_zero = bytes_of("root\0.example.org", 17), with_line = bytes_of_string("root\nok");
     struct certificate *certificate = named(two, 2);
@@ -472,9 +456,8 @@ static unsigned mode_of(const char *path)
     return status.st_mode & 07777;
 }
 
-static void files_are_read_as_they_were_written(void **state)
+TEST_WITH(files_are_read_as_they_were_written, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour"), read;
     const char *certificate = path_of("ca.crt"), *key = path_of("ca.key");
     mode_t mask = umask(0);
@@ -499,9 +482,8 @@ static void files_are_read_as_they_were_written(void **state)
     certificate_pair_free(&ca);
 }
 
-static void a_file_is_replaced_only_on_request(void **state)
+TEST_WITH(a_file_is_replaced_only_on_request, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair first = make_ca("first"), second = make_ca("second"), read;
     char expected[ERROR_TEXT_BYTES];
     const char *certificate = path_of("one.crt"), *key = path_of("one.key");
@@ -548,9 +530,8 @@ static void append_pem(struct buffer *out, BIO *pem)
     BIO_free(pem);
 }
 
-static void one_file_can_hold_several(void **state)
+TEST_WITH(one_file_can_hold_several, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour");
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
     struct certificate_pair alice = make(&client, &ca);
@@ -583,9 +564,8 @@ static void assert_rejected(struct bytes pem, const char *expected)
     assert_null(file.certificates);
 }
 
-static void unusable_files_have_distinct_errors(void **state)
+TEST_WITH(unusable_files_have_distinct_errors, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_pair ca = make_ca("harbour");
     struct buffer pem = {0};
 
@@ -639,9 +619,8 @@ static void unusable_files_have_distinct_errors(void **state)
     free(large);
 }
 
-static void files_that_cannot_be_read_are_named(void **state)
+TEST_WITH(files_that_cannot_be_read_are_named, NULL, no_error_is_left)
 {
-    (void)state;
     struct certificate_file file;
     struct certificate_pair pair;
     char expected[ERROR_TEXT_BYTES];
@@ -663,26 +642,5 @@ static void files_that_cannot_be_read_are_named(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_teardown(name, no_error_is_left)
-    const struct CMUnitTest tests[] = {
-        TEST(a_ca_signs_for_servers_and_clients),
-        TEST(a_client_cannot_pretend_to_be_a_server),
-        TEST(a_self_signed_certificate_is_trusted_by_itself_alone),
-        TEST(it_is_valid_a_little_before_it_was_made),
-        TEST(dates_beyond_2050_have_another_form),
-        TEST(a_renewed_certificate_keeps_its_key),
-        TEST(cas_with_other_key_types_can_sign),
-        TEST(weak_keys_and_signatures_are_noticed),
-        TEST(hosts_are_covered_by_name_or_address),
-        TEST(an_address_given_as_a_name_covers_nothing),
-        TEST(invalid_hosts_are_rejected),
-        TEST(names_are_unicode_and_have_a_limit),
-        TEST(a_common_name_cannot_be_taken_for_another),
-        TEST(files_are_read_as_they_were_written),
-        TEST(a_file_is_replaced_only_on_request),
-        TEST(one_file_can_hold_several),
-        TEST(unusable_files_have_distinct_errors),
-        TEST(files_that_cannot_be_read_are_named),
-    };
-    return cmocka_run_group_tests(tests, make_directory, remove_directory);
+    return unit_run(make_directory, remove_directory);
 }

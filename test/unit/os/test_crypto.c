@@ -1,14 +1,9 @@
 #include "os/crypto/crypto.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <openssl/evp.h>
 #include <openssl/x509.h>
 
+#include "../unit.h"
 #include "base/hex.h"
 
 static void expect_hex(const uint8_t *bytes, size_t size, const char *expected)
@@ -19,9 +14,8 @@ static void expect_hex(const uint8_t *bytes, size_t size, const char *expected)
 }
 
 /* Section 7.1, test 2. */
-static void signatures_match_rfc_8032(void **state)
+TEST(signatures_match_rfc_8032)
 {
-    (void)state;
     struct key_pair pair;
     struct bytes secret = bytes_of_string("4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb");
     assert_true(hex_decode(secret, pair.private.bytes, KEY_BYTES));
@@ -39,9 +33,8 @@ static void signatures_match_rfc_8032(void **state)
 
 /* With R = the identity and S = 0, a signature is valid for one message in four if y = p, and for every message if y =
    p + 1. */
-static void unreduced_encodings_of_small_order_points_are_rejected(void **state)
+TEST(unreduced_encodings_of_small_order_points_are_rejected)
 {
-    (void)state;
     const uint8_t signature[KEY_SIGNATURE_BYTES] = {1}, first_bytes[] = {0xed, 0xee}, last_bytes[] = {0x7f, 0xff};
     struct public_key key;
     memset(key.bytes, 0xff, KEY_BYTES);
@@ -53,25 +46,23 @@ static void unreduced_encodings_of_small_order_points_are_rejected(void **state)
 }
 
 /* Members of different releases must derive the same key from the cluster secret. */
-static void the_key_of_a_text_never_changes(void **state)
+TEST(the_key_of_a_text_never_changes)
 {
-    (void)state;
     struct private_key key = os_key_derive(bytes_of_string("a cluster secret"));
     expect_hex(key.bytes, KEY_BYTES, "0c10eaf0d655e01b456abee0bd1e85fcfe1271cd55ab6afdb7b85eac2239076d");
 }
 
 /* As on a machine in FIPS mode, OpenSSL's default context then has no Ed25519. */
-static void keys_work_whatever_openssl_is_configured_to_provide(void **state)
+TEST(keys_work_whatever_openssl_is_configured_to_provide)
 {
     assert_int_equal(EVP_set_default_properties(NULL, "provider=none"), 1);
-    signatures_match_rfc_8032(state);
-    the_key_of_a_text_never_changes(state);
+    signatures_match_rfc_8032(NULL);
+    the_key_of_a_text_never_changes(NULL);
     assert_int_equal(EVP_set_default_properties(NULL, ""), 1);
 }
 
-static void a_voucher_is_a_certificate_that_no_changed_bit_survives(void **state)
+TEST(a_voucher_is_a_certificate_that_no_changed_bit_survives)
 {
-    (void)state;
     struct key_pair issuer = {.private = {"the leader"}};
     issuer.public = os_keys.public_of(&issuer.private);
     struct voucher_claim read, claim = {.member = UINT64_MAX - 1,
@@ -93,16 +84,4 @@ static void a_voucher_is_a_certificate_that_no_changed_bit_survives(void **state
     }
     voucher.size--;
     assert_false(os_keys.verify_voucher(&voucher, &read));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_voucher_is_a_certificate_that_no_changed_bit_survives),
-        cmocka_unit_test(signatures_match_rfc_8032),
-        cmocka_unit_test(unreduced_encodings_of_small_order_points_are_rejected),
-        cmocka_unit_test(the_key_of_a_text_never_changes),
-        cmocka_unit_test(keys_work_whatever_openssl_is_configured_to_provide),
-    };
-    return cmocka_run_group_tests_name("keys", tests, NULL, NULL);
 }

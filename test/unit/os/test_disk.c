@@ -2,10 +2,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,8 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -146,27 +142,23 @@ static void compare_with_model(bool avoid_direct, unsigned flags, uint64_t seed)
     os_disk.avoid_direct = false;
 }
 
-static void file_behaves_like_an_array(void **state)
+TEST(file_behaves_like_an_array)
 {
-    (void)state;
     compare_with_model(false, 0, 1);
 }
 
-static void uncached_file_behaves_like_an_array(void **state)
+TEST(uncached_file_behaves_like_an_array)
 {
-    (void)state;
     compare_with_model(false, DISK_UNCACHED, 2);
 }
 
-static void uncached_file_without_direct_io_behaves_like_an_array(void **state)
+TEST(uncached_file_without_direct_io_behaves_like_an_array)
 {
-    (void)state;
     compare_with_model(true, DISK_UNCACHED, 3);
 }
 
-static void uncached_reads_see_what_others_wrote_up_to_any_end(void **state)
+TEST(uncached_reads_see_what_others_wrote_up_to_any_end)
 {
-    (void)state;
     static const size_t sizes[] = {0, 1, 511, 512, 4095, 4096, 4097, 12287, 12288, 20000};
     uint8_t *data = mem_alloc_aligned(DISK_ALIGNMENT, 32768);
     for (int avoid = 0; avoid < 2; avoid++) {
@@ -193,9 +185,8 @@ static void uncached_reads_see_what_others_wrote_up_to_any_end(void **state)
 }
 
 /* Long sequential reads are read ahead. Such reads must return the file's contents, whatever happens in between. */
-static void long_reads_give_the_whole_file(void **state)
+TEST(long_reads_give_the_whole_file)
 {
-    (void)state;
     const size_t size = 9 * 1024 * 1024 + 12345, chunks[] = {256 * 1024, 1024 * 1024, 5 * 1024 * 1024, 64 * 1024};
     struct random random;
     random_seed(&random, 5);
@@ -231,9 +222,8 @@ static void long_reads_give_the_whole_file(void **state)
     mem_free(data);
 }
 
-static void open_reports_missing_and_existing_files(void **state)
+TEST(open_reports_missing_and_existing_files)
 {
-    (void)state;
     struct disk_file *file;
     assert_int_equal(disk_open(disk, in("none"), DISK_READ, &file), ERR_NO_FILE);
     assert_error_text("open", in("none"), "No such file or directory");
@@ -261,9 +251,8 @@ static void open_reports_missing_and_existing_files(void **state)
     mem_free(long_path);
 }
 
-static void files_and_directories_are_private(void **state)
+TEST(files_and_directories_are_private)
 {
-    (void)state;
     make_file(in("private"), "");
     assert_int_equal(disk_make_directories(disk, in("private.d")), ERR_OK);
     struct stat status;
@@ -273,9 +262,8 @@ static void files_and_directories_are_private(void **state)
     assert_int_equal(status.st_mode & 07077, 0);
 }
 
-static void permission_is_an_error_of_its_own(void **state)
+TEST(permission_is_an_error_of_its_own)
 {
-    (void)state;
     assert_int_equal(chmod(root, 0755), 0);
     assert_int_equal(disk_make_directories(disk, in("theirs")), ERR_OK);
     make_file(in("theirs/file"), "x");
@@ -298,9 +286,8 @@ static void permission_is_an_error_of_its_own(void **state)
     assert_int_equal(chmod(in("theirs"), 0700), 0);
 }
 
-static void full_device_is_no_space(void **state)
+TEST(full_device_is_no_space)
 {
-    (void)state;
     struct disk_file *file = open_file("/dev/full", DISK_READ | DISK_WRITE);
     assert_int_equal(disk_write(disk, file, 0, "x", 1), ERR_NO_SPACE);
     assert_error_text("write", "/dev/full", "No space left on device");
@@ -324,9 +311,8 @@ static void full_device_is_no_space(void **state)
     mem_free(data);
 }
 
-static void write_past_the_size_limit_fails_after_a_short_write(void **state)
+TEST(write_past_the_size_limit_fails_after_a_short_write)
 {
-    (void)state;
     signal(SIGXFSZ, SIG_IGN);
     struct rlimit before, small;
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
@@ -356,9 +342,8 @@ static void write_past_the_size_limit_fails_after_a_short_write(void **state)
     disk_close(disk, file);
 }
 
-static void using_a_file_otherwise_than_opened_fails(void **state)
+TEST(using_a_file_otherwise_than_opened_fails)
 {
-    (void)state;
     make_file(in("used"), "text");
     struct disk_file *file = open_file(in("used"), DISK_READ);
     assert_int_equal(disk_write(disk, file, 0, "x", 1), ERR_IO);
@@ -379,9 +364,8 @@ static void using_a_file_otherwise_than_opened_fails(void **state)
     assert_file(in("used"), "text");
 }
 
-static void running_out_of_descriptors_is_an_error(void **state)
+TEST(running_out_of_descriptors_is_an_error)
 {
-    (void)state;
     make_file(in("many"), "");
     struct rlimit before, small;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
@@ -411,9 +395,8 @@ static void running_out_of_descriptors_is_an_error(void **state)
     disk_close(disk, file);
 }
 
-static void rename_replaces_and_remove_removes(void **state)
+TEST(rename_replaces_and_remove_removes)
 {
-    (void)state;
     make_file(in("from"), "new");
     make_file(in("to"), "old, and longer");
     assert_int_equal(disk_rename(disk, in("from"), in("to")), ERR_OK);
@@ -436,9 +419,8 @@ static void rename_replaces_and_remove_removes(void **state)
     assert_error_text("open", in("missing"), "No such file or directory");
 }
 
-static void make_directories_makes_all_that_is_missing(void **state)
+TEST(make_directories_makes_all_that_is_missing)
 {
-    (void)state;
     static const char *const created[] = {"one", "a/b/c", "a/b/d/", "s//t///u//", "a/b"};
     for (size_t i = 0; i < ARRAY_COUNT(created); i++) {
         assert_int_equal(disk_make_directories(disk, in(created[i])), ERR_OK);
@@ -488,9 +470,8 @@ static void note_name(void *user, const char *name)
     assert_false(disk_is_directory(disk, "/dev/full"));
 }
 
-static void list_is_in_the_order_of_bytes(void **state)
+TEST(list_is_in_the_order_of_bytes)
 {
-    (void)state;
     struct listing none = {0}, few = {0}, many = {0};
     assert_int_equal(disk_make_directories(disk, in("list/sub")), ERR_OK);
     assert_int_equal(disk_list(disk, in("list/sub"), note_name, &none), ERR_OK);
@@ -542,9 +523,8 @@ static pid_t start_holder(const char *path)
     return child;
 }
 
-static void lock_names_its_holder_and_ends_with_it(void **state)
+TEST(lock_names_its_holder_and_ends_with_it)
 {
-    (void)state;
     char text[sizeof disk->error_text];
     struct disk_lock *lock, *second;
     pid_t child = start_holder(in("lock"));
@@ -573,9 +553,8 @@ static void lock_names_its_holder_and_ends_with_it(void **state)
 }
 
 /* A user with write access to the directory must not be able to make the node overwrite a file elsewhere. */
-static void lock_follows_no_link(void **state)
+TEST(lock_follows_no_link)
 {
-    (void)state;
     struct disk_lock *lock;
     char text[sizeof disk->error_text];
     make_file(in("precious"), "precious");
@@ -592,9 +571,8 @@ static void lock_follows_no_link(void **state)
     assert_int_not_equal(access(in("not-there"), F_OK), 0);
 }
 
-static void lock_needs_no_free_space(void **state)
+TEST(lock_needs_no_free_space)
 {
-    (void)state;
     signal(SIGXFSZ, SIG_IGN);
     struct rlimit before, none;
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
@@ -608,9 +586,8 @@ static void lock_needs_no_free_space(void **state)
     disk_unlock(disk, lock);
 }
 
-static void free_space_is_that_of_the_file_system(void **state)
+TEST(free_space_is_that_of_the_file_system)
 {
-    (void)state;
     uint64_t space = 0;
     assert_int_equal(disk_free_space(disk, root, &space), ERR_OK);
     assert_true(space > 0);
@@ -628,9 +605,8 @@ static void count_alarm(int number)
     alarms++;
 }
 
-static void an_interrupted_call_is_retried(void **state)
+TEST(an_interrupted_call_is_retried)
 {
-    (void)state;
     /* Opening a named pipe blocks until the other end is opened. Signals interrupt the call several times. */
     assert_int_equal(mkfifo(in("fifo"), 0600), 0);
     pid_t parent = getpid();
@@ -667,9 +643,8 @@ static void list_directory(const char *path)
     closedir(directory);
 }
 
-static void listing_the_directory_counts_as_copying(void **state)
+TEST(listing_the_directory_counts_as_copying)
 {
-    (void)state;
     assert_int_equal(disk_make_directories(disk, in("member/log")), ERR_OK);
     make_file(in("member/state"), "x");
     for (unsigned i = 0; i < 2; i++) {
@@ -689,28 +664,5 @@ static void listing_the_directory_counts_as_copying(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(file_behaves_like_an_array),
-        cmocka_unit_test(uncached_file_behaves_like_an_array),
-        cmocka_unit_test(uncached_file_without_direct_io_behaves_like_an_array),
-        cmocka_unit_test(uncached_reads_see_what_others_wrote_up_to_any_end),
-        cmocka_unit_test(long_reads_give_the_whole_file),
-        cmocka_unit_test(open_reports_missing_and_existing_files),
-        cmocka_unit_test(files_and_directories_are_private),
-        cmocka_unit_test(permission_is_an_error_of_its_own),
-        cmocka_unit_test(full_device_is_no_space),
-        cmocka_unit_test(write_past_the_size_limit_fails_after_a_short_write),
-        cmocka_unit_test(using_a_file_otherwise_than_opened_fails),
-        cmocka_unit_test(running_out_of_descriptors_is_an_error),
-        cmocka_unit_test(rename_replaces_and_remove_removes),
-        cmocka_unit_test(make_directories_makes_all_that_is_missing),
-        cmocka_unit_test(list_is_in_the_order_of_bytes),
-        cmocka_unit_test(lock_names_its_holder_and_ends_with_it),
-        cmocka_unit_test(lock_follows_no_link),
-        cmocka_unit_test(lock_needs_no_free_space),
-        cmocka_unit_test(free_space_is_that_of_the_file_system),
-        cmocka_unit_test(an_interrupted_call_is_retried),
-        cmocka_unit_test(listing_the_directory_counts_as_copying),
-    };
-    return cmocka_run_group_tests(tests, make_root, remove_root);
+    return unit_run(make_root, remove_root);
 }

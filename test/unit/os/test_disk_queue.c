@@ -2,16 +2,12 @@
 
 #include <pthread.h>
 #include <semaphore.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -123,9 +119,8 @@ static void finish(void)
     assert_memory_equal(test.done, test.ran, test.ran_count * sizeof test.ran[0]);
 }
 
-static void jobs_run_in_order_and_urgent_ones_first(void **state)
+TEST_WITH(jobs_run_in_order_and_urgent_ones_first, begin, end)
 {
-    (void)state;
     sem_t gate;
     sem_init(&gate, 0, 0);
     struct numbered_job *first = new_job(0, false);
@@ -153,9 +148,8 @@ static void jobs_run_in_order_and_urgent_ones_first(void **state)
     sem_destroy(&gate);
 }
 
-static void an_idle_writer_starts_at_once_whatever_the_kind(void **state)
+TEST_WITH(an_idle_writer_starts_at_once_whatever_the_kind, begin, end)
 {
-    (void)state;
     for (int i = 0; i < 200; i++) {
         submit(i, i % 3 == 0);
         test.stop_at = test.submitted;
@@ -188,9 +182,8 @@ static void wait_for_the_writer(struct test *of)
     of->stop_at = of->submitted;
 }
 
-static void completions_share_an_iteration(void **state)
+TEST_WITH(completions_share_an_iteration, begin, end)
 {
-    (void)state;
     test.on_iteration_end = wait_for_the_writer;
     os_loop_run(test.loop);
     assert_int_equal(test.done_count, 1001);
@@ -220,9 +213,8 @@ static void resubmit_at_random(struct disk_job *job)
     if (of->done_count == of->submitted) loop_stop(os_loop_port(of->loop));
 }
 
-static void every_job_is_done_once_under_random_load(void **state)
+TEST_WITH(every_job_is_done_once_under_random_load, begin, end)
 {
-    (void)state;
     random_seed(&test.random, 11);
     test.resubmit_left = JOBS_MAX / 2;
     for (int i = 0; i < 1000; i++) {
@@ -279,9 +271,8 @@ static void chain_on_any_thread(struct disk_job *job)
     }
 }
 
-static void freeing_runs_all_without_the_loop(void **state)
+TEST_WITH(freeing_runs_all_without_the_loop, begin, end)
 {
-    (void)state;
     for (int i = 100; i < 600; i++) submit(i, i % 2 == 0);
     struct numbered_job *chained = new_job(0, false);
     chained->job.run = run_anywhere;
@@ -293,16 +284,14 @@ static void freeing_runs_all_without_the_loop(void **state)
     assert_int_equal(test.done[503], 3);
 }
 
-static void freeing_an_unused_queue_is_fine(void **state)
+TEST_WITH(freeing_an_unused_queue_is_fine, begin, end)
 {
-    (void)state;
     finish();
     assert_int_equal(test.done_count, 0);
 }
 
-static void a_chain_makes_progress_from_completion_to_completion(void **state)
+TEST_WITH(a_chain_makes_progress_from_completion_to_completion, begin, end)
 {
-    (void)state;
     struct numbered_job *chained = new_job(0, true);
     chained->job.done = chain_three;
     test.submitted++;
@@ -321,9 +310,8 @@ static void check_signal_mask(struct disk_job *job, struct disk *disk)
     pthread_sigmask(SIG_SETMASK, NULL, &writers_mask);
 }
 
-static void the_writer_takes_no_signals(void **state)
+TEST_WITH(the_writer_takes_no_signals, begin, end)
 {
-    (void)state;
     struct numbered_job *job = new_job(0, true);
     job->job.run = check_signal_mask;
     test.submitted++;
@@ -413,9 +401,8 @@ static int end_writes(void **state)
     return end(state);
 }
 
-static void writes_bypass_the_writer_if_the_kernel_supports_it(void **state)
+TEST_WITH(writes_bypass_the_writer_if_the_kernel_supports_it, begin_writes, end_writes)
 {
-    (void)state;
     struct disk_write example = {.file = writes.file, .size = DISK_ALIGNMENT};
     struct background_write *probe = background_write_new(test.loop, NULL, NULL); /* qemu-user has no io_uring */
     bool possible = probe != NULL && os_disk_background_fd(&example) >= 0;
@@ -439,9 +426,8 @@ static void writes_bypass_the_writer_if_the_kernel_supports_it(void **state)
 }
 
 /* Jobs that are submitted during a write run after it, with urgent jobs first. */
-static void jobs_wait_for_a_write(void **state)
+TEST_WITH(jobs_wait_for_a_write, begin_writes, end_writes)
 {
-    (void)state;
     pthread_mutex_lock(&write_gate);
     submit_write(1);
     submit(100, false);
@@ -454,9 +440,8 @@ static void jobs_wait_for_a_write(void **state)
     assert_memory_equal(test.done, order, sizeof order);
 }
 
-static void a_failed_write_reports_what_failed(void **state)
+TEST_WITH(a_failed_write_reports_what_failed, begin_writes, end_writes)
 {
-    (void)state;
     struct rlimit before, small = {.rlim_cur = DISK_ALIGNMENT};
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     small.rlim_max = before.rlim_max;
@@ -482,9 +467,8 @@ static enum error hanging_free_space(struct disk *disk, const char *path, uint64
     return ERR_OK;
 }
 
-static void an_idle_writer_measures_free_space_without_blocking_callers(void **state)
+TEST_WITH(an_idle_writer_measures_free_space_without_blocking_callers, begin, end)
 {
-    (void)state;
     static const struct disk_operations hanging = {.free_space = hanging_free_space};
     test.disk.port.operations = &hanging;
     sem_init(&space_requested, 0, 0);
@@ -505,19 +489,5 @@ static void an_idle_writer_measures_free_space_without_blocking_callers(void **s
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(jobs_run_in_order_and_urgent_ones_first, begin, end),
-        cmocka_unit_test_setup_teardown(an_idle_writer_starts_at_once_whatever_the_kind, begin, end),
-        cmocka_unit_test_setup_teardown(completions_share_an_iteration, begin, end),
-        cmocka_unit_test_setup_teardown(every_job_is_done_once_under_random_load, begin, end),
-        cmocka_unit_test_setup_teardown(freeing_runs_all_without_the_loop, begin, end),
-        cmocka_unit_test_setup_teardown(freeing_an_unused_queue_is_fine, begin, end),
-        cmocka_unit_test_setup_teardown(a_chain_makes_progress_from_completion_to_completion, begin, end),
-        cmocka_unit_test_setup_teardown(an_idle_writer_measures_free_space_without_blocking_callers, begin, end),
-        cmocka_unit_test_setup_teardown(the_writer_takes_no_signals, begin, end),
-        cmocka_unit_test_setup_teardown(writes_bypass_the_writer_if_the_kernel_supports_it, begin_writes, end_writes),
-        cmocka_unit_test_setup_teardown(jobs_wait_for_a_write, begin_writes, end_writes),
-        cmocka_unit_test_setup_teardown(a_failed_write_reports_what_failed, begin_writes, end_writes),
-    };
-    return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
+    return unit_run(own_directory_enter, own_directory_leave);
 }

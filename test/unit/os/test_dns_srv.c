@@ -1,13 +1,8 @@
 /*
  * SRV records in a DNS server's responses, as bytes (RFC 1035 §4.1, RFC 2782).
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "os/net/dns_srv.h"
 
 /* A header with one question for the SRV records of "s.x", and the given ANCOUNT. */
@@ -21,9 +16,8 @@
 static struct os_srv found[4];
 static size_t count;
 
-static void targets_are_read(void **state)
+TEST(targets_are_read)
 {
-    (void)state;
     /* The second target ends with the question's "x". */
     assert_true(READ(HEADER("\3") SRV("\13", "\1a\1x\0") ADDRESS SRV("\12", "\1b\300\16"), 4));
     assert_int_equal(count, 2);
@@ -32,9 +26,8 @@ static void targets_are_read(void **state)
     assert_string_equal(found[1].host, "b.x");
 }
 
-static void more_than_fit_are_counted(void **state)
+TEST(more_than_fit_are_counted)
 {
-    (void)state;
     found[1].port = 1;
     assert_true(READ(HEADER("\2") SRV("\13", "\1a\1x\0") SRV("\12", "\1b\300\16"), 1));
     assert_int_equal(count, 2);
@@ -42,31 +35,18 @@ static void more_than_fit_are_counted(void **state)
 }
 
 /* RFC 2782: a target of "." means that the service doesn't exist. */
-static void the_root_is_no_target(void **state)
+TEST(the_root_is_no_target)
 {
-    (void)state;
     assert_true(READ(HEADER("\1") SRV("\7", "\0"), 4));
     assert_int_equal(count, 0);
 }
 
-static void malformed_responses_are_rejected(void **state)
+TEST(malformed_responses_are_rejected)
 {
-    (void)state;
     assert_false(READ("", 4));
     assert_false(READ(HEADER("\2") SRV("\13", "\1a\1x\0"), 4));
     assert_false(READ(HEADER("\1") SRV("\13", "\1a\1x"), 4));
     assert_false(READ(HEADER("\1") "\300\14\0\41\0\1\0\0\0\74\0\2\0\0", 4));
     /* A target that points at itself. */
     assert_false(READ(HEADER("\1") SRV("\10", "\300\47"), 4));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(targets_are_read),
-        cmocka_unit_test(more_than_fit_are_counted),
-        cmocka_unit_test(the_root_is_no_target),
-        cmocka_unit_test(malformed_responses_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,24 +1,19 @@
 /* The kernel enforces os_limit_growth. This is a separate test program because it can't run under qemu-user. */
 #include "os/limits.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 static bool can_map(size_t size_bytes)
 {
     return mmap(NULL, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED;
 }
 
-static void a_process_cannot_grow_beyond_its_limit(void **state)
+TEST(a_process_cannot_grow_beyond_its_limit)
 {
-    (void)state;
     pid_t child = fork();
     if (child == 0) {
         int fd = memfd_create("file", 0);
@@ -30,10 +25,4 @@ static void a_process_cannot_grow_beyond_its_limit(void **state)
     int status = -1;
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_process_cannot_grow_beyond_its_limit)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

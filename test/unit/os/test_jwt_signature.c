@@ -1,18 +1,14 @@
 /* Signatures of tokens: each algorithm with its own key, an example from an RFC, and keys that can't be used. */
 #include "os/crypto/jwt_signature.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
+#include "../unit.h"
 #include "codec/base64.h"
 
 static char directory[] = "/tmp/test_signer.XXXXXX";
@@ -92,9 +88,8 @@ static void expect_round_trip(const char *algorithm, size_t signature_bytes)
     os_signer_free(checker);
 }
 
-static void each_algorithm_signs(void **state)
+TEST_WITH(each_algorithm_signs, NULL, no_error_is_left)
 {
-    (void)state;
     write_keys(EVP_RSA_gen(2048));
     static const char *const rsa[] = {"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"};
     for (size_t i = 0; i < sizeof rsa / sizeof rsa[0]; i++) expect_round_trip(rsa[i], 256);
@@ -109,9 +104,8 @@ static void each_algorithm_signs(void **state)
 }
 
 /* RFC 7515, appendix A.1. */
-static void a_known_jwt_is_valid(void **state)
+TEST_WITH(a_known_jwt_is_valid, NULL, no_error_is_left)
 {
-    (void)state;
     struct buffer key = {0}, signature = {0};
     assert_true(base64_decode_any(
         bytes_of_string("AyM1SysPpbyDfgZld3umj1qzKObwVMkoqQ-EstJQLr_T-1qS0gZH75aKtMN3Yj0iPS4hcgUuTwjAzZr1Z9CAow"),
@@ -138,9 +132,8 @@ static void expect_rejection(const char *algorithm, const char *private_path, co
     if (strstr(why, part) == NULL) fail_msg("\"%s\" isn't in: %s", part, why);
 }
 
-static void keys_that_do_not_fit_are_rejected(void **state)
+TEST_WITH(keys_that_do_not_fit_are_rejected, NULL, no_error_is_left)
 {
-    (void)state;
     write_keys(EVP_EC_gen("P-256"));
     expect_rejection("ES384", private_file, public_file, private_file);
     expect_rejection("RS256", private_file, public_file, private_file);
@@ -155,11 +148,5 @@ static void keys_that_do_not_fit_are_rejected(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_teardown(name, no_error_is_left)
-    const struct CMUnitTest tests[] = {
-        TEST(each_algorithm_signs),
-        TEST(a_known_jwt_is_valid),
-        TEST(keys_that_do_not_fit_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, make_directory, remove_directory);
+    return unit_run(make_directory, remove_directory);
 }

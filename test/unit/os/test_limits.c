@@ -1,9 +1,6 @@
 #include "os/limits.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,8 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 static char root[200];
@@ -60,9 +56,8 @@ static uint64_t limit_of(const char *case_name, const char *membership)
     return os_memory_limit_at(path, directory);
 }
 
-static void version_2_uses_the_lowest_limit_of_all_ancestors(void **state)
+TEST(version_2_uses_the_lowest_limit_of_all_ancestors)
 {
-    (void)state;
     make_file("v2/a/b/memory.max", "max\n");
     make_file("v2/a/memory.max", "2000000\n");
     make_file("v2/memory.max", "5000000\n");
@@ -74,9 +69,8 @@ static void version_2_uses_the_lowest_limit_of_all_ancestors(void **state)
     assert_int_equal(limit_of("v2", "0::/a/../a/b/c/d"), 2000000);
 }
 
-static void throttling_limits_like_killing(void **state)
+TEST(throttling_limits_like_killing)
 {
-    (void)state;
     make_file("high/memory.max", "5000000\n");
     make_file("high/memory.high", "max\n");
     make_file("high/a/memory.max", "4000000\n");
@@ -85,16 +79,14 @@ static void throttling_limits_like_killing(void **state)
     assert_int_equal(limit_of("high", "0::/a\n"), 3000000);
 }
 
-static void the_limit_never_exceeds_physical_memory(void **state)
+TEST(the_limit_never_exceeds_physical_memory)
 {
-    (void)state;
     uint64_t machine_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     assert_in_range(os_memory_limit(), 1024 * 1024, machine_bytes);
 }
 
-static void version_1_reads_the_memory_hierarchy(void **state)
+TEST(version_1_reads_the_memory_hierarchy)
 {
-    (void)state;
     make_file("v1/memory/docker/1/memory.limit_in_bytes", "300000000\n");
     make_file("v1/memory/memory.limit_in_bytes", "9223372036854771712\n");
     make_file("v1/docker/1/memory.max", "1\n");
@@ -107,9 +99,8 @@ static void version_1_reads_the_memory_hierarchy(void **state)
     assert_int_equal(limit_of("v1", "4:memory:/docker/1\n0::/docker/1\n"), 1);
 }
 
-static void invalid_files_mean_no_limit(void **state)
+TEST(invalid_files_mean_no_limit)
 {
-    (void)state;
     make_file("none/memory.max", "max\n");
     make_file("none/empty/memory.max", "");
     make_file("none/text/memory.max", "abc\n");
@@ -131,9 +122,8 @@ static void invalid_files_mean_no_limit(void **state)
     mem_free(line);
 }
 
-static void open_files_limit_is_raised_to_the_hard_one(void **state)
+TEST(open_files_limit_is_raised_to_the_hard_one)
 {
-    (void)state;
     struct rlimit before, lowered, after;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     lowered = before;
@@ -147,9 +137,8 @@ static void open_files_limit_is_raised_to_the_hard_one(void **state)
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
 }
 
-static void usage_follows_what_the_process_does(void **state)
+TEST(usage_follows_what_the_process_does)
 {
-    (void)state;
     struct os_usage before = os_usage();
     assert_true(before.resident_bytes > 64 * 1024);
     assert_true(before.open_files >= 1);
@@ -173,9 +162,8 @@ static void usage_follows_what_the_process_does(void **state)
     mem_free(memory);
 }
 
-static void the_group_with_the_least_headroom_limits_threads(void **state)
+TEST(the_group_with_the_least_headroom_limits_threads)
 {
-    (void)state;
     char membership[400], directory[400];
     snprintf(membership, sizeof membership, "%s/pids/membership", root);
     snprintf(directory, sizeof directory, "%s/pids", root);
@@ -195,9 +183,8 @@ static void the_group_with_the_least_headroom_limits_threads(void **state)
     assert_int_equal(os_threads_left_at(membership, directory), 0);
 }
 
-static void page_cache_counts_as_free_in_the_tightest_group(void **state)
+TEST(page_cache_counts_as_free_in_the_tightest_group)
 {
-    (void)state;
     char membership[400], directory[400];
     snprintf(membership, sizeof membership, "%s/free/membership", root);
     snprintf(directory, sizeof directory, "%s/free", root);
@@ -220,16 +207,5 @@ static void page_cache_counts_as_free_in_the_tightest_group(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(version_2_uses_the_lowest_limit_of_all_ancestors),
-        cmocka_unit_test(throttling_limits_like_killing),
-        cmocka_unit_test(the_limit_never_exceeds_physical_memory),
-        cmocka_unit_test(version_1_reads_the_memory_hierarchy),
-        cmocka_unit_test(invalid_files_mean_no_limit),
-        cmocka_unit_test(the_group_with_the_least_headroom_limits_threads),
-        cmocka_unit_test(page_cache_counts_as_free_in_the_tightest_group),
-        cmocka_unit_test(open_files_limit_is_raised_to_the_hard_one),
-        cmocka_unit_test(usage_follows_what_the_process_does),
-    };
-    return cmocka_run_group_tests(tests, make_root, remove_root);
+    return unit_run(make_root, remove_root);
 }

@@ -2,15 +2,12 @@
 
 #include <fcntl.h>
 #include <pthread.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 /* 2026-11-24T13:00:00.123Z */
 #define START ((time_ns)1795525200123 * TIME_NS_PER_MS)
@@ -49,9 +46,8 @@ static void end(void)
     close(ends[1]);
 }
 
-static void lines_have_time_level_event_and_fields(void **state)
+TEST(lines_have_time_level_event_and_fields)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     logger_warn(logger, "sync was slow", "file=%s ms=%d", "/d/log/3", 12);
     assert_string_equal(output(), "2026-11-24T13:00:00.123Z WARN sync was slow file=/d/log/3 ms=12\n");
@@ -68,9 +64,8 @@ static void lines_have_time_level_event_and_fields(void **state)
     end();
 }
 
-static void no_field_can_begin_another_line(void **state)
+TEST(no_field_can_begin_another_line)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     logger_info(logger, "name", "key=%s", "a\nFAKE\r\t\x1b[2J\x7f\xc3\xa4 \x9b\xc2\x9b\xe2\x9b\x84");
     assert_string_equal(output(), "2026-11-24T13:00:00.123Z INFO name key=\"a\\x0aFAKE\\x0d\\x09\\x1b[2J\\x7f\xc3\xa4 "
@@ -78,9 +73,8 @@ static void no_field_can_begin_another_line(void **state)
     end();
 }
 
-static void json_lines_have_the_fields_as_members(void **state)
+TEST(json_lines_have_the_fields_as_members)
 {
-    (void)state;
     begin(OS_LOG_JSON);
     logger_warn(logger, "sync was slow", "file=%s ms=%d", "/d/log/3", 12);
     assert_string_equal(output(), "{\"time\":\"2026-11-24T13:00:00.123Z\",\"level\":\"warn\","
@@ -90,9 +84,8 @@ static void json_lines_have_the_fields_as_members(void **state)
     end();
 }
 
-static void etcd_lines_have_its_keys(void **state)
+TEST(etcd_lines_have_its_keys)
 {
-    (void)state;
     begin(OS_LOG_ETCD);
     now += 456789;
     logger_warn(logger, "sync was slow", "file=%s ms=%d", "/d/log/3", 12);
@@ -119,9 +112,8 @@ static void assert_json_fields(const char *fields, const char *expected)
     end();
 }
 
-static void json_values_keep_their_spaces_and_odd_bytes(void **state)
+TEST(json_values_keep_their_spaces_and_odd_bytes)
 {
-    (void)state;
     assert_json_fields("error=sync /d/x: Input/output error file=a b_2=", "\"error\":\"sync /d/x: Input/output error\","
                                                                           "\"file\":\"a\",\"b_2\":\"\"");
     assert_json_fields("a=x=y b=1=2", "\"a\":\"x=y\",\"b\":\"1=2\"");
@@ -140,9 +132,8 @@ static void json_values_keep_their_spaces_and_odd_bytes(void **state)
                        "\"a\":\"" BAD "-" BAD BAD "-" BAD BAD BAD "-" BAD BAD BAD "-" BAD BAD BAD BAD "-" BAD BAD "\"");
 }
 
-static void quotes_are_around_values_and_not_in_them(void **state)
+TEST(quotes_are_around_values_and_not_in_them)
 {
-    (void)state;
     static const struct {
         const char *fields, *text, *json;
     } lines[] = {
@@ -170,9 +161,8 @@ static void quotes_are_around_values_and_not_in_them(void **state)
     }
 }
 
-static void longest_line_fits_in_both_forms(void **state)
+TEST(longest_line_fits_in_both_forms)
 {
-    (void)state;
     char long_fields[LOGGER_FIELDS_BYTES_MAX * 2 + 1];
     memset(long_fields, 1, sizeof long_fields - 1);
     long_fields[sizeof long_fields - 1] = 0;
@@ -190,9 +180,8 @@ static void longest_line_fits_in_both_forms(void **state)
 
 #define PREFIX "2026-11-24T13:00:0"
 
-static void repeated_warnings_are_counted(void **state)
+TEST(repeated_warnings_are_counted)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     for (int i = 0; i < 5; i++) logger_warn(logger, "slow", "ms=1");
     assert_string_equal(output(), PREFIX "0.123Z WARN slow ms=1\n");
@@ -213,9 +202,8 @@ static void repeated_warnings_are_counted(void **state)
     end();
 }
 
-static void counts_are_flushed_when_repetitions_stop(void **state)
+TEST(counts_are_flushed_when_repetitions_stop)
 {
-    (void)state;
     begin(OS_LOG_JSON);
     logger_warn(logger, "slow", "ms=1");
     logger_warn(logger, "slow", "ms=1");
@@ -237,9 +225,8 @@ static void counts_are_flushed_when_repetitions_stop(void **state)
     close(ends[1]);
 }
 
-static void info_is_never_suppressed(void **state)
+TEST(info_is_never_suppressed)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     logger_info(logger, "a", "");
     logger_info(logger, "a", "");
@@ -247,9 +234,8 @@ static void info_is_never_suppressed(void **state)
     end();
 }
 
-static void a_clock_that_is_set_back_suppresses_nothing(void **state)
+TEST(a_clock_that_is_set_back_suppresses_nothing)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     logger_warn(logger, "slow", "");
     output();
@@ -259,9 +245,8 @@ static void a_clock_that_is_set_back_suppresses_nothing(void **state)
     end();
 }
 
-static void more_warnings_than_it_remembers_lose_no_count(void **state)
+TEST(more_warnings_than_it_remembers_lose_no_count)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     unsigned written = 0, counted = 0;
     for (int round = 0; round < 3; round++) {
@@ -296,9 +281,8 @@ static void *log_a_lot(void *user)
     return NULL;
 }
 
-static void threads_do_not_mix_their_lines(void **state)
+TEST(threads_do_not_mix_their_lines)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     pthread_t threads[4];
     for (size_t i = 0; i < ARRAY_COUNT(threads); i++) {
@@ -321,9 +305,8 @@ static unsigned count_lines(const char *text)
     return count;
 }
 
-static void a_slow_reader_never_blocks_the_logger(void **state)
+TEST(a_slow_reader_never_blocks_the_logger)
 {
-    (void)state;
     alarm(100); /* a logger that blocked would never return */
     for (int again = 0; again < 2; again++) {
         begin(OS_LOG_TEXT);
@@ -342,9 +325,8 @@ static void a_slow_reader_never_blocks_the_logger(void **state)
     alarm(0);
 }
 
-static void a_line_that_was_torn_ends_before_the_next(void **state)
+TEST(a_line_that_was_torn_ends_before_the_next)
 {
-    (void)state;
     alarm(100);
     begin(OS_LOG_JSON);
     char long_fields[LOGGER_FIELDS_BYTES_MAX + 1]; /* escaped, this takes more than a page of the pipe */
@@ -364,35 +346,11 @@ static void a_line_that_was_torn_ends_before_the_next(void **state)
     alarm(0);
 }
 
-static void a_log_without_a_reader_does_no_harm(void **state)
+TEST(a_log_without_a_reader_does_no_harm)
 {
-    (void)state;
     begin(OS_LOG_TEXT);
     signal(SIGPIPE, SIG_IGN);
     close(ends[0]);
     for (int i = 0; i < 100; i++) logger_info(logger, "fill", "n=%d", i);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_have_time_level_event_and_fields),
-        cmocka_unit_test(no_field_can_begin_another_line),
-        cmocka_unit_test(json_lines_have_the_fields_as_members),
-        cmocka_unit_test(etcd_lines_have_its_keys),
-        cmocka_unit_test(json_values_keep_their_spaces_and_odd_bytes),
-        cmocka_unit_test(quotes_are_around_values_and_not_in_them),
-        cmocka_unit_test(longest_line_fits_in_both_forms),
-        cmocka_unit_test(repeated_warnings_are_counted),
-        cmocka_unit_test(counts_are_flushed_when_repetitions_stop),
-        cmocka_unit_test(info_is_never_suppressed),
-        cmocka_unit_test(a_clock_that_is_set_back_suppresses_nothing),
-        cmocka_unit_test(more_warnings_than_it_remembers_lose_no_count),
-        cmocka_unit_test(threads_do_not_mix_their_lines),
-        cmocka_unit_test(a_slow_reader_never_blocks_the_logger),
-        cmocka_unit_test(a_line_that_was_torn_ends_before_the_next),
-        cmocka_unit_test(a_log_without_a_reader_does_no_harm),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,13 @@
 #include "os/loop.h"
 
 #include <errno.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -73,9 +69,8 @@ static void count_round(uv_prepare_t *prepare)
     ++*(int *)prepare->data;
 }
 
-static void idle_loop_ends_no_iteration_and_does_not_wake_up(void **state)
+TEST(idle_loop_ends_no_iteration_and_does_not_wake_up)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     int rounds = 0;
@@ -98,9 +93,8 @@ static void stop_on_first_iteration(struct recorder *recorder)
     if (recorder->iterations == 1) stop(recorder);
 }
 
-static void stop_ends_the_run_after_the_iteration(void **state)
+TEST(stop_ends_the_run_after_the_iteration)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     /* Stopping before the run: the first iteration still ends. */
@@ -153,9 +147,8 @@ static void check_not_early(struct recorder *recorder)
     }
 }
 
-static void timer_is_never_early_and_is_never_lost(void **state)
+TEST(timer_is_never_early_and_is_never_lost)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     early = (struct early){.recorder = &recorder, .left = 300};
@@ -176,9 +169,8 @@ static void set_past_deadline_once(struct recorder *recorder)
     }
 }
 
-static void past_deadline_fires_in_the_next_iteration(void **state)
+TEST(past_deadline_fires_in_the_next_iteration)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     /* A timer that iteration_end sets fires without another event. A timer that the timer's callback sets doesn't fire
@@ -205,9 +197,8 @@ static void stop_libuv(uv_timer_t *end)
     stop(recorder);
 }
 
-static void setting_the_timer_replaces_it_and_never_clears_it(void **state)
+TEST(setting_the_timer_replaces_it_and_never_clears_it)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     uv_timer_t end;
@@ -248,9 +239,8 @@ static void pipe_ready(uv_poll_t *poll, int status, int events)
     uv_poll_stop(poll);
 }
 
-static void waiting_bytes_go_before_an_overdue_timer(void **state)
+TEST(waiting_bytes_go_before_an_overdue_timer)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     int ends[2];
@@ -278,9 +268,8 @@ static void clear_timer_when_bytes_come(uv_poll_t *poll, int status, int events)
     stop(recorder);
 }
 
-static void bytes_can_postpone_an_overdue_timer(void **state)
+TEST(bytes_can_postpone_an_overdue_timer)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     int ends[2];
@@ -311,9 +300,8 @@ static void read_clock_twice(struct recorder *recorder)
     loop_set_timer(recorder->port, 0);
 }
 
-static void time_is_constant_only_within_an_iteration(void **state)
+TEST(time_is_constant_only_within_an_iteration)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     time_ns before = loop_now(recorder.port);
@@ -368,9 +356,8 @@ static void defer_one_and_stop_later(struct recorder *recorder)
     }
 }
 
-static void deferred_tasks_run_in_order_before_the_iteration_ends(void **state)
+TEST(deferred_tasks_run_in_order_before_the_iteration_ends)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     recorder.on_timer = defer_three;
@@ -382,9 +369,8 @@ static void deferred_tasks_run_in_order_before_the_iteration_ends(void **state)
     os_loop_free(recorder.loop);
 }
 
-static void tasks_from_before_the_run_come_first(void **state)
+TEST(tasks_from_before_the_run_come_first)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     os_loop_defer(recorder.loop, &new_task(&recorder, "a")->task);
@@ -397,9 +383,8 @@ static void tasks_from_before_the_run_come_first(void **state)
     assert_string_equal(recorder.text, "a end b");
 }
 
-static void without_a_handler_the_loop_still_runs(void **state)
+TEST(without_a_handler_the_loop_still_runs)
 {
-    (void)state;
     struct recorder recorder;
     begin(&recorder);
     loop_attach(recorder.port, NULL, NULL);
@@ -430,9 +415,8 @@ static void raise_signals(struct recorder *recorder)
     if (recorder->iterations == 3) raise(SIGINT);
 }
 
-static void signals_arrive_as_events(void **state)
+TEST(signals_arrive_as_events)
 {
-    (void)state;
     signal(SIGHUP, SIG_DFL); /* nohup may have ignored this signal */
     struct recorder recorder = {.loop = os_loop_new(signaled, &signaled_recorder)};
     recorder.port = os_loop_port(recorder.loop);
@@ -444,18 +428,16 @@ static void signals_arrive_as_events(void **state)
     os_loop_free(recorder.loop);
 }
 
-static void an_ignored_hangup_stays_ignored(void **state)
+TEST(an_ignored_hangup_stays_ignored)
 {
-    (void)state;
     signal(SIGHUP, SIG_IGN);
     struct os_loop *loop = os_loop_new(signaled, NULL);
     assert_true(signal(SIGHUP, SIG_DFL) == SIG_IGN);
     os_loop_free(loop);
 }
 
-static void without_a_callback_signals_keep_their_effect(void **state)
+TEST(without_a_callback_signals_keep_their_effect)
 {
-    (void)state;
     struct os_loop *loop = os_loop_new(NULL, NULL);
     struct sigaction action;
     assert_int_equal(sigaction(SIGTERM, NULL, &action), 0);
@@ -465,9 +447,8 @@ static void without_a_callback_signals_keep_their_effect(void **state)
     os_loop_free(loop);
 }
 
-static void writing_to_a_closed_pipe_is_an_error_and_no_signal(void **state)
+TEST(writing_to_a_closed_pipe_is_an_error_and_no_signal)
 {
-    (void)state;
     signal(SIGPIPE, SIG_DFL);
     struct os_loop *loop = os_loop_new(NULL, NULL);
     int ends[2];
@@ -479,9 +460,8 @@ static void writing_to_a_closed_pipe_is_an_error_and_no_signal(void **state)
     os_loop_free(loop);
 }
 
-static void entropy_fills_all_and_differs(void **state)
+TEST(entropy_fills_all_and_differs)
 {
-    (void)state;
     struct os_loop *loop = os_loop_new(NULL, NULL);
     enum { SIZE = 100000 };
     uint8_t *a = mem_alloc_zero(SIZE), *b = mem_alloc_zero(SIZE);
@@ -500,37 +480,12 @@ static void entropy_fills_all_and_differs(void **state)
     os_loop_free(loop);
 }
 
-static void wall_clock_is_the_systems(void **state)
+TEST(wall_clock_is_the_systems)
 {
-    (void)state;
     struct os_loop *loop = os_loop_new(NULL, NULL);
     time_t before = time(NULL);
     time_ns at = loop_wall_clock(os_loop_port(loop));
     /* time() may be a tick behind the precise clock. */
     assert_in_range(at / TIME_NS_PER_S, before, time(NULL) + 1);
     os_loop_free(loop);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(idle_loop_ends_no_iteration_and_does_not_wake_up),
-        cmocka_unit_test(stop_ends_the_run_after_the_iteration),
-        cmocka_unit_test(timer_is_never_early_and_is_never_lost),
-        cmocka_unit_test(past_deadline_fires_in_the_next_iteration),
-        cmocka_unit_test(setting_the_timer_replaces_it_and_never_clears_it),
-        cmocka_unit_test(waiting_bytes_go_before_an_overdue_timer),
-        cmocka_unit_test(bytes_can_postpone_an_overdue_timer),
-        cmocka_unit_test(time_is_constant_only_within_an_iteration),
-        cmocka_unit_test(deferred_tasks_run_in_order_before_the_iteration_ends),
-        cmocka_unit_test(tasks_from_before_the_run_come_first),
-        cmocka_unit_test(without_a_handler_the_loop_still_runs),
-        cmocka_unit_test(signals_arrive_as_events),
-        cmocka_unit_test(an_ignored_hangup_stays_ignored),
-        cmocka_unit_test(without_a_callback_signals_keep_their_effect),
-        cmocka_unit_test(writing_to_a_closed_pipe_is_an_error_and_no_signal),
-        cmocka_unit_test(entropy_fills_all_and_differs),
-        cmocka_unit_test(wall_clock_is_the_systems),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

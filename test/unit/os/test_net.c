@@ -42,9 +42,8 @@ static bool nothing_is_queued(void)
     return net_queued_bytes(test.net, test.clients[0].stream) == 0;
 }
 
-static void large_data_is_echoed_intact(void **state)
+TEST_WITH(large_data_is_echoed_intact, net_test_begin, net_test_finish)
 {
-    (void)state;
     uint8_t *data = random_bytes(LARGE_BYTES, 1);
     test.on_accepted = echo_all;
     struct end *client = connect_end();
@@ -88,9 +87,8 @@ static bool round_trips_are_over(void)
     return round_trips_left == 0;
 }
 
-static void small_round_trips_are_never_queued(void **state)
+TEST_WITH(small_round_trips_are_never_queued, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = echo_all;
     struct end *client = connect_end();
     client->on_received = echo_round_trip;
@@ -114,9 +112,8 @@ static void write_now(struct end *end)
     write_text(end, "now.");
 }
 
-static void what_is_written_early_goes_first(void **state)
+TEST_WITH(what_is_written_early_goes_first, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     struct end *client = connect_end();
     client->on_connected = write_now;
@@ -142,9 +139,8 @@ static bool plain_is_there(void)
     return test.servers[0].received.size == plain_sent;
 }
 
-static void a_paused_stream_blocks_the_sender(void **state)
+TEST_WITH(a_paused_stream_blocks_the_sender, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = pause_at_once;
     int fd = connect_plain();
     run_until(one_accepted);
@@ -179,9 +175,8 @@ static bool server_has_received(void)
     return test.servers[0].received_count > 0;
 }
 
-static void pausing_within_received_stops_the_next_one(void **state)
+TEST_WITH(pausing_within_received_stops_the_next_one, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     int fd = connect_plain();
     run_until(one_accepted);
@@ -220,9 +215,8 @@ static void pause_and_resume(uv_check_t *check)
 }
 
 /* libuv runs check handles after socket events, and before the callbacks of closed handles. */
-static void a_stream_can_be_paused_while_it_connects(void **state)
+TEST_WITH(a_stream_can_be_paused_while_it_connects, net_test_begin, net_test_finish)
 {
-    (void)state;
     uv_check_t check = {.data = connect_end()};
     assert_int_equal(uv_check_init(os_loop_uv(test.loop), &check), 0);
     assert_int_equal(uv_check_start(&check, pause_and_resume), 0);
@@ -245,9 +239,8 @@ static size_t send_until_blocked(int fd)
     return sent;
 }
 
-static void a_stalled_loop_blocks_the_sender(void **state)
+TEST_WITH(a_stalled_loop_blocks_the_sender, net_test_begin, net_test_finish)
 {
-    (void)state;
     int fd = connect_plain();
     run_until(one_accepted);
     run_iterations(1);
@@ -272,9 +265,8 @@ static bool half_is_read(void)
     return net_queued_bytes(test.net, test.servers[0].stream) < 12u << 20;
 }
 
-static void unread_bytes_of_a_slow_reader_are_counted(void **state)
+TEST_WITH(unread_bytes_of_a_slow_reader_are_counted, net_test_begin, net_test_finish)
 {
-    (void)state;
     static const uint8_t part[1 << 20];
     int fd = connect_plain();
     /* Otherwise the kernel may let the buffer grow while the reader is fast, until it takes all the rest. */
@@ -313,9 +305,8 @@ static void unread_bytes_of_a_slow_reader_are_counted(void **state)
 
 /* ---- closing streams ---- */
 
-static void an_orderly_end_comes_after_the_bytes(void **state)
+TEST_WITH(an_orderly_end_comes_after_the_bytes, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     int fd = connect_plain();
     assert_int_equal(send(fd, "last words", 10, 0), 10);
@@ -326,9 +317,8 @@ static void an_orderly_end_comes_after_the_bytes(void **state)
     assert_true(nothing_is_open());
 }
 
-static void a_reset_is_reported_after_the_bytes(void **state)
+TEST_WITH(a_reset_is_reported_after_the_bytes, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     int fd = connect_plain();
     run_until(one_accepted);
@@ -339,9 +329,8 @@ static void a_reset_is_reported_after_the_bytes(void **state)
     assert_int_equal(test.servers[0].received.size, 10);
 }
 
-static void a_peer_that_dies_with_unread_bytes_is_a_reset(void **state)
+TEST_WITH(a_peer_that_dies_with_unread_bytes_is_a_reset, net_test_begin, net_test_finish)
 {
-    (void)state;
     int fd = connect_plain();
     run_until(one_accepted);
     write_text(&test.servers[0], "never read");
@@ -353,9 +342,8 @@ static void a_peer_that_dies_with_unread_bytes_is_a_reset(void **state)
     assert_int_equal(test.servers[0].reason, NET_RESET);
 }
 
-static void a_reset_while_writing_reaches_a_paused_stream(void **state)
+TEST_WITH(a_reset_while_writing_reaches_a_paused_stream, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = pause_at_once;
     int fd = connect_plain();
     run_until(one_accepted);
@@ -383,9 +371,8 @@ static void write_to_the_reset_stream(void)
     assert_false(test.servers[0].closed);
 }
 
-static void a_failed_write_still_delivers_what_came_before(void **state)
+TEST_WITH(a_failed_write_still_delivers_what_came_before, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     test.on_iteration_end = write_to_the_reset_stream;
     failing_plain = connect_plain();
@@ -405,9 +392,8 @@ static void write_to_the_ended_stream(void)
     write_text(&test.servers[0], "more");   /* this write fails */
 }
 
-static void a_failed_write_after_the_peers_end_is_an_orderly_end(void **state)
+TEST_WITH(a_failed_write_after_the_peers_end_is_an_orderly_end, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     test.on_iteration_end = write_to_the_ended_stream;
     failing_plain = connect_plain();
@@ -428,9 +414,8 @@ static void write_to_the_reset_stream_and_close(void)
     if (test.server_count == 1 && test.servers[0].stream != NULL) close_end(&test.servers[0]);
 }
 
-static void closing_a_stream_that_just_failed_reports_nothing(void **state)
+TEST_WITH(closing_a_stream_that_just_failed_reports_nothing, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_iteration_end = write_to_the_reset_stream_and_close;
     failing_plain = connect_plain();
     run_until(one_accepted);
@@ -439,9 +424,8 @@ static void closing_a_stream_that_just_failed_reports_nothing(void **state)
     assert_int_equal(test.servers[0].received_count, 0);
 }
 
-static void closing_within_the_last_received_reports_nothing_more(void **state)
+TEST_WITH(closing_within_the_last_received_reports_nothing_more, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_iteration_end = write_to_the_reset_stream;
     failing_plain = connect_plain();
     run_until(one_accepted);
@@ -466,9 +450,8 @@ static void respond_with_large(struct end *end)
     end->on_received = respond_large;
 }
 
-static void a_half_closed_peer_still_gets_its_response(void **state)
+TEST_WITH(a_half_closed_peer_still_gets_its_response, net_test_begin, net_test_finish)
 {
-    (void)state;
     uint8_t *data = random_bytes(LARGE_BYTES, 5), *got = mem_alloc(LARGE_BYTES + 1);
     large = data;
     test.on_accepted = respond_with_large;
@@ -505,9 +488,8 @@ static bool second_closed(void)
 
 /* The peer half-closes before the response is ready. The stream stays open until the response is sent and the server
    closes it. */
-static void a_half_close_is_reported(void **state)
+TEST_WITH(a_half_close_is_reported, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.halves = true;
     int fd = connect_plain();
     test.on_accepted = NULL;
@@ -551,9 +533,8 @@ static void respond_and_close(struct end *end)
     end->on_received = respond_large_and_close;
 }
 
-static void closing_sends_the_queue_first(void **state)
+TEST_WITH(closing_sends_the_queue_first, net_test_begin, net_test_finish)
 {
-    (void)state;
     uint8_t *data = random_bytes(LARGE_BYTES, 6), *got = mem_alloc(LARGE_BYTES + 1);
     large = data;
     test.on_accepted = respond_and_close;
@@ -583,9 +564,8 @@ static void reject(struct end *end)
     close_end(end);
 }
 
-static void closing_before_reading_loses_nothing(void **state)
+TEST_WITH(closing_before_reading_loses_nothing, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = reject;
     int fd = connect_plain();
     uint8_t upload[50000] = {0};
@@ -602,9 +582,8 @@ static void closing_before_reading_loses_nothing(void **state)
     run_until(nothing_is_open);
 }
 
-static void a_peer_that_never_closes_is_disconnected(void **state)
+TEST_WITH(a_peer_that_never_closes_is_disconnected, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = reject;
     int quiet = connect_plain();
     run_until(one_accepted);
@@ -628,9 +607,8 @@ static void a_peer_that_never_closes_is_disconnected(void **state)
     close(loud);
 }
 
-static void both_may_close(void **state)
+TEST_WITH(both_may_close, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct end *client = connect_end();
     run_until(pair_is_up);
     close_end(client);
@@ -646,9 +624,8 @@ static void both_may_close(void **state)
     assert_false(client->closed);
 }
 
-static void aborting_resets_the_peer(void **state)
+TEST_WITH(aborting_resets_the_peer, net_test_begin, net_test_finish)
 {
-    (void)state;
     int fd = connect_plain();
     run_until(one_accepted);
     uint8_t *data = random_bytes(LARGE_BYTES, 8);
@@ -675,35 +652,6 @@ static void aborting_resets_the_peer(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(large_data_is_echoed_intact, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(small_round_trips_are_never_queued, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(what_is_written_early_goes_first, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_paused_stream_blocks_the_sender, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(pausing_within_received_stops_the_next_one, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_stalled_loop_blocks_the_sender, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(unread_bytes_of_a_slow_reader_are_counted, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(an_orderly_end_comes_after_the_bytes, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_reset_is_reported_after_the_bytes, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_peer_that_dies_with_unread_bytes_is_a_reset, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_reset_while_writing_reaches_a_paused_stream, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_failed_write_still_delivers_what_came_before, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(a_failed_write_after_the_peers_end_is_an_orderly_end, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(closing_a_stream_that_just_failed_reports_nothing, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(closing_within_the_last_received_reports_nothing_more, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(a_half_close_is_reported, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_half_closed_peer_still_gets_its_response, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(closing_sends_the_queue_first, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(closing_before_reading_loses_nothing, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_peer_that_never_closes_is_disconnected, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_stream_can_be_paused_while_it_connects, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(both_may_close, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(aborting_resets_the_peer, net_test_begin, net_test_finish),
-    };
     const struct CMUnitTest without_plain_sockets[] = {
         cmocka_unit_test_setup_teardown(large_data_is_echoed_intact, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(small_round_trips_are_never_queued, net_test_begin, net_test_finish),
@@ -711,7 +659,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_stream_can_be_paused_while_it_connects, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(both_may_close, net_test_begin, net_test_finish),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL) +
+    return unit_run(NULL, NULL) +
            cmocka_run_group_tests_name("TLS", without_plain_sockets, net_test_use_tls, net_test_forget_tls) +
            cmocka_run_group_tests_name("peer TLS", without_plain_sockets, net_test_use_peer_tls, net_test_forget_tls);
 }

@@ -2,13 +2,10 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 static void assert_numeric(const char *host, const char *expected)
 {
@@ -21,9 +18,8 @@ static void assert_numeric(const char *host, const char *expected)
     assert_int_equal(os_address_port(&addresses.at[0]), 80);
 }
 
-static void numeric_hosts_need_no_lookup(void **state)
+TEST(numeric_hosts_need_no_lookup)
 {
-    (void)state;
     assert_numeric("127.0.0.1", "127.0.0.1:80");
     assert_numeric("0.0.0.0", "0.0.0.0:80");
     assert_numeric("255.255.255.255", "255.255.255.255:80");
@@ -36,9 +32,8 @@ static void numeric_hosts_need_no_lookup(void **state)
     assert_numeric("[fe80:1111:2222:3333:4444:5555:6666:7777]", "[fe80:1111:2222:3333:4444:5555:6666:7777]:80");
 }
 
-static void localhost_is_loopback_in_both_families(void **state)
+TEST(localhost_is_loopback_in_both_families)
 {
-    (void)state;
     static const char *const names[] = {"localhost", "LocalHost"};
     for (size_t i = 0; i < 2; i++) {
         struct os_addresses addresses;
@@ -54,9 +49,8 @@ static void localhost_is_loopback_in_both_families(void **state)
     }
 }
 
-static void paths_are_those_of_unix_sockets(void **state)
+TEST(paths_are_those_of_unix_sockets)
 {
-    (void)state;
     struct os_addresses addresses;
     char text[NET_ADDRESS_TEXT_BYTES], path[200];
     assert_true(os_addresses_numeric("./etcd.sock:1", 80, &addresses));
@@ -69,9 +63,8 @@ static void paths_are_those_of_unix_sockets(void **state)
     assert_false(os_addresses_numeric(path, 80, &addresses));
 }
 
-static void names_and_nonsense_are_left_to_the_resolver(void **state)
+TEST(names_and_nonsense_are_left_to_the_resolver)
 {
-    (void)state;
     static const char *const names[] = {"",          "example.org", "[127.0.0.1]", "[]",  "[::1",    "::1]",
                                         "1.2.3.4.5", "256.0.0.1",   "127.0.0.1 ",  ":::", "host:80", "localhost."};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -86,9 +79,8 @@ static void names_and_nonsense_are_left_to_the_resolver(void **state)
     assert_false(os_addresses_numeric(long_name, 80, &addresses));
 }
 
-static void resolved_addresses_are_unique_and_bounded(void **state)
+TEST(resolved_addresses_are_unique_and_bounded)
 {
-    (void)state;
     struct sockaddr_in v4[40];
     struct addrinfo found[40];
     memset(v4, 0, sizeof v4);
@@ -113,16 +105,4 @@ static void resolved_addresses_are_unique_and_bounded(void **state)
     }
     os_addresses_resolved(NULL, 7, &addresses);
     assert_int_equal(addresses.count, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(numeric_hosts_need_no_lookup),
-        cmocka_unit_test(localhost_is_loopback_in_both_families),
-        cmocka_unit_test(paths_are_those_of_unix_sockets),
-        cmocka_unit_test(names_and_nonsense_are_left_to_the_resolver),
-        cmocka_unit_test(resolved_addresses_are_unique_and_bounded),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,9 +38,8 @@ static void assert_connect_fails(const char *host, uint16_t port, enum net_close
     assert_true(nothing_is_open());
 }
 
-static void failing_to_connect_is_reported_later(void **state)
+TEST_WITH(failing_to_connect_is_reported_later, net_test_begin, net_test_finish)
 {
-    (void)state;
     uint16_t unused = unused_port();
     assert_connect_fails("127.0.0.1", unused, NET_CONNECTION_REFUSED);
     assert_connect_fails("localhost", unused, NET_CONNECTION_REFUSED);    /* both addresses fail */
@@ -54,9 +53,8 @@ static void failing_to_connect_is_reported_later(void **state)
     assert_connect_fails(name, unused, NET_NO_ADDRESS);
 }
 
-static void without_descriptors_connecting_fails(void **state)
+TEST_WITH(without_descriptors_connecting_fails, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct rlimit before, small;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     int next = dup(0);
@@ -74,9 +72,8 @@ static void without_descriptors_connecting_fails(void **state)
     assert_string_equal(test.net->error_text, "listen on 127.0.0.1 port 0: Too many open files");
 }
 
-static void every_address_is_tried(void **state)
+TEST_WITH(every_address_is_tried, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct net_listener *v6;
     enum error error = net_listen(test.net, "::1", 0, &listener_handler, &test, &v6);
     if (error != ERR_OK) {
@@ -124,9 +121,8 @@ static int listen_in_silence(uint16_t port, int *fillers, size_t count)
     return fd;
 }
 
-static void an_unresponsive_address_falls_back_to_the_next(void **state)
+TEST_WITH(an_unresponsive_address_falls_back_to_the_next, net_test_begin, net_test_finish)
 {
-    (void)state;
     int fillers[4];
     int silent = listen_in_silence(test.port, fillers, ARRAY_COUNT(fillers));
     if (silent < 0) return;
@@ -146,9 +142,8 @@ static void an_unresponsive_address_falls_back_to_the_next(void **state)
     close(silent);
 }
 
-static void all_addresses_take_both_families(void **state)
+TEST_WITH(all_addresses_take_both_families, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct net_listener *all;
     enum error error = net_listen(test.net, "::", 0, &listener_handler, &test, &all);
     if (error != ERR_OK) {
@@ -165,9 +160,8 @@ static bool text_is_there(void)
     return test.server_count == 1 && test.servers[0].received.size == 5 && test.servers[0].closed;
 }
 
-static void closing_before_connected_still_sends(void **state)
+TEST_WITH(closing_before_connected_still_sends, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = keep_all;
     struct end *client = connect_end();
     write_text(client, "hello");
@@ -188,9 +182,8 @@ static void closing_before_connected_still_sends(void **state)
     assert_false(client->connected || client->closed);
 }
 
-static void aborting_a_lookup_reports_nothing(void **state)
+TEST_WITH(aborting_a_lookup_reports_nothing, net_test_begin, net_test_finish)
 {
-    (void)state;
     for (int i = 0; i < 20; i++) {
         struct end *client = connect_to(i % 2 == 0 ? "no-such-host.invalid" : "nor.this.invalid", 1);
         if (i % 3 == 0) {
@@ -207,9 +200,8 @@ static void aborting_a_lookup_reports_nothing(void **state)
 
 /* ---- listening ---- */
 
-static void listening_fails_with_a_reason(void **state)
+TEST_WITH(listening_fails_with_a_reason, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct net_listener *listener;
     char text[256];
     assert_int_equal(net_listen(test.net, "127.0.0.1", test.port, &listener_handler, &test, &listener),
@@ -239,9 +231,8 @@ static void listening_fails_with_a_reason(void **state)
     assert_string_equal(test.net->error_text, "listen on 127.0.0.1 port 1: Permission denied");
 }
 
-static void a_port_is_free_again_at_once(void **state)
+TEST_WITH(a_port_is_free_again_at_once, net_test_begin, net_test_finish)
 {
-    (void)state;
     /* A closed connection of this port is still in TIME_WAIT. */
     test.on_accepted = close_now;
     connect_end();
@@ -252,9 +243,8 @@ static void a_port_is_free_again_at_once(void **state)
     assert_int_equal(net_listener_port(test.net, test.listener), test.port);
 }
 
-static void no_more_is_accepted_after_stop(void **state)
+TEST_WITH(no_more_is_accepted_after_stop, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.accepting = STOP_WHEN_ACCEPTED;
     int first = connect_plain(), second = connect_plain();
     run_until(one_accepted);
@@ -270,9 +260,8 @@ static void no_more_is_accepted_after_stop(void **state)
     assert_int_equal(client->reason, NET_CONNECTION_REFUSED);
 }
 
-static void accepted_streams_may_be_rejected_at_once(void **state)
+TEST_WITH(accepted_streams_may_be_rejected_at_once, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.accepting = CLOSE_WHEN_ACCEPTED;
     int fd = connect_plain();
     run_until(one_accepted);
@@ -311,9 +300,8 @@ static void stop_the_loop(void *user)
     loop_stop(os_loop_port(test.loop));
 }
 
-static void running_out_of_descriptors_pauses_accepting(void **state)
+TEST_WITH(running_out_of_descriptors_pauses_accepting, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct rlimit before, small;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     int fds[3];
@@ -363,9 +351,8 @@ static void running_out_of_descriptors_pauses_accepting(void **state)
     close(fds[0]);
 }
 
-static void closed_and_rejected_streams_leave_files_for_others(void **state)
+TEST_WITH(closed_and_rejected_streams_leave_files_for_others, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct rlimit before, small;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     int fds[60], next = dup(0);
@@ -436,9 +423,8 @@ static bool all_servers_are_closed(void)
     return true;
 }
 
-static void many_connections_are_served(void **state)
+TEST_WITH(many_connections_are_served, net_test_begin, net_test_finish)
 {
-    (void)state;
     test.on_accepted = echo_all;
     response_count = 0;
     for (int i = 0; i < MANY; i++) {
@@ -481,9 +467,8 @@ static bool two_accepted(void)
     return test.server_count == 2;
 }
 
-static void simultaneous_events_share_an_iteration(void **state)
+TEST_WITH(simultaneous_events_share_an_iteration, net_test_begin, net_test_finish)
 {
-    (void)state;
     int a = connect_plain(), b = connect_plain();
     run_until(two_accepted);
     run_iterations(1);
@@ -509,9 +494,8 @@ static bool client_has_received(void)
     return test.clients[0].received_count >= 13;
 }
 
-static void writing_in_iteration_end_needs_no_further_event(void **state)
+TEST_WITH(writing_in_iteration_end_needs_no_further_event, net_test_begin, net_test_finish)
 {
-    (void)state;
     struct end *client = connect_end();
     run_until(pair_is_up);
     run_iterations(2);
@@ -527,9 +511,8 @@ static bool some_are_accepted(void)
     return test.server_count > 3;
 }
 
-static void freeing_with_everything_open_leaks_nothing(void **state)
+TEST_WITH(freeing_with_everything_open_leaks_nothing, net_test_begin, net_test_finish)
 {
-    (void)state;
     /* net_test_finish frees the streams, and the sanitizer checks for leaks. */
     uint8_t *data = random_bytes(1 << 20, 9);
     for (int i = 0; i < 20; i++) {
@@ -542,31 +525,4 @@ static void freeing_with_everything_open_leaks_nothing(void **state)
     int fd = connect_plain();
     mem_free(data);
     close(fd);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(failing_to_connect_is_reported_later, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(without_descriptors_connecting_fails, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(every_address_is_tried, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(an_unresponsive_address_falls_back_to_the_next, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(all_addresses_take_both_families, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(closing_before_connected_still_sends, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(aborting_a_lookup_reports_nothing, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(listening_fails_with_a_reason, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_port_is_free_again_at_once, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(no_more_is_accepted_after_stop, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(accepted_streams_may_be_rejected_at_once, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(running_out_of_descriptors_pauses_accepting, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(closed_and_rejected_streams_leave_files_for_others, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(many_connections_are_served, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(simultaneous_events_share_an_iteration, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(writing_in_iteration_end_needs_no_further_event, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(freeing_with_everything_open_leaks_nothing, net_test_begin, net_test_finish),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

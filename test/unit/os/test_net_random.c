@@ -233,9 +233,8 @@ static bool all_is_over(void)
     return test.client_count == connections && open_count() == 0;
 }
 
-static void streams_keep_their_promises_whatever_their_users_do(void **state)
+TEST_WITH(streams_keep_their_promises_whatever_their_users_do, net_test_begin, net_test_finish)
 {
-    (void)state;
     const char *seed = getenv("CORACLE_TEST_SEED");
     random_seed(&rng, seed == NULL ? 20261124 : strtoull(seed, NULL, 10));
     connections = CONNECTIONS_MAX / quick_step(4);
@@ -257,11 +256,6 @@ static void streams_keep_their_promises_whatever_their_users_do(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(streams_keep_their_promises_whatever_their_users_do, net_test_begin,
-                                        net_test_finish),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL) +
-           cmocka_run_group_tests_name("TLS", tests, net_test_use_tls, net_test_forget_tls) +
-           cmocka_run_group_tests_name("peer TLS", tests, net_test_use_peer_tls, net_test_forget_tls);
+    return unit_run(NULL, NULL) + unit_run(net_test_use_tls, net_test_forget_tls) +
+           unit_run(net_test_use_peer_tls, net_test_forget_tls);
 }

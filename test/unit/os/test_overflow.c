@@ -1,15 +1,10 @@
 /* The scratch file on a real file system. A limit of one byte makes everything overflow. */
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "os/overflow.h"
 
@@ -56,9 +51,8 @@ static void *churn(void *user)
     return (void *)wrong_count;
 }
 
-static void the_file_is_used_only_while_memory_is_short_and_the_disk_is_not(void **state)
+TEST(the_file_is_used_only_while_memory_is_short_and_the_disk_is_not)
 {
-    (void)state;
     assert_non_null(mkdtemp(directory));
     enable(0, 0);
     assert_int_equal(overflow_of_a_block(), 0);
@@ -83,11 +77,4 @@ static void the_file_is_used_only_while_memory_is_short_and_the_disk_is_not(void
     assert_int_equal(overflow_of_a_block(), 0);
     assert_int_equal(overflow_of_a_block(), 0);
     assert_int_equal(error_count, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_file_is_used_only_while_memory_is_short_and_the_disk_is_not)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,14 @@
  * Child processes that run alongside the loop: how they and their descendants terminate, their environment, and spawn
  * errors.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "../unit.h"
 #include "base/types.h"
 #include "os/process.h"
 
@@ -50,9 +45,8 @@ static int run_script(struct run *run, const char *script, int signal_number)
     return run->exit_code;
 }
 
-static void exit_codes_are_those_of_shells(void **state)
+TEST(exit_codes_are_those_of_shells)
 {
-    (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
     assert_int_equal(run_script(&run, "exit 0", 0), 0);
     assert_int_equal(run_script(&run, "exit 7", 0), 7);
@@ -60,9 +54,8 @@ static void exit_codes_are_those_of_shells(void **state)
     os_loop_free(run.loop);
 }
 
-static void variables_override_our_environment(void **state)
+TEST(variables_override_our_environment)
 {
-    (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
     setenv("CORACLE_A", "old", 1);
     setenv("CORACLE_B", "old", 1);
@@ -72,9 +65,8 @@ static void variables_override_our_environment(void **state)
     os_loop_free(run.loop);
 }
 
-static void spawn_errors_are_explained(void **state)
+TEST(spawn_errors_are_explained)
 {
-    (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
     static const struct {
         char *program;
@@ -143,9 +135,8 @@ static struct os_process *start_family(struct run *run, int pid_pipe, char *chil
     return process;
 }
 
-static void all_descendants_are_terminated(void **state)
+TEST(all_descendants_are_terminated)
 {
-    (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
     time_ns now = loop_now(os_loop_port(run.loop));
     static const struct {
@@ -174,9 +165,8 @@ static void all_descendants_are_terminated(void **state)
     os_loop_free(run.loop);
 }
 
-static void initial_deadlines_need_no_later_call(void **state)
+TEST(initial_deadlines_need_no_later_call)
 {
-    (void)state;
     char *arguments[] = {"sleep", "600", NULL}, *none[] = {NULL};
     struct run run = {.loop = os_loop_new(NULL, NULL)};
     static const struct {
@@ -195,9 +185,8 @@ static void initial_deadlines_need_no_later_call(void **state)
     os_loop_free(run.loop);
 }
 
-static void all_descendants_die_with_the_parent(void **state)
+TEST(all_descendants_die_with_the_parent)
 {
-    (void)state;
     int pid_pipe = open_pid_pipe();
     pid_t we = fork();
     if (we == 0) {
@@ -214,9 +203,8 @@ static void all_descendants_die_with_the_parent(void **state)
     close(pid_pipe);
 }
 
-static void a_process_that_is_left_on_purpose_keeps_running(void **state)
+TEST(a_process_that_is_left_on_purpose_keeps_running)
 {
-    (void)state;
     static const struct {
         const char *script;
         int exit_code;
@@ -243,18 +231,4 @@ static void a_process_that_is_left_on_purpose_keeps_running(void **state)
         close(pid_pipe);
     }
     os_loop_free(run.loop);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(exit_codes_are_those_of_shells),
-        cmocka_unit_test(variables_override_our_environment),
-        cmocka_unit_test(spawn_errors_are_explained),
-        cmocka_unit_test(all_descendants_are_terminated),
-        cmocka_unit_test(initial_deadlines_need_no_later_call),
-        cmocka_unit_test(all_descendants_die_with_the_parent),
-        cmocka_unit_test(a_process_that_is_left_on_purpose_keeps_running),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

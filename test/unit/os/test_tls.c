@@ -29,9 +29,8 @@ struct handshake_case {
     const char *allowed_names, *allowed_hosts;
 };
 
-static void each_end_reports_the_handshake_error(void **state)
+TEST(each_end_reports_the_handshake_error)
 {
-    (void)state;
     static const struct handshake_case cases[] = {
         {"server", "client", "ca", "localhost", NULL, NULL, NULL, NULL},
         {"server", "client", "ca", "127.0.0.1", NULL, NULL, "boss,client", NULL},
@@ -125,9 +124,8 @@ static bool members_can_connect(const char *ca, const char *certificate)
     return good;
 }
 
-static void an_intermediate_ca_is_trusted_without_its_root(void **state)
+TEST(an_intermediate_ca_is_trusted_without_its_root)
 {
-    (void)state;
     struct certificate_pair root = tls_files_ca("root");
     struct certificate_pair middle = make_certificate("middle", CERTIFICATE_CA, NULL, &root);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, NULL, &middle);
@@ -138,9 +136,8 @@ static void an_intermediate_ca_is_trusted_without_its_root(void **state)
     certificate_pair_free(&root);
 }
 
-static void small_keys_are_accepted(void **state)
+TEST(small_keys_are_accepted)
 {
-    (void)state;
     struct certificate_pair root = tls_files_ca("root");
     EVP_PKEY *key = EVP_RSA_gen(1024);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, key, &root);
@@ -166,9 +163,8 @@ static struct certificate_pair ca_without_key_id(void)
 }
 
 /* A CA keeps its name when it gets a new key. */
-static void cas_with_the_same_name_are_distinguished(void **state)
+TEST(cas_with_the_same_name_are_distinguished)
 {
-    (void)state;
     static const char *const names[] = {"by-old", "by-new", "by-untrusted"};
     FILE *trusted = fopen(tls_files_path("both.crt"), "w");
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
@@ -184,9 +180,8 @@ static void cas_with_the_same_name_are_distinguished(void **state)
     assert_false(members_can_connect("both", "by-untrusted"));
 }
 
-static void certificates_are_optional(void **state)
+TEST(certificates_are_optional)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
     tls_fixture_begin(&server, &client);
     assert_true(can_exchange_data("localhost"));
@@ -199,9 +194,8 @@ static void certificates_are_optional(void **state)
     tls_fixture_end();
 }
 
-static void another_certificate_is_shown_when_connecting(void **state)
+TEST(another_certificate_is_shown_when_connecting)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"),
                            client = tls_files_settings("ca", "only-server");
     server.requires_certificates = true;
@@ -225,9 +219,8 @@ static void another_certificate_is_shown_when_connecting(void **state)
 }
 
 /* Compares hosts with the peer's certificate, depending on the port's settings. */
-static void certificates_cover_hosts(void **state)
+TEST(certificates_cover_hosts)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "wild");
     server.requires_certificates = true;
     tls_fixture_begin(&server, &client);
@@ -290,9 +283,8 @@ static void write_revocations(const char *name, const char *path)
     certificate_pair_free(&revoked);
 }
 
-static void revoked_certificates_are_rejected(void **state)
+TEST(revoked_certificates_are_rejected)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
     server.requires_certificates = true;
     server.crl_file = tls_files_path("revoked.crl");
@@ -309,9 +301,8 @@ static void revoked_certificates_are_rejected(void **state)
 
 /* ---- with and without TLS ---- */
 
-static void a_protocol_mismatch_is_reported(void **state)
+TEST(a_protocol_mismatch_is_reported)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", NULL);
     tls_fixture_begin(&server, &client);
     int fd = connect_plain();
@@ -334,9 +325,8 @@ static void a_protocol_mismatch_is_reported(void **state)
     tls_fixture_end();
 }
 
-static void a_shared_address_accepts_both_but_no_client_falls_back(void **state)
+TEST(a_shared_address_accepts_both_but_no_client_falls_back)
 {
-    (void)state;
     struct os_tls_settings both = tls_files_settings("ca", "server");
     both.allows_plaintext = true;
     const struct {
@@ -361,9 +351,8 @@ static struct os_tls_settings peer_settings(const char *certificate)
     return settings;
 }
 
-static void peers_have_a_name_only_if_it_was_verified(void **state)
+TEST(peers_have_a_name_only_if_it_was_verified)
 {
-    (void)state;
     struct os_tls_settings strict = peer_settings("server"), moving = strict, other_rule = strict;
     struct os_tls_settings foreign = peer_settings("untrusted"), expired = peer_settings("ended");
     moving.allows_self_signed = other_rule.allows_self_signed = true;
@@ -394,9 +383,8 @@ static void peers_have_a_name_only_if_it_was_verified(void **state)
     }
 }
 
-static void peers_connect_only_to_peers(void **state)
+TEST(peers_connect_only_to_peers)
 {
-    (void)state;
     struct os_tls_settings lax = self_signed, https = tls_files_settings("ca", "server");
     lax.allows_plaintext = lax.allows_self_signed = https.skips_verification = true;
     lax.version_max = OS_TLS_1_2;
@@ -420,9 +408,8 @@ static void peers_connect_only_to_peers(void **state)
 }
 
 /* A relay that terminates TLS is the server of one connection and the client of another. */
-static void only_the_ends_of_one_connection_share_an_exporter(void **state)
+TEST(only_the_ends_of_one_connection_share_an_exporter)
 {
-    (void)state;
     uint8_t dialed[2][NET_EXPORTER_BYTES], accepted[2][NET_EXPORTER_BYTES];
     tls_fixture_begin(&self_signed, &self_signed);
     for (size_t i = 0; i < 2; i++) {
@@ -435,9 +422,8 @@ static void only_the_ends_of_one_connection_share_an_exporter(void **state)
     tls_fixture_end();
 }
 
-static void there_is_no_exporter_below_tls_1_3(void **state)
+TEST(there_is_no_exporter_below_tls_1_3)
 {
-    (void)state;
     struct os_tls_settings old = tls_files_settings("ca", "server");
     old.version_max = OS_TLS_1_2;
     const struct os_tls_settings *cases[] = {NULL, &old};
@@ -465,9 +451,8 @@ static void copy_file(const char *from, const char *to)
     assert_int_equal(rename(temporary, tls_files_path(to)), 0);
 }
 
-static void changed_files_are_reloaded_and_connections_stay(void **state)
+TEST(changed_files_are_reloaded_and_connections_stay)
 {
-    (void)state;
     copy_file("server.crt", "now.crt");
     copy_file("server.key", "now.key");
     struct os_tls_settings server = tls_files_settings("ca", "now"), client = tls_files_settings("ca", NULL);
@@ -501,9 +486,8 @@ static void changed_files_are_reloaded_and_connections_stay(void **state)
     tls_fixture_end();
 }
 
-static void a_link_that_points_elsewhere_is_a_change(void **state)
+TEST(a_link_that_points_elsewhere_is_a_change)
 {
-    (void)state;
     assert_int_equal(symlink("server.crt", tls_files_path("link.crt")), 0);
     assert_int_equal(symlink("server.key", tls_files_path("link.key")), 0);
     struct os_tls_settings server = tls_files_settings("ca", "link"), client = tls_files_settings("ca", NULL);
@@ -519,9 +503,8 @@ static void a_link_that_points_elsewhere_is_a_change(void **state)
     tls_fixture_end();
 }
 
-static void bad_settings_name_the_file(void **state)
+TEST(bad_settings_name_the_file)
 {
-    (void)state;
     struct os_tls_settings good = tls_files_settings("ca", "server"), bad[6] = {good, good, good, good, good, good};
     static const char *const texts[] = {"missing.crt", "doesn't match",        "ca.key",
                                         "missing.crl", "unknown cipher suite", "has no private key"};
@@ -538,9 +521,8 @@ static void bad_settings_name_the_file(void **state)
     }
 }
 
-static void an_open_key_is_a_warning(void **state)
+TEST(an_open_key_is_a_warning)
 {
-    (void)state;
     copy_file("server.crt", "open.crt");
     copy_file("server.key", "open.key"); /* created with the umask's permissions */
     assert_int_equal(chmod(tls_files_path("open.key"), 0644), 0);
@@ -552,9 +534,8 @@ static void an_open_key_is_a_warning(void **state)
 
 /* ---- versions ---- */
 
-static void versions_and_cipher_suites_are_as_set(void **state)
+TEST(versions_and_cipher_suites_are_as_set)
 {
-    (void)state;
     const struct {
         enum os_tls_version server_min, client_max;
         const char *server_suites, *client_suites;
@@ -586,9 +567,8 @@ static void versions_and_cipher_suites_are_as_set(void **state)
 
 #define HALF_OPEN_COUNT 1500
 
-static void half_open_handshakes_delay_no_other_client(void **state)
+TEST(half_open_handshakes_delay_no_other_client)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", NULL);
     tls_fixture_begin(&server, &client);
     assert_true(can_exchange_data("localhost"));
@@ -706,9 +686,8 @@ static void open_flood(int fds[static FLOOD_COUNT], uint32_t host, uint16_t port
 }
 
 /* A member has high latency, so that a flood fills the table twice while the member's next flight is in transit. */
-static void floods_evict_their_own_connections(void **state)
+TEST(floods_evict_their_own_connections)
 {
-    (void)state;
     uint8_t hello[4096];
     tls_fixture_begin(&self_signed, NULL);
     SSL *template = member_new();
@@ -753,9 +732,8 @@ static void floods_evict_their_own_connections(void **state)
 }
 
 /* Other files have taken all but a few descriptors. The flood's own sockets are above the limit. */
-static void a_flood_leaves_file_descriptors_to_others(void **state)
+TEST(a_flood_leaves_file_descriptors_to_others)
 {
-    (void)state;
     enum { LIMIT = 1024, FREE_COUNT = HANDSHAKE_RESERVED_FDS + 20, COUNT = 300 };
     struct rlimit before;
     os_raise_open_files_limit();
@@ -792,9 +770,8 @@ static bool has_received_a_byte(void)
     return test.servers[0].received_count == 1;
 }
 
-static void key_updates_are_limited(void **state)
+TEST(key_updates_are_limited)
 {
-    (void)state;
     tls_fixture_begin(&self_signed, NULL);
     SSL *member = member_new();
     assert_int_equal(handshake_beside(member), 1);
@@ -814,9 +791,8 @@ static void key_updates_are_limited(void **state)
     tls_fixture_end();
 }
 
-static void renegotiation_is_rejected(void **state)
+TEST(renegotiation_is_rejected)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
     tls_fixture_begin(&server, NULL);
     test.on_accepted = echo_all;
@@ -837,9 +813,8 @@ static void renegotiation_is_rejected(void **state)
 }
 
 /* The client sends a chain that exceeds the limit: the same certificate, repeated. */
-static void oversized_chains_are_rejected(void **state)
+TEST(oversized_chains_are_rejected)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
     server.requires_certificates = true;
     server.failure_event = "rejected connection on client endpoint";
@@ -871,9 +846,8 @@ static bool all_accepted(void)
 }
 
 /* The other end accepts connections, but sends nothing. */
-static void a_handshake_can_be_aborted(void **state)
+TEST(a_handshake_can_be_aborted)
 {
-    (void)state;
     struct os_tls_settings client = tls_files_settings("ca", NULL);
     tls_fixture_begin(NULL, &client);
     for (int i = 0; i < 3; i++) {
@@ -887,9 +861,8 @@ static void a_handshake_can_be_aborted(void **state)
     tls_fixture_end(); /* the leak sanitizer checks that nothing is left */
 }
 
-static void a_silent_handshake_times_out(void **state)
+TEST(a_silent_handshake_times_out)
 {
-    (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
     tls_fixture_begin(&server, NULL);
     int fd = connect_plain();
@@ -902,9 +875,8 @@ static void a_silent_handshake_times_out(void **state)
 }
 
 /* Starting without the list would let revoked certificates in. */
-static void an_invalid_revocation_list_is_an_error(void **state)
+TEST(an_invalid_revocation_list_is_an_error)
 {
-    (void)state;
     copy_file("server.crt", "invalid.crl");
     struct os_tls_settings server = tls_files_settings("ca", "server");
     server.crl_file = tls_files_path("invalid.crl");
@@ -916,35 +888,5 @@ static void an_invalid_revocation_list_is_an_error(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_end_reports_the_handshake_error),
-        cmocka_unit_test(an_intermediate_ca_is_trusted_without_its_root),
-        cmocka_unit_test(small_keys_are_accepted),
-        cmocka_unit_test(cas_with_the_same_name_are_distinguished),
-        cmocka_unit_test(certificates_are_optional),
-        cmocka_unit_test(another_certificate_is_shown_when_connecting),
-        cmocka_unit_test(certificates_cover_hosts),
-        cmocka_unit_test(revoked_certificates_are_rejected),
-        cmocka_unit_test(a_protocol_mismatch_is_reported),
-        cmocka_unit_test(a_shared_address_accepts_both_but_no_client_falls_back),
-        cmocka_unit_test(peers_have_a_name_only_if_it_was_verified),
-        cmocka_unit_test(peers_connect_only_to_peers),
-        cmocka_unit_test(only_the_ends_of_one_connection_share_an_exporter),
-        cmocka_unit_test(there_is_no_exporter_below_tls_1_3),
-        cmocka_unit_test(changed_files_are_reloaded_and_connections_stay),
-        cmocka_unit_test(a_link_that_points_elsewhere_is_a_change),
-        cmocka_unit_test(bad_settings_name_the_file),
-        cmocka_unit_test(an_open_key_is_a_warning),
-        cmocka_unit_test(versions_and_cipher_suites_are_as_set),
-        cmocka_unit_test(half_open_handshakes_delay_no_other_client),
-        cmocka_unit_test(floods_evict_their_own_connections),
-        cmocka_unit_test(a_flood_leaves_file_descriptors_to_others),
-        cmocka_unit_test(key_updates_are_limited),
-        cmocka_unit_test(renegotiation_is_rejected),
-        cmocka_unit_test(oversized_chains_are_rejected),
-        cmocka_unit_test(a_handshake_can_be_aborted),
-        cmocka_unit_test(a_silent_handshake_times_out),
-        cmocka_unit_test(an_invalid_revocation_list_is_an_error),
-    };
-    return cmocka_run_group_tests(tests, tls_fixture_create_files, tls_fixture_remove_files);
+    return unit_run(tls_fixture_create_files, tls_fixture_remove_files);
 }

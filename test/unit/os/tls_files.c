@@ -1,17 +1,13 @@
 #include "tls_files.h"
 
 #include <dirent.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 #define PATHS_MAX 200

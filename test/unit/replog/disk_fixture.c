@@ -1,12 +1,9 @@
 #include "disk_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 static void submit(struct disk_queue *queue, struct disk_job *job)

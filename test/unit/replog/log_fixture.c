@@ -1,10 +1,8 @@
 #include "log_fixture.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "replog/log/wal.h"

@@ -1,14 +1,11 @@
 #include "script_files.h"
 
 #include <dirent.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../harness/script.h"
+#include "../unit.h"
 #include "base/mem.h"
 
 #define SCRIPTS_MAX 200

@@ -7,13 +7,10 @@
 
 #include "replog/snapshot/snapshot_store.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"

@@ -1,13 +1,9 @@
 /* Where a peer is expected, and what the leader records after a move (replog/join/address_rule.h). */
 #include "replog/join/address_rule.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 enum { A = 1, B, C, UNLISTED };
 #define INDEX 10
@@ -76,9 +72,8 @@ static const char *expected(const struct peer_identity *peer)
     return text;
 }
 
-static void a_clone_is_expected_only_at_the_listed_address(void **unused)
+TEST_WITH(a_clone_is_expected_only_at_the_listed_address, begin, NULL)
 {
-    (void)unused;
     assert_string_equal(expected(claiming(B, "b", false)), "b");
     assert_string_equal(expected(claiming(B, "clone", true)), "b");
     assert_string_equal(expected(claiming(B, "clone", false)), "b");
@@ -89,9 +84,8 @@ static void a_clone_is_expected_only_at_the_listed_address(void **unused)
     assert_string_equal(expected(unlisted), "new");
 }
 
-static void an_update_counts_before_it_is_committed_and_if_it_was_missed(void **unused)
+TEST_WITH(an_update_counts_before_it_is_committed_and_if_it_was_missed, begin, NULL)
 {
-    (void)unused;
     struct peer_identity *peer = claiming(B, "new-b", false);
     peer->hello.listed_index = INDEX;
     assert_string_equal(expected(peer), "b");
@@ -102,9 +96,8 @@ static void an_update_counts_before_it_is_committed_and_if_it_was_missed(void **
     assert_string_equal(expected(claiming(B, "b", false)), "next-b b");
 }
 
-static void nodes_that_have_moved_accept_each_other(void **unused)
+TEST_WITH(nodes_that_have_moved_accept_each_other, begin, NULL)
 {
-    (void)unused;
     own.state = LOCATION_CHECKING;
     assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "b");
     move_self();
@@ -123,16 +116,14 @@ static void nodes_that_have_moved_accept_each_other(void **unused)
 }
 
 /* B is the original, and would accept this clone. */
-static void a_clone_avoids_a_member_that_has_missed_its_own_update(void **unused)
+TEST_WITH(a_clone_avoids_a_member_that_has_missed_its_own_update, begin, NULL)
 {
-    (void)unused;
     move_self();
     assert_string_equal(expected(claiming(B, "b", true)), "");
 }
 
-static void a_member_without_an_address_must_have_moved(void **unused)
+TEST_WITH(a_member_without_an_address_must_have_moved, begin, NULL)
 {
-    (void)unused;
     latest.items[1].peer_urls.items[0] = member_url_unknown;
     assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "new-b");
     assert_string_equal(expected(claiming(B, "new-b", true)), "");
@@ -147,9 +138,8 @@ static void a_member_without_an_address_must_have_moved(void **unused)
     assert_string_equal(expected(peer), "b");
 }
 
-static void members_may_swap_addresses(void **unused)
+TEST_WITH(members_may_swap_addresses, begin, NULL)
 {
-    (void)unused;
     dialed.items[0] = (struct dial_record){.url = at("b"), .key = {{77}}};
     assert_string_equal(expected(claiming(B, "c", true)), "b");
     dialed.items[0].key = latest.items[1].key;
@@ -168,9 +158,8 @@ static void members_may_swap_addresses(void **unused)
     assert_string_equal(expected(claiming(B, "a", true)), "b a");
 }
 
-static void a_member_may_swap_with_one_whose_key_is_not_recorded_yet(void **unused)
+TEST_WITH(a_member_may_swap_with_one_whose_key_is_not_recorded_yet, begin, NULL)
 {
-    (void)unused;
     dialed.items[0] = (struct dial_record){.url = at("b"), .key = {{77}}, .member = C};
     assert_string_equal(expected(claiming(B, "c", true)), "b");
     latest.items[2].node_id[0] = 0;
@@ -179,9 +168,8 @@ static void a_member_may_swap_with_one_whose_key_is_not_recorded_yet(void **unus
     assert_string_equal(expected(claiming(B, "c", true)), "b");
 }
 
-static void an_empty_node_follows_no_clone_that_its_settings_lack(void **unused)
+TEST_WITH(an_empty_node_follows_no_clone_that_its_settings_lack, begin, NULL)
 {
-    (void)unused;
     rules.has_log = false;
     assert_string_equal(expected(introduced(claiming(B, "new-b", true))), "b");
     assert_string_equal(expected(claiming(B, "new-b", false)), "b");
@@ -189,9 +177,8 @@ static void an_empty_node_follows_no_clone_that_its_settings_lack(void **unused)
     assert_string_equal(expected(claiming(B, "new-b", true)), "b new-b");
 }
 
-static void nobody_is_kept_out_before_the_upgrade_is_finished(void **unused)
+TEST_WITH(nobody_is_kept_out_before_the_upgrade_is_finished, begin, NULL)
 {
-    (void)unused;
     committed.release--;
     assert_string_equal(expected(claiming(B, "new-b", true)), "optional: b new-b");
 }
@@ -226,9 +213,8 @@ static const char *recorded(void)
     return text;
 }
 
-static void nodes_that_have_moved_forget_the_absent_members(void **unused)
+TEST_WITH(nodes_that_have_moved_forget_the_absent_members, begin, NULL)
 {
-    (void)unused;
     move_self();
     connect_from(B, "new-b", true);
     assert_string_equal(recorded(), "new-a new-b unknown.invalid");
@@ -239,35 +225,31 @@ static void nodes_that_have_moved_forget_the_absent_members(void **unused)
     assert_string_equal(recorded(), "new-a new-b new-c");
 }
 
-static void a_member_that_has_stayed_shows_that_these_are_no_clones(void **unused)
+TEST_WITH(a_member_that_has_stayed_shows_that_these_are_no_clones, begin, NULL)
 {
-    (void)unused;
     move_self();
     connect_from(B, "b", false);
     assert_string_equal(recorded(), "new-a b c");
 }
 
 /* An empty node can't tell whether it has moved. Its listed address may lead to an original. */
-static void an_empty_clone_is_no_member_that_has_stayed(void **unused)
+TEST_WITH(an_empty_clone_is_no_member_that_has_stayed, begin, NULL)
 {
-    (void)unused;
     move_self();
     connect_from(B, "new-b", false)->hello.cluster_state = PEER_BOOTSTRAPPING;
     assert_string_equal(recorded(), "new-a unknown.invalid unknown.invalid");
 }
 
-static void a_swap_forgets_nobody(void **unused)
+TEST_WITH(a_swap_forgets_nobody, begin, NULL)
 {
-    (void)unused;
     own = (struct own_location){.member = A, .state = LOCATION_MOVED, .url = at("b")};
     assert_string_equal(recorded(), "nothing");
     connect_from(B, "a", true);
     assert_string_equal(recorded(), "b a c");
 }
 
-static void outdated_flags_move_nobody(void **unused)
+TEST_WITH(outdated_flags_move_nobody, begin, NULL)
 {
-    (void)unused;
     struct peer_identity *peer = connect_from(B, "old-b", true);
     peer->found_at = at("b");
     move_self();
@@ -280,9 +262,8 @@ static void outdated_flags_move_nobody(void **unused)
     assert_string_equal(recorded(), "new-a unknown.invalid unknown.invalid");
 }
 
-static void an_address_that_fails_in_either_direction_holds_the_upgrade(void **unused)
+TEST_WITH(an_address_that_fails_in_either_direction_holds_the_upgrade, begin, NULL)
 {
-    (void)unused;
     struct peer_identity *peer = connect_from(B, "b", false);
     assert_null(address_rule_find_violation(&latest, A, &survey));
     peer->found_us_at = (struct member_url){0};
@@ -290,26 +271,4 @@ static void an_address_that_fails_in_either_direction_holds_the_upgrade(void **u
     peer->found_us_at = at("a");
     peer->found_at = at("elsewhere");
     assert_int_equal(address_rule_find_violation(&latest, A, &survey)->id, B);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_clone_is_expected_only_at_the_listed_address, begin),
-        cmocka_unit_test_setup(an_update_counts_before_it_is_committed_and_if_it_was_missed, begin),
-        cmocka_unit_test_setup(nodes_that_have_moved_accept_each_other, begin),
-        cmocka_unit_test_setup(a_clone_avoids_a_member_that_has_missed_its_own_update, begin),
-        cmocka_unit_test_setup(a_member_without_an_address_must_have_moved, begin),
-        cmocka_unit_test_setup(members_may_swap_addresses, begin),
-        cmocka_unit_test_setup(a_member_may_swap_with_one_whose_key_is_not_recorded_yet, begin),
-        cmocka_unit_test_setup(an_empty_node_follows_no_clone_that_its_settings_lack, begin),
-        cmocka_unit_test_setup(nobody_is_kept_out_before_the_upgrade_is_finished, begin),
-        cmocka_unit_test_setup(nodes_that_have_moved_forget_the_absent_members, begin),
-        cmocka_unit_test_setup(a_member_that_has_stayed_shows_that_these_are_no_clones, begin),
-        cmocka_unit_test_setup(an_empty_clone_is_no_member_that_has_stayed, begin),
-        cmocka_unit_test_setup(a_swap_forgets_nobody, begin),
-        cmocka_unit_test_setup(outdated_flags_move_nobody, begin),
-        cmocka_unit_test_setup(an_address_that_fails_in_either_direction_holds_the_upgrade, begin),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

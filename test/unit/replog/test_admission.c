@@ -1,13 +1,9 @@
 /* Who is admitted, by which credential, and how the policy and the secret change. */
 #include "replog/join/admission.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 #define NOW_S 1000u
 
@@ -113,9 +109,8 @@ static bool is_vouched(const struct admission_evidence *evidence, struct admissi
     return decision.credential == ADMITTED_BY_VOUCHER;
 }
 
-static void a_voucher_counts_if_it_is_news_from_a_voter(void **unused)
+TEST(a_voucher_counts_if_it_is_news_from_a_voter)
 {
-    (void)unused;
     begin(ADMISSION_CREDENTIALS, 0);
     members.index = 10;
     members.items[2].role = MEMBER_LEARNER;
@@ -140,9 +135,8 @@ static void a_voucher_counts_if_it_is_news_from_a_voter(void **unused)
     }
 }
 
-static void vouchers_form_a_chain_in_the_order_of_the_log(void **unused)
+TEST(vouchers_form_a_chain_in_the_order_of_the_log)
 {
-    (void)unused;
     begin(ADMISSION_CREDENTIALS, 0);
     const uint8_t between = 99;
     struct admission_claim claim = MEMBER(UNKNOWN, "new");
@@ -281,17 +275,15 @@ static const struct row with_log[] = {
     {"A------", {.at = "added"}, MEMBER(UNKNOWN, "new")},
 };
 
-static void test_a_node_with_a_log(void **unused)
+TEST(test_a_node_with_a_log)
 {
-    (void)unused;
     for (size_t i = 0; i < ARRAY_COUNT(with_log); i++) assert_int_equal(strlen(with_log[i].expected), SITUATION_COUNT);
     check_rows(with_log, ARRAY_COUNT(with_log), enter_with_log);
 }
 
 /* Tries the evidence of every row with the claim of every other row. */
-static void test_what_holds_for_all_combinations(void **unused)
+TEST(test_what_holds_for_all_combinations)
 {
-    (void)unused;
     for (size_t i = 0; i < SITUATION_COUNT * ARRAY_COUNT(with_log) * ARRAY_COUNT(with_log); i++) {
         enter_with_log(i % SITUATION_COUNT);
         struct proven proven = with_log[i / SITUATION_COUNT % ARRAY_COUNT(with_log)].proven;
@@ -312,9 +304,8 @@ static void test_what_holds_for_all_combinations(void **unused)
     }
 }
 
-static void test_a_token_is_used_up_once_a_key_is_committed(void **unused)
+TEST(test_a_token_is_used_up_once_a_key_is_committed)
 {
-    (void)unused;
     begin(ADMISSION_CREDENTIALS, 0);
     struct configuration committed = members;
     rules.committed = &committed;
@@ -330,9 +321,8 @@ static void test_a_token_is_used_up_once_a_key_is_committed(void **unused)
     assert_int_equal(outcome((struct proven){.token = TOKEN, .at = "invited"}, (struct admission_claim)ANYBODY), '-');
 }
 
-static void test_a_removal_counts_once_it_is_committed(void **unused)
+TEST(test_a_removal_counts_once_it_is_committed)
 {
-    (void)unused;
     begin(ADMISSION_CREDENTIALS, 0);
     struct configuration committed = members;
     rules.committed = &committed;
@@ -347,9 +337,8 @@ static void test_a_removal_counts_once_it_is_committed(void **unused)
     assert_int_equal(outcome((struct proven){.token = TOKEN}, (struct admission_claim)ANYBODY), '-');
 }
 
-static void test_the_clusters_secret_overrides_the_settings(void **unused)
+TEST(test_the_clusters_secret_overrides_the_settings)
 {
-    (void)unused;
     const struct admission_claim claim = EMPTY(B, "b");
     begin(ADMISSION_ADDRESSES, 0);
     rules.own_secret_key = key_of(SECRET);
@@ -380,9 +369,8 @@ static void enter_without_log(size_t situation)
     rules.join_token_member_count = situation == HAS_TOKEN ? ARRAY_COUNT(in_token) : 0;
 }
 
-static void test_a_node_without_a_log(void **unused)
+TEST(test_a_node_without_a_log)
 {
-    (void)unused;
     static const struct row rows[] = {
         {"----", {0}, ANYBODY},
         {"----", {0}, EMPTY(B, "b")},
@@ -438,9 +426,8 @@ static void assert_policy(enum admission_policy policy, uint8_t secret)
     assert_int_equal(members.secret_key.bytes[0], secret);
 }
 
-static void test_the_first_leader_decides(void **unused)
+TEST(test_the_first_leader_decides)
 {
-    (void)unused;
     begin(ADMISSION_UNDECIDED, 0);
     assert_true(update(0, 0, AWAY));
     assert_policy(ADMISSION_ADDRESSES, 0);
@@ -450,9 +437,8 @@ static void test_the_first_leader_decides(void **unused)
     assert_policy(ADMISSION_CREDENTIALS, 0);
 }
 
-static void test_the_first_secret_of_any_member_counts(void **unused)
+TEST(test_the_first_secret_of_any_member_counts)
 {
-    (void)unused;
     begin(ADMISSION_ADDRESSES, 0);
     assert_false(update(0, AWAY, 0));
     assert_true(update(0, AWAY, SECRET));
@@ -460,9 +446,8 @@ static void test_the_first_secret_of_any_member_counts(void **unused)
     assert_false(update(SECRET_2, 0, SECRET));
 }
 
-static void test_a_rolling_restart_rotates_the_secret_once(void **unused)
+TEST(test_a_rolling_restart_rotates_the_secret_once)
 {
-    (void)unused;
     begin(ADMISSION_CREDENTIALS, SECRET);
     assert_false(update(SECRET, SECRET, AWAY));
     assert_false(update(SECRET, SECRET, SECRET_2));
@@ -483,9 +468,8 @@ static void test_a_rolling_restart_rotates_the_secret_once(void **unused)
     assert_false(update(SECRET, SECRET_3, 0));
 }
 
-static void test_the_policy_never_gets_looser(void **unused)
+TEST(test_the_policy_never_gets_looser)
 {
-    (void)unused;
     begin(ADMISSION_CREDENTIALS, SECRET);
     assert_false(update(0, 0, AWAY));
     assert_true(update(0, 0, 0));
@@ -497,23 +481,4 @@ static void test_the_policy_never_gets_looser(void **unused)
     rules.has_users = false;
     assert_false(update(0, 0, 0));
     assert_policy(ADMISSION_CREDENTIALS, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_voucher_counts_if_it_is_news_from_a_voter),
-        cmocka_unit_test(vouchers_form_a_chain_in_the_order_of_the_log),
-        cmocka_unit_test(test_a_node_with_a_log),
-        cmocka_unit_test(test_what_holds_for_all_combinations),
-        cmocka_unit_test(test_a_token_is_used_up_once_a_key_is_committed),
-        cmocka_unit_test(test_a_removal_counts_once_it_is_committed),
-        cmocka_unit_test(test_the_clusters_secret_overrides_the_settings),
-        cmocka_unit_test(test_a_node_without_a_log),
-        cmocka_unit_test(test_the_first_leader_decides),
-        cmocka_unit_test(test_the_first_secret_of_any_member_counts),
-        cmocka_unit_test(test_a_rolling_restart_rotates_the_secret_once),
-        cmocka_unit_test(test_the_policy_never_gets_looser),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

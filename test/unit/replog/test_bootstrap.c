@@ -1,12 +1,7 @@
 /* When a cluster may be bootstrapped, based on the Hello messages of three members. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "replog/join/bootstrap.h"
 
 #define OTHER_CLUSTER 77
@@ -69,9 +64,8 @@ static void assert_missing(const char *expected)
 
 /* The absent member may have bootstrapped the cluster with node-3's previous disk. With the new disk, it would be
    another cluster. */
-static void test_no_bootstrap_while_a_member_is_absent(void **unused)
+TEST(test_no_bootstrap_while_a_member_is_absent)
 {
-    (void)unused;
     begin();
     meet(2, 2, 0);
     bootstrap_peer_lost(&bootstrap, members.items[1].id);
@@ -82,9 +76,8 @@ static void test_no_bootstrap_while_a_member_is_absent(void **unused)
     assert_decides(id_of(1, 2, 3), true);
 }
 
-static void test_all_must_meet(void **unused)
+TEST(test_all_must_meet)
 {
-    (void)unused;
     begin();
     assert_decides(0, false);
     assert_missing("node-2,node-3");
@@ -97,9 +90,8 @@ static void test_all_must_meet(void **unused)
 }
 
 /* Members of the older release must be able to read everything. */
-static void test_the_oldest_release_counts(void **unused)
+TEST(test_the_oldest_release_counts)
 {
-    (void)unused;
     static const struct {
         const char *second, *third;
         uint32_t release;
@@ -117,9 +109,8 @@ static void test_the_oldest_release_counts(void **unused)
 }
 
 /* Some members got further before they crashed. All compute the same cluster ID. */
-static void test_members_that_bootstrapped_earlier(void **unused)
+TEST(test_members_that_bootstrapped_earlier)
 {
-    (void)unused;
     begin();
     meet(2, 2, id_of(1, 2, 3));
     assert_decides(0, false);
@@ -127,9 +118,8 @@ static void test_members_that_bootstrapped_earlier(void **unused)
     assert_decides(id_of(1, 2, 3), false);
 }
 
-static void test_a_wiped_disk(void **unused)
+TEST(test_a_wiped_disk)
 {
-    (void)unused;
     begin();
     state.bootstrap_nonce = 9; /* this was 1 when the cluster was bootstrapped */
     meet(2, 2, id_of(1, 2, 3));
@@ -142,9 +132,8 @@ static void test_a_wiped_disk(void **unused)
 
 /* The member has lost its raft state and its log, and so its cluster's identity. Such a member may join a cluster, but
    not bootstrap one. */
-static void test_nothing_is_known(void **unused)
+TEST(test_nothing_is_known)
 {
-    (void)unused;
     begin();
     state.bootstrap_nonce = 0;
     meet(2, 2, 0);
@@ -162,9 +151,8 @@ static void test_nothing_is_known(void **unused)
     assert_missing("node-2");
 }
 
-static void test_two_clusters(void **unused)
+TEST(test_two_clusters)
 {
-    (void)unused;
     begin();
     meet(2, 2, OTHER_CLUSTER);
     meet(3, 3, OTHER_CLUSTER + 1);
@@ -173,27 +161,11 @@ static void test_two_clusters(void **unused)
     assert_decides(0, false);
 }
 
-static void test_an_operator_forces_it(void **unused)
+TEST(test_an_operator_forces_it)
 {
-    (void)unused;
     begin();
     forced = true;
     assert_decides(0, false); /* there is no cluster to force it into */
     meet(2, 2, OTHER_CLUSTER);
     assert_decides(OTHER_CLUSTER, false);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_must_meet),
-        cmocka_unit_test(test_the_oldest_release_counts),
-        cmocka_unit_test(test_no_bootstrap_while_a_member_is_absent),
-        cmocka_unit_test(test_members_that_bootstrapped_earlier),
-        cmocka_unit_test(test_a_wiped_disk),
-        cmocka_unit_test(test_nothing_is_known),
-        cmocka_unit_test(test_two_clusters),
-        cmocka_unit_test(test_an_operator_forces_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,10 @@
 /* Voters and quorums, compared with a simple count, and the format in which members are stored. */
 #include "replog/configuration/configuration.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -23,9 +20,8 @@ static struct configuration members_of(uint32_t voters, uint32_t learners)
     return members;
 }
 
-static void test_members_are_found(void **state)
+TEST(test_members_are_found)
 {
-    (void)state;
     struct configuration members = members_of(3, 1);
     const struct configured_member *second = &members.items[1];
     assert_ptr_equal(configuration_find(&members, second->id), second);
@@ -44,9 +40,8 @@ static void test_members_are_found(void **state)
 
 /* Checks every subset of the members, for all sizes of clusters, also with learners and with an even number of
    voters. */
-static void test_a_quorum_is_more_than_half_of_the_voters(void **state)
+TEST(test_a_quorum_is_more_than_half_of_the_voters)
 {
-    (void)state;
     for (uint32_t voters = 1; voters <= MEMBERS_MAX; voters++) {
         for (uint32_t learners = 0; voters + learners <= MEMBERS_MAX; learners++) {
             struct configuration members = members_of(voters, learners);
@@ -70,9 +65,8 @@ static int descending(const void *a, const void *b)
 }
 
 /* The quorum index is the median of the voters' indexes, in descending order. */
-static void test_the_index_that_a_quorum_has_reached(void **state)
+TEST(test_the_index_that_a_quorum_has_reached)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     for (int i = 0; i < 20000; i++) {
@@ -88,9 +82,8 @@ static void test_the_index_that_a_quorum_has_reached(void **state)
 
 /* ---- members that left ---- */
 
-static void test_a_removed_member_is_remembered(void **state)
+TEST(test_a_removed_member_is_remembered)
 {
-    (void)state;
     for (uint32_t position = 0; position < 4; position++) {
         struct configuration members = members_of(3, 1), before = members;
         member_id id = members.items[position].id;
@@ -108,9 +101,8 @@ static void test_a_removed_member_is_remembered(void **state)
     }
 }
 
-static void test_nobody_replaces_a_member_that_left(void **state)
+TEST(test_nobody_replaces_a_member_that_left)
 {
-    (void)state;
     struct configuration members = members_of(3, 2);
     members.items[3].replaces = members.items[0].id;
     members.items[4].replaces = members.items[1].id;
@@ -131,9 +123,8 @@ static bool all_quorums_meet(const struct configuration *a, const struct configu
     return true;
 }
 
-static void test_a_member_takes_over_the_vote_of_another(void **state)
+TEST(test_a_member_takes_over_the_vote_of_another)
 {
-    (void)state;
     for (unsigned voters = 1; voters <= 7; voters++) {
         struct configuration before = members_of(voters, 1), change = before, after = before, all = before;
         struct configured_member *joiner = &change.items[voters];
@@ -158,9 +149,8 @@ static void test_a_member_takes_over_the_vote_of_another(void **state)
 }
 
 /* Only the newest ones are remembered, which limits the size of the configuration. */
-static void test_the_oldest_are_forgotten(void **state)
+TEST(test_the_oldest_are_forgotten)
 {
-    (void)state;
     struct configuration members = members_of(1, 0);
     for (member_id id = 1; id <= 2 * MEMBERS_REMOVED_MAX; id++) {
         members.items[members.count++].id = id;
@@ -198,9 +188,8 @@ static struct configuration diverse_members(void)
     return members;
 }
 
-static void test_every_field_comes_back(void **state)
+TEST(test_every_field_comes_back)
 {
-    (void)state;
     struct configuration all = diverse_members(), full = members_of(VOTERS_MAX, MEMBERS_MAX - VOTERS_MAX), out;
     full.removed_count = MEMBERS_REMOVED_MAX;
     for (uint32_t i = 0; i < MEMBERS_REMOVED_MAX; i++) full.removed[i] = UINT64_MAX - i;
@@ -218,9 +207,8 @@ static void test_every_field_comes_back(void **state)
     }
 }
 
-static void test_the_bytes_are_as_documented(void **state)
+TEST(test_the_bytes_are_as_documented)
 {
-    (void)state;
     struct configuration members = {
         .index = 9, .release = 7, .count = 1, .removed_count = 1, .removed = {6}, .revocation_count = 3};
     members.items[0] = (struct configured_member){
@@ -240,9 +228,8 @@ static void test_the_bytes_are_as_documented(void **state)
 }
 
 /* Release 0.4 wrote keys, but no policy. The policy only adds a flag and a suffix to that. */
-static void test_the_bytes_with_and_without_a_policy(void **state)
+TEST(test_the_bytes_with_and_without_a_policy)
 {
-    (void)state;
     enum { FLAGS = 37, KEY = 46, POLICY = KEY + KEY_BYTES + 8, GONE_KEY = POLICY + 1 + KEY_BYTES };
     uint8_t bytes[GONE_KEY + KEY_ID_BYTES] = {9,
                                               0,
@@ -321,9 +308,8 @@ static bool reads(struct bytes bytes)
     return configuration_read(&reader, &out) && reader_left(&reader) == 0;
 }
 
-static void test_bytes_that_are_cut_short_are_rejected(void **state)
+TEST(test_bytes_that_are_cut_short_are_rejected)
 {
-    (void)state;
     struct configuration members = diverse_members();
     struct buffer bytes = {0};
     configuration_append(&members, &bytes);
@@ -336,9 +322,8 @@ static void test_bytes_that_are_cut_short_are_rejected(void **state)
     buffer_free(&bytes);
 }
 
-static void test_invalid_members_are_rejected(void **state)
+TEST(test_invalid_members_are_rejected)
 {
-    (void)state;
     for (unsigned i = 0; i <= 9; i++) {
         struct configuration members = diverse_members();
         struct buffer bytes = {0};
@@ -361,9 +346,8 @@ static void test_invalid_members_are_rejected(void **state)
 }
 
 /* Any bytes are rejected, or can be encoded to the same bytes again. */
-static void test_any_bytes_are_rejected_or_mean_something(void **state)
+TEST(test_any_bytes_are_rejected_or_mean_something)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     struct configuration members = diverse_members(), once, again;
@@ -389,24 +373,4 @@ static void test_any_bytes_are_rejected_or_mean_something(void **state)
     }
     assert_true(read > 1000);
     buffer_free(&good);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_members_are_found),
-        cmocka_unit_test(test_a_quorum_is_more_than_half_of_the_voters),
-        cmocka_unit_test(test_the_index_that_a_quorum_has_reached),
-        cmocka_unit_test(test_a_removed_member_is_remembered),
-        cmocka_unit_test(test_nobody_replaces_a_member_that_left),
-        cmocka_unit_test(test_a_member_takes_over_the_vote_of_another),
-        cmocka_unit_test(test_the_oldest_are_forgotten),
-        cmocka_unit_test(test_every_field_comes_back),
-        cmocka_unit_test(test_the_bytes_are_as_documented),
-        cmocka_unit_test(test_the_bytes_with_and_without_a_policy),
-        cmocka_unit_test(test_bytes_that_are_cut_short_are_rejected),
-        cmocka_unit_test(test_invalid_members_are_rejected),
-        cmocka_unit_test(test_any_bytes_are_rejected_or_mean_something),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 #include "replog/core/dedup.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -32,9 +26,8 @@ static bool record(struct dedup_table *table, member_id member, uint64_t incarna
     return recorded;
 }
 
-static void test_repeats(void **state)
+TEST(test_repeats)
 {
-    (void)state;
     struct dedup_table table = fresh();
     for (uint64_t sequence = 1; sequence <= 10; sequence++) assert_true(record(&table, 7, 1, sequence));
     for (uint64_t sequence = 1; sequence <= 10; sequence++) assert_false(record(&table, 7, 1, sequence));
@@ -47,9 +40,8 @@ static void test_repeats(void **state)
     dedup_free(&table);
 }
 
-static void test_out_of_order(void **state)
+TEST(test_out_of_order)
 {
-    (void)state;
     struct dedup_table table = fresh();
     static const uint64_t order[] = {5, 3, 9, 1, 4, 8, 2, 7, 6};
     for (size_t i = 0; i < ARRAY_COUNT(order); i++) assert_true(record(&table, 1, 1, order[i]));
@@ -58,9 +50,8 @@ static void test_out_of_order(void **state)
     dedup_free(&table);
 }
 
-static void test_incarnations(void **state)
+TEST(test_incarnations)
 {
-    (void)state;
     struct dedup_table table = fresh();
     assert_true(record(&table, 1, 5, 1));
     assert_true(record(&table, 1, 5, 2));
@@ -83,9 +74,8 @@ static void test_incarnations(void **state)
 }
 
 /* Checks one sequence at each edge of the window, at several positions in the ring. */
-static void test_window_edges(void **state)
+TEST(test_window_edges)
 {
-    (void)state;
     static const uint64_t highest[] = {DEDUP_WINDOW,         DEDUP_WINDOW + 1, 2 * DEDUP_WINDOW - 1, 2 * DEDUP_WINDOW,
                                        5 * DEDUP_WINDOW + 7, 1ull << 40,       UINT64_MAX - 1,       UINT64_MAX};
     for (size_t i = 0; i < ARRAY_COUNT(highest); i++) {
@@ -107,9 +97,8 @@ static void test_window_edges(void **state)
 }
 
 /* A jump forgets exactly the sequences that it passes. */
-static void test_leaps(void **state)
+TEST(test_leaps)
 {
-    (void)state;
     static const uint64_t leaps[] = {2,
                                      63,
                                      64,
@@ -138,9 +127,8 @@ static void test_leaps(void **state)
 }
 
 /* Compares the table with a plain list of recorded sequences. */
-static void test_random(void **state)
+TEST(test_random)
 {
-    (void)state;
     enum { SPACE = 6 * DEDUP_WINDOW };
     struct random random;
     random_seed(&random, 20250101);
@@ -172,9 +160,8 @@ static void test_random(void **state)
     dedup_free(&table);
 }
 
-static void test_members_max(void **state)
+TEST(test_members_max)
 {
-    (void)state;
     struct dedup_table table = fresh();
     for (member_id member = 1; member <= DEDUP_MEMBERS_MAX; member++) assert_true(record(&table, member, 1, member));
     for (member_id member = 1; member <= DEDUP_MEMBERS_MAX; member++) {
@@ -186,9 +173,8 @@ static void test_members_max(void **state)
     dedup_free(&table);
 }
 
-static void test_removed_members_are_forgotten(void **state)
+TEST(test_removed_members_are_forgotten)
 {
-    (void)state;
     static const struct configuration members = {.count = 3, .items = {{.id = 3}, {.id = 100}, {.id = 5}}};
     struct dedup_table table = fresh();
     for (member_id member = 1; member <= DEDUP_MEMBERS_MAX; member++) assert_true(record(&table, member, 1, member));
@@ -217,9 +203,8 @@ static void assert_equal_tables(const struct dedup_table *a, const struct dedup_
     buffer_free(&second);
 }
 
-static void test_encode_empty(void **state)
+TEST(test_encode_empty)
 {
-    (void)state;
     struct dedup_table table = fresh();
     struct buffer out = {0};
     dedup_encode(&table, &out);
@@ -237,9 +222,8 @@ static void test_encode_empty(void **state)
     dedup_free(&table);
 }
 
-static void test_encode_decode(void **state)
+TEST(test_encode_decode)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 4711);
     struct dedup_table table = fresh();
@@ -269,9 +253,8 @@ static void test_encode_decode(void **state)
     buffer_free(&out);
 }
 
-static void test_corruption(void **state)
+TEST(test_corruption)
 {
-    (void)state;
     struct dedup_table table = fresh();
     dedup_record(&table, 1, 1, 5);
     dedup_record(&table, 2, 1, 6);
@@ -315,9 +298,8 @@ static void test_corruption(void **state)
     buffer_free(&out);
 }
 
-static void test_full_table_round_trip(void **state)
+TEST(test_full_table_round_trip)
 {
-    (void)state;
     struct dedup_table table = fresh();
     for (member_id member = 1; member <= DEDUP_MEMBERS_MAX; member++) {
         assert_true(dedup_record(&table, member << 32, member, member * 1000));
@@ -334,9 +316,8 @@ static void test_full_table_round_trip(void **state)
 }
 
 /* The digest reveals any difference between the tables of two members. */
-static void test_any_difference_is_in_the_digest(void **state)
+TEST(test_any_difference_is_in_the_digest)
 {
-    (void)state;
     struct dedup_table table;
     dedup_init(&table, 5);
     for (member_id member = 1; member <= 3; member++) dedup_record(&table, member, 7, 1);
@@ -356,24 +337,4 @@ static void test_any_difference_is_in_the_digest(void **state)
     }
     assert_true(dedup_digest(&table) == digest);
     dedup_free(&table);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_any_difference_is_in_the_digest),
-        cmocka_unit_test(test_repeats),
-        cmocka_unit_test(test_out_of_order),
-        cmocka_unit_test(test_incarnations),
-        cmocka_unit_test(test_window_edges),
-        cmocka_unit_test(test_leaps),
-        cmocka_unit_test(test_random),
-        cmocka_unit_test(test_members_max),
-        cmocka_unit_test(test_removed_members_are_forgotten),
-        cmocka_unit_test(test_encode_empty),
-        cmocka_unit_test(test_encode_decode),
-        cmocka_unit_test(test_corruption),
-        cmocka_unit_test(test_full_table_round_trip),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

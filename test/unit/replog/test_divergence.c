@@ -1,12 +1,7 @@
 /* Members compare their applied state. A member that differs from a majority stops serving, and reports it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
+#include "../unit.h"
 
 #define A_WHILE (10 * HARNESS_HEARTBEAT)
 #define PATIENCE (2 * HARNESS_ELECTION_TIMEOUT)
@@ -69,9 +64,8 @@ static member_id after(const struct harness *harness, member_id id, uint32_t n)
     return (id - 1 + n) % harness->options.count + 1;
 }
 
-static void test_equal_members_keep_serving(void **state)
+TEST(test_equal_members_keep_serving)
 {
-    (void)state;
     for (uint32_t count = 1; count <= 5; count += 2) {
         member_id leader;
         struct harness *harness = new_harness(count, &leader);
@@ -86,9 +80,8 @@ static void test_equal_members_keep_serving(void **state)
     }
 }
 
-static void test_a_follower_that_differs_stops_serving(void **state)
+TEST(test_a_follower_that_differs_stops_serving)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id odd = after(harness, leader, 1), other = after(harness, leader, 2);
@@ -111,9 +104,8 @@ static void test_a_follower_that_differs_stops_serving(void **state)
 }
 
 /* Pending requests fail as soon as the member stops serving, and not at their deadlines. */
-static void test_requests_in_flight_fail_at_once(void **state)
+TEST(test_requests_in_flight_fail_at_once)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id odd = after(harness, leader, 1);
@@ -134,9 +126,8 @@ static void test_requests_in_flight_fail_at_once(void **state)
 }
 
 /* If the leader differs, it stops. Another member takes over, and the old leader never leads again. */
-static void test_a_leader_that_differs_steps_down(void **state)
+TEST(test_a_leader_that_differs_steps_down)
 {
-    (void)state;
     for (uint32_t count = 3; count <= 5; count += 2) {
         member_id leader;
         struct harness *harness = new_harness(count, &leader);
@@ -165,9 +156,8 @@ static void test_a_leader_that_differs_steps_down(void **state)
 }
 
 /* Two of five members diverge, each differently. The leader stops both. */
-static void test_a_minority_of_two(void **state)
+TEST(test_a_minority_of_two)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(5, &leader);
     member_id one = after(harness, leader, 1), two = after(harness, leader, 3);
@@ -182,9 +172,8 @@ static void test_a_minority_of_two(void **state)
 }
 
 /* A member's earlier agreement doesn't support the leader after that member began to differ. */
-static void test_an_old_agreement_is_no_witness(void **state)
+TEST(test_an_old_agreement_is_no_witness)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id one = after(harness, leader, 1), two = after(harness, leader, 2);
@@ -206,9 +195,8 @@ static void test_an_old_agreement_is_no_witness(void **state)
 }
 
 /* Three members have three different states. No state has a majority, so no member serves. */
-static void test_without_a_majority_all_stop(void **state)
+TEST(test_without_a_majority_all_stop)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     harness_tamper(harness, after(harness, leader, 1), 1);
@@ -229,9 +217,8 @@ static void test_without_a_majority_all_stop(void **state)
 }
 
 /* One member is down, and the other two differ. There is no majority either. */
-static void test_two_that_differ_while_one_is_down(void **state)
+TEST(test_two_that_differ_while_one_is_down)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id one = after(harness, leader, 1), two = after(harness, leader, 2);
@@ -244,9 +231,8 @@ static void test_two_that_differ_while_one_is_down(void **state)
 }
 
 /* The third member returns in time, and decides. */
-static void test_a_third_decides_in_time(void **state)
+TEST(test_a_third_decides_in_time)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id one = after(harness, leader, 1), two = after(harness, leader, 2);
@@ -267,9 +253,8 @@ static void test_a_third_decides_in_time(void **state)
 }
 
 /* A stopped member that restarts with correct data serves again. If its data are wrong, it is stopped again. */
-static void test_a_restarted_member_is_checked_again(void **state)
+TEST(test_a_restarted_member_is_checked_again)
 {
-    (void)state;
     for (int wrong = 0; wrong <= 1; wrong++) {
         member_id leader;
         struct harness *harness = new_harness(3, &leader);
@@ -293,9 +278,8 @@ static void test_a_restarted_member_is_checked_again(void **state)
 }
 
 /* Only the leader can stop a member. */
-static void test_a_follower_cant_stop_another(void **state)
+TEST(test_a_follower_cant_stop_another)
 {
-    (void)state;
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id one = after(harness, leader, 1), two = after(harness, leader, 2);
@@ -305,22 +289,4 @@ static void test_a_follower_cant_stop_another(void **state)
     harness_receive(harness, &lie);
     assert_int_equal(count_diverged(harness), 0);
     end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_equal_members_keep_serving),
-        cmocka_unit_test(test_a_follower_that_differs_stops_serving),
-        cmocka_unit_test(test_requests_in_flight_fail_at_once),
-        cmocka_unit_test(test_a_leader_that_differs_steps_down),
-        cmocka_unit_test(test_a_minority_of_two),
-        cmocka_unit_test(test_an_old_agreement_is_no_witness),
-        cmocka_unit_test(test_without_a_majority_all_stop),
-        cmocka_unit_test(test_two_that_differ_while_one_is_down),
-        cmocka_unit_test(test_a_third_decides_in_time),
-        cmocka_unit_test(test_a_restarted_member_is_checked_again),
-        cmocka_unit_test(test_a_follower_cant_stop_another),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

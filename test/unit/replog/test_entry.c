@@ -1,10 +1,8 @@
 #include "replog/entry/entry.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/random.h"
 
@@ -16,9 +14,8 @@ static struct entry *sealed(const char *payload, raft_index index, raft_term ter
     return entry;
 }
 
-static void header_is_laid_out_as_documented(void **state)
+TEST(header_is_laid_out_as_documented)
 {
-    (void)state;
     struct entry *entry = sealed("hello", 0x1122334455667788u, 0x0102030405060708u, 0xdeadbeef);
     assert_int_equal(entry->refs, 1);
     assert_int_equal(entry->record_bytes, 37);
@@ -44,9 +41,8 @@ static void header_is_laid_out_as_documented(void **state)
     entry_unref(entry);
 }
 
-static void new_entry_has_an_empty_header(void **state)
+TEST(new_entry_has_an_empty_header)
 {
-    (void)state;
     static const enum entry_type types[] = {ENTRY_EMPTY, ENTRY_COMMAND, ENTRY_MEMBERSHIP};
     static const size_t sizes[] = {0, 1, 255, 65536, ENTRY_PAYLOAD_BYTES_MAX};
     for (size_t t = 0; t < ARRAY_COUNT(types); t++) {
@@ -66,9 +62,8 @@ static void new_entry_has_an_empty_header(void **state)
     }
 }
 
-static void references_are_counted(void **state)
+TEST(references_are_counted)
 {
-    (void)state;
     struct entry *entry = sealed("x", 1, 1, 0);
     assert_ptr_equal(entry_ref(entry), entry);
     entry_ref(entry);
@@ -81,9 +76,8 @@ static void references_are_counted(void **state)
 }
 
 /* The chain changes if any bit of the record or of the previous chain changes. */
-static void chain_covers_every_bit(void **state)
+TEST(chain_covers_every_bit)
 {
-    (void)state;
     struct entry *entry = sealed("some payload", 7, 3, 0x12345678);
     assert_true(entry_follows(entry, 0x12345678));
     for (unsigned bit = 0; bit < 32; bit++) assert_false(entry_follows(entry, 0x12345678u ^ 1u << bit));
@@ -97,9 +91,8 @@ static void chain_covers_every_bit(void **state)
 }
 
 /* If two logs differ anywhere, their chains differ from there on. */
-static void a_difference_reaches_the_end_of_the_log(void **state)
+TEST(a_difference_reaches_the_end_of_the_log)
 {
-    (void)state;
     enum { LENGTH = 50 };
     for (int changed = 0; changed < LENGTH; changed++) {
         uint32_t one = 0, other = 0;
@@ -115,9 +108,8 @@ static void a_difference_reaches_the_end_of_the_log(void **state)
     }
 }
 
-static void records_read_back_as_they_were(void **state)
+TEST(records_read_back_as_they_were)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 11);
     struct buffer buffer = {0};
@@ -171,9 +163,8 @@ static enum error read_of(const void *data, size_t size)
     return error;
 }
 
-static void malformed_records_are_rejected(void **state)
+TEST(malformed_records_are_rejected)
 {
-    (void)state;
     struct entry *entry = sealed("payload", 1, 1, 0);
     uint8_t record[64];
     size_t size = entry->record_bytes;
@@ -202,18 +193,4 @@ static void malformed_records_are_rejected(void **state)
     put_u32(memory, ENTRY_PAYLOAD_BYTES_MAX + 1);
     assert_int_equal(read_of(memory, large), ERR_BAD_FRAME);
     free(memory);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(header_is_laid_out_as_documented),
-        cmocka_unit_test(new_entry_has_an_empty_header),
-        cmocka_unit_test(references_are_counted),
-        cmocka_unit_test(chain_covers_every_bit),
-        cmocka_unit_test(a_difference_reaches_the_end_of_the_log),
-        cmocka_unit_test(records_read_back_as_they_were),
-        cmocka_unit_test(malformed_records_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -235,17 +235,15 @@ static uint64_t log_bytes(void)
 
 /* ---- times ---- */
 
-static void test_a_node_that_restarts_often_still_scrubs(void **unused)
+TEST(test_a_node_that_restarts_often_still_scrubs)
 {
-    (void)unused;
     set_up(90 * 86400 * TIME_NS_PER_S);
     assert_int_equal(scrub_deadline(scrub), now + SCRUB_FIRST_PASS_DELAY_MAX);
     tear_down();
 }
 
-static void test_passes_and_pauses(void **unused)
+TEST(test_passes_and_pauses)
 {
-    (void)unused;
     set_up(INTERVAL);
     time_ns start_time = now;
     assert_int_equal(scrub_deadline(scrub), now + INTERVAL / SCRUB_FIRST_PASS_DIVISOR);
@@ -290,9 +288,8 @@ static void test_passes_and_pauses(void **unused)
     tear_down();
 }
 
-static void test_off(void **unused)
+TEST(test_off)
 {
-    (void)unused;
     set_up(0);
     assert_int_equal(scrub_deadline(scrub), TIME_NS_NEVER);
     scrub_tick(scrub, now + 1000 * INTERVAL);
@@ -302,9 +299,8 @@ static void test_off(void **unused)
 
 /* ---- files ---- */
 
-static void test_every_slot(void **unused)
+TEST(test_every_slot)
 {
-    (void)unused;
     static const char *const paths[] = {STATE, LOG_METADATA, SNAPSHOT_METADATA};
     set_up(INTERVAL);
     for (unsigned file = 0; file < 3; file++) {
@@ -332,9 +328,8 @@ static void test_every_slot(void **unused)
 }
 
 /* Slots that are valid, but aren't the last save, because the device lost the writes. */
-static void test_lost_writes(void **unused)
+TEST(test_lost_writes)
 {
-    (void)unused;
     uint8_t older[SLOT_COUNT * SLOT_BYTES];
     for (unsigned lost = 1; lost <= 3; lost++) {
         set_up(INTERVAL);
@@ -349,9 +344,8 @@ static void test_lost_writes(void **unused)
     }
 }
 
-static void test_every_offset_of_the_log(void **unused)
+TEST(test_every_offset_of_the_log)
 {
-    (void)unused;
     set_up(INTERVAL);
     struct wal_segment_view view = {0};
     unsigned segments = 0;
@@ -398,9 +392,8 @@ static void test_every_offset_of_the_log(void **unused)
 }
 
 /* Startup skipped this segment, but it may still be needed. */
-static void test_a_segment_that_the_start_left_out(void **unused)
+TEST(test_a_segment_that_the_start_left_out)
 {
-    (void)unused;
     set_up(INTERVAL);
     scrub_free(scrub);
     wal_free(manager);
@@ -425,9 +418,8 @@ static void test_a_segment_that_the_start_left_out(void **unused)
     tear_down();
 }
 
-static void test_every_offset_of_the_snapshot(void **unused)
+TEST(test_every_offset_of_the_snapshot)
 {
-    (void)unused;
     set_up(INTERVAL);
     char path[64];
     snprintf(path, sizeof path, "%s", current_path(&n));
@@ -460,9 +452,8 @@ static void test_every_offset_of_the_snapshot(void **unused)
     tear_down();
 }
 
-static void test_what_cannot_be_read(void **unused)
+TEST(test_what_cannot_be_read)
 {
-    (void)unused;
     set_up(INTERVAL);
     char *segment = wal_segment_path(manager, (struct wal_file){1, 1});
     disk_fixture_unreadable(&n.disk_fixture, segment, 70000, 1);
@@ -490,9 +481,8 @@ static void test_what_cannot_be_read(void **unused)
 /* ---- while files change ---- */
 
 /* Writes, removals, saves and snapshots at every point of a pass. None of them may be reported as corruption. */
-static void test_files_that_change(void **unused)
+TEST(test_files_that_change)
 {
-    (void)unused;
     for (unsigned change = 0; change < 4; change++) {
         for (unsigned at = 0; at < 16; at += quick_step(3)) {
             set_up(INTERVAL);
@@ -524,9 +514,8 @@ static void test_files_that_change(void **unused)
     }
 }
 
-static void test_a_suspected_snapshot(void **unused)
+TEST(test_a_suspected_snapshot)
 {
-    (void)unused;
     for (int off = 0; off <= 1; off++) {
         for (unsigned at = 0; at < (off ? 1u : 14u); at++) {
             set_up(off ? 0 : INTERVAL);
@@ -571,22 +560,4 @@ static void test_a_suspected_snapshot(void **unused)
             tear_down();
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_passes_and_pauses),
-        cmocka_unit_test(test_a_node_that_restarts_often_still_scrubs),
-        cmocka_unit_test(test_off),
-        cmocka_unit_test(test_every_slot),
-        cmocka_unit_test(test_lost_writes),
-        cmocka_unit_test(test_every_offset_of_the_log),
-        cmocka_unit_test(test_a_segment_that_the_start_left_out),
-        cmocka_unit_test(test_every_offset_of_the_snapshot),
-        cmocka_unit_test(test_what_cannot_be_read),
-        cmocka_unit_test(test_files_that_change),
-        cmocka_unit_test(test_a_suspected_snapshot),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

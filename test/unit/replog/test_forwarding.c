@@ -1,12 +1,7 @@
 /* Writes that must find a leader: they are forwarded, rejected, sent again, and held until there is a leader. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "base/mem.h"
 
 #define MS TIME_NS_PER_MS
@@ -19,9 +14,8 @@ static struct harness *new_harness(uint32_t count)
 
 /* ---- forwarding ---- */
 
-static void test_duplicates_in_flight(void **state)
+TEST(test_duplicates_in_flight)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1);
@@ -38,9 +32,8 @@ static void test_duplicates_in_flight(void **state)
     requests_end(harness);
 }
 
-static void test_duplicate_after_it_was_applied(void **state)
+TEST(test_duplicate_after_it_was_applied)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1);
@@ -107,9 +100,8 @@ static void sent_again(bool to_self)
 
 /* The message arrives twice. The leader has proposed the first copy, and must not reject the second one because it no
    longer leads. Otherwise the sender would report the write as not done. */
-static void test_second_copy_is_not_rejected(void **state)
+TEST(test_second_copy_is_not_rejected)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -136,9 +128,8 @@ static void test_second_copy_is_not_rejected(void **state)
 
 /* The leader rejected the first copy, and the write continued as another command. So the leader must reject the second
    copy as well, even if it could propose it now. */
-static void test_second_copy_of_what_was_rejected_is_rejected(void **state)
+TEST(test_second_copy_of_what_was_rejected_is_rejected)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -169,22 +160,19 @@ static void test_second_copy_of_what_was_rejected_is_rejected(void **state)
     requests_end(harness);
 }
 
-static void test_sent_again_to_the_new_leader(void **state)
+TEST(test_sent_again_to_the_new_leader)
 {
-    (void)state;
     sent_again(false);
 }
 
-static void test_sent_again_to_self(void **state)
+TEST(test_sent_again_to_self)
 {
-    (void)state;
     sent_again(true);
 }
 
 /* No leader has confirmed that the write wasn't proposed, so it is never sent again, to any leader. */
-static void test_not_sent_again_over_a_new_connection(void **state)
+TEST(test_not_sent_again_over_a_new_connection)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1);
@@ -202,9 +190,8 @@ static void test_not_sent_again_over_a_new_connection(void **state)
 
 /* The first entry of a new leader decides: an older proposal that isn't in the log by then can't be committed any more.
    The write continues as another command. */
-static void test_leader_changed(void **state)
+TEST(test_leader_changed)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -225,9 +212,8 @@ static void test_leader_changed(void **state)
 
 /* The message was still in transit when the same member was elected again. This leader must not propose the write,
    because the message names an old term. */
-static void test_late_message_to_a_leader_that_came_back(void **state)
+TEST(test_late_message_to_a_leader_that_came_back)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -246,9 +232,8 @@ static void test_late_message_to_a_leader_that_came_back(void **state)
 }
 
 /* The leader that proposed the write was partitioned, and the entry is lost. The follower finds the next leader. */
-static void test_lost_with_its_leader(void **state)
+TEST(test_lost_with_its_leader)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .request_timeout = 10000 * MS};
     struct harness *harness = harness_new(&options);
     member_id old = harness_elect(harness);
@@ -263,9 +248,8 @@ static void test_lost_with_its_leader(void **state)
     requests_end(harness);
 }
 
-static void test_rejected_with_no_other_leader(void **state)
+TEST(test_rejected_with_no_other_leader)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     /* During a leadership transfer, the leader accepts no proposals. */
@@ -287,9 +271,8 @@ static void test_rejected_with_no_other_leader(void **state)
     requests_end(harness);
 }
 
-static void test_waits_for_the_first_leader(void **state)
+TEST(test_waits_for_the_first_leader)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     uint64_t put = harness_put(harness, 1, 0), erase = harness_delete(harness, 1, 0);
@@ -304,9 +287,8 @@ static void test_waits_for_the_first_leader(void **state)
 }
 
 /* The write wasn't applied, and the response reports that. */
-static void test_no_leader_comes(void **state)
+TEST(test_no_leader_comes)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     uint64_t put = harness_put(harness, 1, 0);
@@ -349,9 +331,8 @@ static void take_errors(struct harness *harness, member_id id, enum error *error
 }
 
 /* Each request waits until its own deadline, whatever their order. */
-static void test_deadlines_of_clients(void **state)
+TEST(test_deadlines_of_clients)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     static const time_ns deadlines[] = {9000 * MS, 300 * MS, 0, 100 * MS, 5000 * MS};
@@ -371,9 +352,8 @@ static void test_deadlines_of_clients(void **state)
     harness_free(harness);
 }
 
-static void test_what_waits_is_bounded(void **state)
+TEST(test_what_waits_is_bounded)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     const size_t value_bytes = 1024 * 1024;
@@ -389,9 +369,8 @@ static void test_what_waits_is_bounded(void **state)
 
 /* ---- invalid messages of a peer ---- */
 
-static void test_invalid_forwards(void **state)
+TEST(test_invalid_forwards)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     raft_index last = harness->members[leader].status.raft.last_index;
@@ -425,9 +404,8 @@ static void test_invalid_forwards(void **state)
     requests_end(harness);
 }
 
-static void test_strange_rejections(void **state)
+TEST(test_strange_rejections)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1), here = harness_put(harness, leader, 2);
@@ -474,28 +452,4 @@ static void test_strange_rejections(void **state)
     harness_flush(harness, follower);
     requests_assert_done(harness, another, ERR_INTERNAL);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_duplicates_in_flight),
-        cmocka_unit_test(test_duplicate_after_it_was_applied),
-        cmocka_unit_test(test_second_copy_is_not_rejected),
-        cmocka_unit_test(test_second_copy_of_what_was_rejected_is_rejected),
-        cmocka_unit_test(test_sent_again_to_the_new_leader),
-        cmocka_unit_test(test_sent_again_to_self),
-        cmocka_unit_test(test_not_sent_again_over_a_new_connection),
-        cmocka_unit_test(test_leader_changed),
-        cmocka_unit_test(test_late_message_to_a_leader_that_came_back),
-        cmocka_unit_test(test_rejected_with_no_other_leader),
-        cmocka_unit_test(test_lost_with_its_leader),
-        cmocka_unit_test(test_waits_for_the_first_leader),
-        cmocka_unit_test(test_no_leader_comes),
-        cmocka_unit_test(test_deadlines_of_clients),
-        cmocka_unit_test(test_what_waits_is_bounded),
-        cmocka_unit_test(test_invalid_forwards),
-        cmocka_unit_test(test_strange_rejections),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* The handshake's state machine, against fake peers that break its rules. Signatures are real where they matter. */
 #include "replog/peers/handshake.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "os/crypto/crypto.h"
 #include "peer_fixture.h"
 #include "test/sim/ports/sim_keys.h"
@@ -83,9 +78,8 @@ static void assert_dropped_silently(const struct fake_peer *fake)
 
 /* ---- the normal case ---- */
 
-static void test_both_ends_prove_their_keys(void **unused)
+TEST(test_both_ends_prove_their_keys)
 {
-    (void)unused;
     for (unsigned dials = 0; dials < 2; dials++) {
         begin_with(&os_keys, dials);
         fake_listen(&fixture, &member);
@@ -111,9 +105,8 @@ static void test_both_ends_prove_their_keys(void **unused)
     }
 }
 
-static void test_news_is_sent_once(void **unused)
+TEST(test_news_is_sent_once)
 {
-    (void)unused;
     begin(&sim_keys);
     const struct fake_peer *fake = connect_and_settle(&member);
     unsigned frame_count = fake_frame_count(fake);
@@ -156,9 +149,8 @@ static void send_kind(struct fake_peer *fake, unsigned kind)
     }
 }
 
-static void test_every_message_in_every_state(void **unused)
+TEST(test_every_message_in_every_state)
 {
-    (void)unused;
     /* The columns are Authenticate, Hello, Members, LastSeen, Located, Status, Reject, an unknown kind, and Raft.
        The connection stays open (o), and the message reaches the member (O). Or it is closed (x), after the message has
        reached the member (X). */
@@ -203,9 +195,8 @@ static void test_every_message_in_every_state(void **unused)
     }
 }
 
-static void test_raft_messages_are_sent_only_when_established(void **unused)
+TEST(test_raft_messages_are_sent_only_when_established)
 {
-    (void)unused;
     for (enum handshake_state state = HANDSHAKE_WAITING; state <= HANDSHAKE_ESTABLISHED; state++) {
         begin(&sim_keys);
         fixture.verdict = state;
@@ -233,9 +224,8 @@ static enum peer_message_type take_message(struct bytes *received, struct buffer
     return 0;
 }
 
-static void test_a_vote_overtakes_bulk_data_unless_the_peer_is_old(void **unused)
+TEST(test_a_vote_overtakes_bulk_data_unless_the_peer_is_old)
 {
-    (void)unused;
     for (int is_old = 0; is_old <= 1; is_old++) {
         begin(&sim_keys);
         snprintf(member.hello.version, sizeof member.hello.version, "%s", is_old ? "0.5.0" : "0.6.0");
@@ -264,9 +254,8 @@ static void test_a_vote_overtakes_bulk_data_unless_the_peer_is_old(void **unused
     }
 }
 
-static void test_fragments_are_reassembled_and_checked(void **unused)
+TEST(test_fragments_are_reassembled_and_checked)
 {
-    (void)unused;
     begin(&sim_keys);
     struct fake_peer *fake = connect_and_settle(&member);
     struct buffer message = {0}, frames = {0};
@@ -292,9 +281,8 @@ static void test_fragments_are_reassembled_and_checked(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_a_peer_speaks_only_for_itself(void **unused)
+TEST(test_a_peer_speaks_only_for_itself)
 {
-    (void)unused;
     begin(&sim_keys);
     struct fake_peer *fake = connect_and_settle(&member);
     send_raft(fake, member.hello.member + 1, fixture.hello.member);
@@ -322,9 +310,8 @@ static void test_a_peer_speaks_only_for_itself(void **unused)
 
 /* ---- unauthenticated peers ---- */
 
-static void test_an_unauthenticated_client_learns_only_a_public_key(void **unused)
+TEST(test_an_unauthenticated_client_learns_only_a_public_key)
 {
-    (void)unused;
     static const struct join_token credential = {.key = {"this node's join token"}};
     begin_with(&os_keys, false);
     fixture.config.token = &credential;
@@ -352,9 +339,8 @@ static void test_an_unauthenticated_client_learns_only_a_public_key(void **unuse
     peer_fixture_free(&fixture);
 }
 
-static void test_an_unauthenticated_server_gets_no_hello(void **unused)
+TEST(test_an_unauthenticated_server_gets_no_hello)
 {
-    (void)unused;
     begin_with(&sim_keys, true);
     fake_listen(&fixture, &unknown);
     peer_fixture_start(&fixture);
@@ -366,9 +352,8 @@ static void test_an_unauthenticated_server_gets_no_hello(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_a_credential_for_another_member_gets_no_configuration(void **unused)
+TEST(test_a_credential_for_another_member_gets_no_configuration)
 {
-    (void)unused;
     begin_with(&sim_keys, false);
     fixture.members.items[fixture.members.count++] = (struct configured_member){
         .id = 3, .key = sim_keys.public_of(&token), .join_token_expiry_s = 1, .peer_urls = member_urls_of("third", 1)};
@@ -381,9 +366,8 @@ static void test_a_credential_for_another_member_gets_no_configuration(void **un
     peer_fixture_free(&fixture);
 }
 
-static void test_a_proof_cannot_be_replayed(void **unused)
+TEST(test_a_proof_cannot_be_replayed)
 {
-    (void)unused;
     begin(&os_keys);
     struct fake_peer *overheard = connect_and_settle(NULL), *fake = connect_and_settle(NULL);
     send_handshake(fake, fake_authenticate(overheard, &member));
@@ -404,9 +388,8 @@ static void test_a_proof_cannot_be_replayed(void **unused)
 }
 
 /* The attacker is at a member's address, so the node sends it a proof of the secret. */
-static void test_a_proof_cannot_be_reflected_or_relayed(void **unused)
+TEST(test_a_proof_cannot_be_reflected_or_relayed)
 {
-    (void)unused;
     for (unsigned relays = 0; relays < 2; relays++) {
         begin_with(&os_keys, true);
         fake_listen(&fixture, NULL);
@@ -427,9 +410,8 @@ static void test_a_proof_cannot_be_reflected_or_relayed(void **unused)
     }
 }
 
-static void test_an_authenticate_must_be_complete_and_correct(void **unused)
+TEST(test_an_authenticate_must_be_complete_and_correct)
 {
-    (void)unused;
     enum { NO_MEMBER_KEY, OTHER_PURPOSE, STOLEN_KEY, SMALL_ORDER, OWN_KEY, TOO_OLD, TOO_NEW, FAULT_COUNT };
     begin(&os_keys);
     unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
@@ -451,9 +433,8 @@ static void test_an_authenticate_must_be_complete_and_correct(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_no_connection_without_an_exporter(void **unused)
+TEST(test_no_connection_without_an_exporter)
 {
-    (void)unused;
     begin_with(&sim_keys, true);
     fixture.net_operations.exporter = NULL;
     fake_listen(&fixture, &member);
@@ -466,9 +447,8 @@ static void test_no_connection_without_an_exporter(void **unused)
 }
 
 /* The header is enough for the decision, so nothing more is buffered. */
-static void test_the_size_limit_of_a_frame_grows_with_trust(void **unused)
+TEST(test_the_size_limit_of_a_frame_grows_with_trust)
 {
-    (void)unused;
     static const struct {
         enum handshake_state state;
         uint32_t content_bytes_max;
@@ -493,9 +473,8 @@ static void test_the_size_limit_of_a_frame_grows_with_trust(void **unused)
 
 /* ---- admission by address ---- */
 
-static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **unused)
+TEST(test_a_new_key_is_admitted_once_it_is_found_at_the_address)
 {
-    (void)unused;
     begin_open();
     fake_listen(&fixture, &unknown);
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
@@ -508,9 +487,8 @@ static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **un
 }
 
 /* Neither the connection's source address nor the address in its Hello counts. */
-static void test_another_key_at_the_address_admits_nobody_else(void **unused)
+TEST(test_another_key_at_the_address_admits_nobody_else)
 {
-    (void)unused;
     begin_open();
     member.hello.member = 0; /* the member doesn't finish its handshake, so it doesn't interfere */
     fake_listen(&fixture, &member);
@@ -521,9 +499,8 @@ static void test_another_key_at_the_address_admits_nobody_else(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_a_found_key_is_forgotten(void **unused)
+TEST(test_a_found_key_is_forgotten)
 {
-    (void)unused;
     begin_open();
     fake_listen(&fixture, &unknown);
     while (fixture.connected_count == 0) peer_fixture_run(&fixture, PEER_FIXTURE_STEP);
@@ -537,9 +514,8 @@ static void test_a_found_key_is_forgotten(void **unused)
 
 /* ---- changes of the rules ---- */
 
-static void test_a_stricter_policy_closes_connections(void **unused)
+TEST(test_a_stricter_policy_closes_connections)
 {
-    (void)unused;
     begin_open();
     fake_listen(&fixture, &unknown);
     while (fixture.connected_count == 0) peer_fixture_run(&fixture, PEER_FIXTURE_STEP);
@@ -551,9 +527,8 @@ static void test_a_stricter_policy_closes_connections(void **unused)
 }
 
 /* A peer can't avoid that by delaying its Hello. */
-static void test_a_new_secret_closes_connections(void **unused)
+TEST(test_a_new_secret_closes_connections)
 {
-    (void)unused;
     begin(&sim_keys);
     struct fake_script guest = fake_script_of("guest", &peer_fixture_unknown_key);
     guest.keys[PROOF_OF_CLUSTER_SECRET] = member.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
@@ -572,9 +547,8 @@ static void test_a_new_secret_closes_connections(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_a_token_expires_on_an_open_connection(void **unused)
+TEST(test_a_token_expires_on_an_open_connection)
 {
-    (void)unused;
     begin_with(&sim_keys, false);
     struct configured_member *entry = &fixture.members.items[HOST_OTHER];
     entry->node_id[0] = '\0';
@@ -590,9 +564,8 @@ static void test_a_token_expires_on_an_open_connection(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_a_removed_member_is_notified(void **unused)
+TEST(test_a_removed_member_is_notified)
 {
-    (void)unused;
     begin(&sim_keys);
     const struct fake_peer *connected = connect_and_settle(&member);
     configuration_remove(&fixture.members, member.hello.member);
@@ -612,9 +585,8 @@ static void test_a_removed_member_is_notified(void **unused)
     peer_fixture_free(&fixture);
 }
 
-static void test_a_later_hello_is_validated_again(void **unused)
+TEST(test_a_later_hello_is_validated_again)
 {
-    (void)unused;
     begin(&sim_keys);
     struct fake_peer *fake = connect_and_settle(&member);
     send_handshake(fake, (struct handshake_message){.kind = HANDSHAKE_LAST_SEEN});
@@ -636,34 +608,4 @@ static void test_a_later_hello_is_validated_again(void **unused)
         fake = connect_and_settle(&member);
     }
     peer_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_both_ends_prove_their_keys),
-        cmocka_unit_test(test_news_is_sent_once),
-        cmocka_unit_test(test_every_message_in_every_state),
-        cmocka_unit_test(test_raft_messages_are_sent_only_when_established),
-        cmocka_unit_test(test_a_vote_overtakes_bulk_data_unless_the_peer_is_old),
-        cmocka_unit_test(test_fragments_are_reassembled_and_checked),
-        cmocka_unit_test(test_a_peer_speaks_only_for_itself),
-        cmocka_unit_test(test_an_unauthenticated_client_learns_only_a_public_key),
-        cmocka_unit_test(test_an_unauthenticated_server_gets_no_hello),
-        cmocka_unit_test(test_a_credential_for_another_member_gets_no_configuration),
-        cmocka_unit_test(test_a_proof_cannot_be_replayed),
-        cmocka_unit_test(test_a_proof_cannot_be_reflected_or_relayed),
-        cmocka_unit_test(test_an_authenticate_must_be_complete_and_correct),
-        cmocka_unit_test(test_no_connection_without_an_exporter),
-        cmocka_unit_test(test_the_size_limit_of_a_frame_grows_with_trust),
-        cmocka_unit_test(test_a_new_key_is_admitted_once_it_is_found_at_the_address),
-        cmocka_unit_test(test_another_key_at_the_address_admits_nobody_else),
-        cmocka_unit_test(test_a_found_key_is_forgotten),
-        cmocka_unit_test(test_a_stricter_policy_closes_connections),
-        cmocka_unit_test(test_a_new_secret_closes_connections),
-        cmocka_unit_test(test_a_token_expires_on_an_open_connection),
-        cmocka_unit_test(test_a_removed_member_is_notified),
-        cmocka_unit_test(test_a_later_hello_is_validated_again),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

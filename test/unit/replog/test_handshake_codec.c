@@ -1,14 +1,9 @@
 /* The handshake's messages: valid ones round-trip, and invalid ones are rejected. */
 #include "replog/peers/handshake_codec.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "replog/peers/handshake.h"
 
 static struct handshake_message sent, received;
@@ -72,9 +67,8 @@ static void begin_hello(void)
 
 /* ---- round trips ---- */
 
-static void test_authenticate(void **unused)
+TEST(test_authenticate)
 {
-    (void)unused;
     begin(HANDSHAKE_AUTHENTICATE);
     sent.authenticate.version_min = 3;
     sent.authenticate.version_max = UINT32_MAX;
@@ -85,9 +79,8 @@ static void test_authenticate(void **unused)
     }
 }
 
-static void test_hello(void **unused)
+TEST(test_hello)
 {
-    (void)unused;
     struct peer_hello *hello = &sent.hello;
     begin_hello();
     assert_round_trip();
@@ -118,9 +111,8 @@ static void test_hello(void **unused)
     assert_true(peer_hello_nonce(hello) == 5 && peer_hello_cluster_id(hello) == 7);
 }
 
-static void test_the_largest_configuration(void **unused)
+TEST(test_the_largest_configuration)
 {
-    (void)unused;
     begin(HANDSHAKE_MEMBERS);
     struct configuration *members = &sent.members;
     members->policy = ADMISSION_CREDENTIALS;
@@ -143,9 +135,8 @@ static void test_the_largest_configuration(void **unused)
     buffer_free(&encoded);
 }
 
-static void test_the_other_messages(void **unused)
+TEST(test_the_other_messages)
 {
-    (void)unused;
     begin(HANDSHAKE_LAST_SEEN);
     assert_round_trip();
     sent.last_seen = (struct peer_last_seen){
@@ -172,9 +163,8 @@ static void test_the_other_messages(void **unused)
 
 /* ---- validation ---- */
 
-static void test_invalid_hellos(void **unused)
+TEST(test_invalid_hellos)
 {
-    (void)unused;
     enum { NO_MEMBER, NO_INCARNATION, NO_CLUSTER, UNKNOWN_ROLE, ESCAPE_IN_VERSION, FAULT_COUNT };
     for (unsigned fault = 0; fault < FAULT_COUNT; fault++) {
         begin_hello();
@@ -195,9 +185,8 @@ static void test_invalid_hellos(void **unused)
 }
 
 /* Clients get these addresses, and members connect to them. */
-static void test_addresses_that_lead_nowhere(void **unused)
+TEST(test_addresses_that_lead_nowhere)
 {
-    (void)unused;
     static const struct {
         const char *host;
         uint16_t port;
@@ -220,9 +209,8 @@ static void test_addresses_that_lead_nowhere(void **unused)
     }
 }
 
-static void test_members_can_be_dialed(void **unused)
+TEST(test_members_can_be_dialed)
 {
-    (void)unused;
     begin(HANDSHAKE_MEMBERS);
     assert_int_equal(transmit(), ERR_BAD_FRAME);
     sent.members.items[sent.members.count++].id = 1;
@@ -231,9 +219,8 @@ static void test_members_can_be_dialed(void **unused)
     assert_int_equal(transmit(), ERR_OK);
 }
 
-static void test_a_reject_has_a_reason_and_can_be_logged(void **unused)
+TEST(test_a_reject_has_a_reason_and_can_be_logged)
 {
-    (void)unused;
     begin(HANDSHAKE_REJECT);
     assert_int_equal(transmit(), ERR_BAD_FRAME);
     sent.reject.reason = ERROR_COUNT;
@@ -273,9 +260,8 @@ static enum error decode_with(enum handshake_kind kind, struct bytes fields, uin
 #define BOOTSTRAPPING "\x3a\0"
 #define HELLO IDENTITY "\x2a\x05" URL BOOTSTRAPPING
 
-static void test_every_limit(void **unused)
+TEST(test_every_limit)
 {
-    (void)unused;
     static uint8_t filler[4096];
     memset(filler, 'x', sizeof filler);
     for (size_t over = 0; over < 2; over++) {
@@ -300,9 +286,8 @@ static void test_every_limit(void **unused)
     }
 }
 
-static void test_required_parts(void **unused)
+TEST(test_required_parts)
 {
-    (void)unused;
     struct bytes none = BYTES("");
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(IDENTITY BOOTSTRAPPING), 0, none, 0), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(IDENTITY), 5, BYTES(URL), 1), ERR_BAD_FRAME);
@@ -311,9 +296,8 @@ static void test_required_parts(void **unused)
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 2, BYTES("n\0n"), 1), ERR_BAD_FRAME);
 }
 
-static void test_a_proof_has_exact_sizes_and_a_key(void **unused)
+TEST(test_a_proof_has_exact_sizes_and_a_key)
 {
-    (void)unused;
     static const uint8_t some[KEY_SIGNATURE_BYTES + 1] = {1}, zeros[KEY_BYTES];
     for (size_t i = 0; i < 10; i++) {
         size_t key_bytes = KEY_BYTES - 1 + i % 3, signature_bytes = KEY_SIGNATURE_BYTES - 1 + i / 3;
@@ -329,41 +313,19 @@ static void test_a_proof_has_exact_sizes_and_a_key(void **unused)
     }
 }
 
-static void test_a_later_release_may_add_fields_and_kinds(void **unused)
+TEST(test_a_later_release_may_add_fields_and_kinds)
 {
-    (void)unused;
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 15, BYTES("new"), 1), ERR_OK);
     assert_int_equal(decode(BYTES("\x7a\x02hi")), ERR_OK);
     assert_int_equal(received.kind, HANDSHAKE_UNKNOWN);
     assert_int_equal(decode(BYTES("\xff\xff\xff")), ERR_BAD_FRAME);
 }
 
-static void test_each_decoder_reads_only_its_kind_of_frame(void **unused)
+TEST(test_each_decoder_reads_only_its_kind_of_frame)
 {
-    (void)unused;
     struct peer_frame frame = {.kind = PEER_FRAME_MESSAGE, .message = BYTES("\x22\0")};
     assert_int_equal(handshake_decode(&frame, &received), ERR_BAD_FRAME);
     struct peer_message message;
     frame = (struct peer_frame){.kind = PEER_FRAME_HANDSHAKE, .message = BYTES("\x08\x01")};
     assert_int_equal(peer_message_decode(&frame, &message), ERR_BAD_FRAME);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_authenticate),
-        cmocka_unit_test(test_hello),
-        cmocka_unit_test(test_the_largest_configuration),
-        cmocka_unit_test(test_the_other_messages),
-        cmocka_unit_test(test_invalid_hellos),
-        cmocka_unit_test(test_addresses_that_lead_nowhere),
-        cmocka_unit_test(test_members_can_be_dialed),
-        cmocka_unit_test(test_a_reject_has_a_reason_and_can_be_logged),
-        cmocka_unit_test(test_every_limit),
-        cmocka_unit_test(test_required_parts),
-        cmocka_unit_test(test_a_proof_has_exact_sizes_and_a_key),
-        cmocka_unit_test(test_a_later_release_may_add_fields_and_kinds),
-        cmocka_unit_test(test_each_decoder_reads_only_its_kind_of_frame),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* The judgment of replog/core/health.h. Each test describes a cluster, and says who is slow and what follows. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "replog/core/health_statement.h"
 
 #define MS TIME_NS_PER_MS
@@ -50,9 +45,8 @@ static struct health_judgment expect(member_set slow, member_set successors)
     return judgment;
 }
 
-static void a_fault_counts_after_two_seconds_and_a_hiccup_never(void **state)
+TEST(a_fault_counts_after_two_seconds_and_a_hiccup_never)
 {
-    (void)state;
     struct health_window window = {0};
     for (time_ns now = 0; now < 10000 * MS; now += 100 * MS) {
         health_window_add(&window, now, now >= 5000 * MS && now < 6400 * MS ? 900 * MS : MS);
@@ -70,9 +64,8 @@ static void a_fault_counts_after_two_seconds_and_a_hiccup_never(void **state)
     assert_int_equal(health_window_figure(&window).usual, 47000 * MS);
 }
 
-static void a_slow_leader_gives_way(void **state)
+TEST(a_slow_leader_gives_way)
 {
-    (void)state;
     begin(3);
     expect(0, 0);
     set_links(A, 200 * MS);
@@ -93,9 +86,8 @@ static void a_slow_leader_gives_way(void **state)
     buffer_free(&text);
 }
 
-static void a_leader_is_judged_by_its_commits(void **state)
+TEST(a_leader_is_judged_by_its_commits)
 {
-    (void)state;
     begin(3);
     reports[A].lag = steady(3000 * MS);
     assert_int_equal(expect(SET(A), SET(B) | SET(C)).verdicts[A].cause, HEALTH_LAG);
@@ -103,9 +95,8 @@ static void a_leader_is_judged_by_its_commits(void **state)
     expect(0, 0);
 }
 
-static void nothing_moves_if_all_are_slow_alike(void **state)
+TEST(nothing_moves_if_all_are_slow_alike)
 {
-    (void)state;
     begin(3);
     for (uint32_t i = 0; i < 3; i++) {
         set_links(i, 200 * MS);
@@ -119,9 +110,8 @@ static void nothing_moves_if_all_are_slow_alike(void **state)
     expect(0, 0);
 }
 
-static void zones_learners_witnesses_and_new_members_are_normal(void **state)
+TEST(zones_learners_witnesses_and_new_members_are_normal)
 {
-    (void)state;
     begin(3);
     set_links(A, 20 * MS);
     expect(0, 0);
@@ -146,9 +136,8 @@ static void zones_learners_witnesses_and_new_members_are_normal(void **state)
     expect(0, 0);
 }
 
-static void a_slow_leader_stays_if_the_others_are_no_quorum(void **state)
+TEST(a_slow_leader_stays_if_the_others_are_no_quorum)
 {
-    (void)state;
     begin(3);
     set_links(A, 200 * MS);
     reports[C].disk = steady(900 * MS);
@@ -161,9 +150,8 @@ static void a_slow_leader_stays_if_the_others_are_no_quorum(void **state)
     expect(SET(C), 0);
 }
 
-static void the_member_that_reaches_both_others_leads(void **state)
+TEST(the_member_that_reaches_both_others_leads)
 {
-    (void)state;
     begin(3);
     set_link(A, C, HEALTH_DOWN);
     reports[C].is_fresh = false;
@@ -179,9 +167,8 @@ static void the_member_that_reaches_both_others_leads(void **state)
     assert_int_equal(judgment.unfit, SET(A) | SET(C));
 }
 
-static void at_most_a_minority_sheds(void **state)
+TEST(at_most_a_minority_sheds)
 {
-    (void)state;
     begin(5);
     set_links(D, 200 * MS);
     reports[E].disk = steady(900 * MS);
@@ -199,9 +186,8 @@ static void at_most_a_minority_sheds(void **state)
     assert_int_equal(health_choose_shedders(&members, A, 31, SET(D) | SET(E), SET(B)), SET(D) | SET(E));
 }
 
-static void an_idle_link_is_loaded_until_it_has_shown_to_be_no_better(void **state)
+TEST(an_idle_link_is_loaded_until_it_has_shown_to_be_no_better)
 {
-    (void)state;
     begin(3);
     assert_false(health_link_needs_load(&members, A, reports, B, C, MS));
     set_links(A, 400 * MS);
@@ -216,9 +202,8 @@ static void an_idle_link_is_loaded_until_it_has_shown_to_be_no_better(void **sta
     assert_false(health_link_needs_load(&members, A, reports, B, C, 50 * MS));
 }
 
-static void a_statement_survives_its_encoding(void **state)
+TEST(a_statement_survives_its_encoding)
 {
-    (void)state;
     struct health_statement sent = {.is_settled = true, .against = 7, .hanging = TIME_NS_NEVER, .link_count = 1}, read;
     sent.disk = (struct health_figure){2 * MS, 3 * MS};
     sent.links[0] = (struct stated_link){.id = 9, .time = steady(HEALTH_DOWN), .must_shed = true};
@@ -233,21 +218,4 @@ static void a_statement_survives_its_encoding(void **state)
     assert_true(read.disk.usual == 2 * MS && read.disk.high == 3 * MS && read.link_count == 1);
     assert_true(read.links[0].id == 9 && read.links[0].time.usual == HEALTH_DOWN && read.links[0].must_shed);
     buffer_free(&bytes);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_fault_counts_after_two_seconds_and_a_hiccup_never),
-        cmocka_unit_test(a_slow_leader_gives_way),
-        cmocka_unit_test(a_leader_is_judged_by_its_commits),
-        cmocka_unit_test(nothing_moves_if_all_are_slow_alike),
-        cmocka_unit_test(zones_learners_witnesses_and_new_members_are_normal),
-        cmocka_unit_test(a_slow_leader_stays_if_the_others_are_no_quorum),
-        cmocka_unit_test(the_member_that_reaches_both_others_leads),
-        cmocka_unit_test(at_most_a_minority_sheds),
-        cmocka_unit_test(an_idle_link_is_loaded_until_it_has_shown_to_be_no_better),
-        cmocka_unit_test(a_statement_survives_its_encoding),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

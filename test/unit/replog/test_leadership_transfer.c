@@ -1,17 +1,11 @@
 /* Transferring the leadership to a chosen member, away from a full disk, and to a higher priority. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 
-static void test_moves(void **state)
+TEST(test_moves)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 21};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), target = harness_follower(harness);
@@ -30,9 +24,8 @@ static void test_moves(void **state)
 }
 
 /* The target can't be reached. The leader stays, and reports a timeout. */
-static void test_unreachable_target(void **state)
+TEST(test_unreachable_target)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 22};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), target = harness_follower(harness);
@@ -72,9 +65,8 @@ static void put_on_each(struct harness *harness, enum error expected)
 }
 
 /* The leadership moves to a member that can write, and stays if no member can. */
-static void test_away_from_a_full_disk(void **state)
+TEST(test_away_from_a_full_disk)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 23};
     struct harness *harness = harness_new(&options);
     member_id first = harness_elect(harness);
@@ -110,9 +102,8 @@ static void test_away_from_a_full_disk(void **state)
 }
 
 /* A follower with a full log couldn't apply the writes that it forwards, and so couldn't respond to them. */
-static void test_a_full_follower_forwards_while_it_can(void **state)
+TEST(test_a_full_follower_forwards_while_it_can)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 24};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), full = harness_follower(harness);
@@ -180,9 +171,8 @@ static void assert_leads_within(struct harness *harness, member_id id, time_ns d
     assert_int_equal(harness_leader(harness), id);
 }
 
-static void test_the_highest_priority_leads_and_no_write_is_rejected(void **state)
+TEST(test_the_highest_priority_leads_and_no_write_is_rejected)
 {
-    (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 25}, 100, 50);
     struct harness *harness = ranked.harness;
     assert_keeps_leading(harness, ranked.first, STEADY_TIME - SECOND); /* the others have just connected */
@@ -202,9 +192,8 @@ static void test_the_highest_priority_leads_and_no_write_is_rejected(void **stat
     requests_end(harness);
 }
 
-static void test_at_most_one_move_a_minute(void **state)
+TEST(test_at_most_one_move_a_minute)
 {
-    (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 26}, 0, 50);
     struct harness *harness = ranked.harness;
     assert_leads_within(harness, ranked.low, 2 * STEADY_TIME);
@@ -216,9 +205,8 @@ static void test_at_most_one_move_a_minute(void **state)
     requests_end(harness);
 }
 
-static void test_no_move_to_a_member_in_trouble(void **state)
+TEST(test_no_move_to_a_member_in_trouble)
 {
-    (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 27}, 100, 0);
     struct harness *harness = ranked.harness;
     set_full(harness, ranked.high, true);
@@ -250,9 +238,8 @@ static void test_no_move_to_a_member_in_trouble(void **state)
     requests_end(harness);
 }
 
-static void test_no_move_to_a_diverged_member(void **state)
+TEST(test_no_move_to_a_diverged_member)
 {
-    (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 28}, 100, 50);
     struct harness *harness = ranked.harness;
     harness_tamper(harness, ranked.high, 1);
@@ -263,9 +250,8 @@ static void test_no_move_to_a_diverged_member(void **state)
     requests_end(harness);
 }
 
-static void test_an_operators_move_holds_for_ten_minutes(void **state)
+TEST(test_an_operators_move_holds_for_ten_minutes)
 {
-    (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 29}, 100, 0);
     struct harness *harness = ranked.harness;
     assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
@@ -295,9 +281,8 @@ static void outrun_disk(struct harness *harness, member_id leader)
 }
 
 /* The disk is slow only while its member leads. */
-static void test_a_bad_disk_gets_leadership_back_ever_later(void **state)
+TEST(test_a_bad_disk_gets_leadership_back_ever_later)
 {
-    (void)state;
     struct harness_options options = {.seed = 30, .value_bytes = 1000, .unapplied_bytes_max = 20000};
     struct ranked ranked = begin_ranked(options, 100, 0);
     struct harness *harness = ranked.harness;
@@ -332,9 +317,8 @@ static uint32_t lose_handovers(struct harness *harness, member_id leader, member
     return lost;
 }
 
-static void test_a_failing_handover_is_tried_ever_less_often(void **state)
+TEST(test_a_failing_handover_is_tried_ever_less_often)
 {
-    (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 31}, 100, 0);
     struct harness *harness = ranked.harness;
     assert_int_equal(lose_handovers(harness, ranked.first, ranked.high, 13 * MINUTE), 3); /* at minute 0, 2 and 6 */
@@ -350,9 +334,8 @@ static void test_a_failing_handover_is_tried_ever_less_often(void **state)
     requests_end(ranked.harness);
 }
 
-static void test_no_move_to_a_learner(void **state)
+TEST(test_no_move_to_a_learner)
 {
-    (void)state;
     struct harness *harness = harness_new(&(struct harness_options){.count = 3, .learners = 1, .seed = 33});
     harness->members[3].config.priority = 100;
     harness->members[2].config.priority = 1;
@@ -360,23 +343,4 @@ static void test_no_move_to_a_learner(void **state)
     assert_leads_within(harness, 2, 2 * SECOND);
     assert_keeps_leading(harness, 2, 3 * MINUTE);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_moves),
-        cmocka_unit_test(test_unreachable_target),
-        cmocka_unit_test(test_away_from_a_full_disk),
-        cmocka_unit_test(test_a_full_follower_forwards_while_it_can),
-        cmocka_unit_test(test_the_highest_priority_leads_and_no_write_is_rejected),
-        cmocka_unit_test(test_at_most_one_move_a_minute),
-        cmocka_unit_test(test_no_move_to_a_member_in_trouble),
-        cmocka_unit_test(test_no_move_to_a_diverged_member),
-        cmocka_unit_test(test_no_move_to_a_learner),
-        cmocka_unit_test(test_an_operators_move_holds_for_ten_minutes),
-        cmocka_unit_test(test_a_bad_disk_gets_leadership_back_ever_later),
-        cmocka_unit_test(test_a_failing_handover_is_tried_ever_less_often),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

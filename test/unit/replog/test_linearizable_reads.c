@@ -1,12 +1,7 @@
 /* Linearizable reads: several reads share one barrier, and are served when this member has applied its index. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "base/mem.h"
 
 #define MS TIME_NS_PER_MS
@@ -24,9 +19,8 @@ static void assert_saw(const struct harness *harness, uint64_t number, uint64_t 
     assert_int_equal(harness_request(harness, number)->value, writer);
 }
 
-static void test_alone(void **state)
+TEST(test_alone)
 {
-    (void)state;
     struct harness *harness = new_harness(1);
     harness_elect(harness);
     uint64_t before = harness_read(harness, 1, 0);
@@ -42,9 +36,8 @@ static void test_alone(void **state)
 }
 
 /* A read on any member returns all writes that were acknowledged before it began, without any time passing. */
-static void test_sees_what_was_acknowledged(void **state)
+TEST(test_sees_what_was_acknowledged)
 {
-    (void)state;
     struct harness *harness = new_harness(5);
     harness_elect(harness);
     time_ns now = harness->now;
@@ -67,9 +60,8 @@ static void test_sees_what_was_acknowledged(void **state)
 }
 
 /* A follower that hasn't applied enough entries delays the response. */
-static void test_follower_waits_until_applied(void **state)
+TEST(test_follower_waits_until_applied)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, leader, 4);
@@ -87,9 +79,8 @@ static void test_follower_waits_until_applied(void **state)
     requests_end(harness);
 }
 
-static void test_leader_waits_for_a_quorum(void **state)
+TEST(test_leader_waits_for_a_quorum)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t read = harness_read(harness, leader, 4);
@@ -105,9 +96,8 @@ static void test_leader_waits_for_a_quorum(void **state)
     requests_end(harness);
 }
 
-static void test_one_barrier_for_many(void **state)
+TEST(test_one_barrier_for_many)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     for (int side = 0; side < 2; side++) {
@@ -141,9 +131,8 @@ static struct harness_frame hold_barrier_reply(struct harness *harness, member_i
     return harness_take(harness, harness_find(harness, PEER_READ_REPLY, leader, follower));
 }
 
-static void test_a_slow_barrier_does_not_hold_up_the_next(void **state)
+TEST(test_a_slow_barrier_does_not_hold_up_the_next)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t first = harness_read(harness, follower, 1);
@@ -159,9 +148,8 @@ static void test_a_slow_barrier_does_not_hold_up_the_next(void **state)
     requests_end(harness);
 }
 
-static void test_the_first_of_two_barriers_serves_only_its_own_reads(void **state)
+TEST(test_the_first_of_two_barriers_serves_only_its_own_reads)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t first = harness_read(harness, follower, 1);
@@ -183,9 +171,8 @@ static void test_the_first_of_two_barriers_serves_only_its_own_reads(void **stat
 }
 
 /* A barrier is never used for a read that arrived after the barrier began. */
-static void test_later_reads_get_a_barrier_of_their_own(void **state)
+TEST(test_later_reads_get_a_barrier_of_their_own)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -228,9 +215,8 @@ static void test_later_reads_get_a_barrier_of_their_own(void **state)
 
 /* ---- leader changes ---- */
 
-static void test_waits_for_the_first_leader(void **state)
+TEST(test_waits_for_the_first_leader)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     uint64_t read = harness_read(harness, 1, 0);
@@ -242,9 +228,8 @@ static void test_waits_for_the_first_leader(void **state)
     requests_end(harness);
 }
 
-static void test_no_leader_comes(void **state)
+TEST(test_no_leader_comes)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     uint64_t read = harness_read(harness, 1, 0);
@@ -256,9 +241,8 @@ static void test_no_leader_comes(void **state)
 
 /* The leader is partitioned and doesn't know it, while the others continue. The old leader must not serve stale
    data. */
-static void test_deposed_leader_serves_no_read(void **state)
+TEST(test_deposed_leader_serves_no_read)
 {
-    (void)state;
     for (int early = 0; early < 2; early++) {
         struct harness *harness = new_harness(3);
         member_id old = harness_elect(harness);
@@ -295,9 +279,8 @@ static void test_deposed_leader_serves_no_read(void **state)
     }
 }
 
-static void test_deposed_leader_for_good(void **state)
+TEST(test_deposed_leader_for_good)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id old = harness_elect(harness);
     harness_isolate(harness, old);
@@ -316,9 +299,8 @@ static void test_deposed_leader_for_good(void **state)
 }
 
 /* The connection to the leader breaks, so the barrier is requested again over the next connection. */
-static void test_failed_barrier_is_retried(void **state)
+TEST(test_failed_barrier_is_retried)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t read = harness_read(harness, follower, 1);
@@ -337,9 +319,8 @@ static void test_failed_barrier_is_retried(void **state)
     requests_end(harness);
 }
 
-static void test_leader_changes_under_a_barrier(void **state)
+TEST(test_leader_changes_under_a_barrier)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t at_follower = harness_read(harness, follower, 1), at_leader = harness_read(harness, leader, 1);
@@ -357,9 +338,8 @@ static void test_leader_changes_under_a_barrier(void **state)
 }
 
 /* The new leader hasn't committed an entry of its own term, so it doesn't know the commit index yet. */
-static void test_new_leader_waits_for_its_first_entry(void **state)
+TEST(test_new_leader_waits_for_its_first_entry)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, leader, 1);
@@ -390,9 +370,8 @@ static void test_new_leader_waits_for_its_first_entry(void **state)
 
 /* ---- expiry and limits ---- */
 
-static void test_expiry(void **state)
+TEST(test_expiry)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t first = harness_read(harness, follower, 1);
@@ -417,9 +396,8 @@ static void test_expiry(void **state)
 }
 
 /* The response to an abandoned barrier arrives late. The late response must not count for the reads of the next barrier. */
-static void test_late_response(void **state)
+TEST(test_late_response)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t first = harness_read(harness, follower, 1);
@@ -456,9 +434,8 @@ static void test_late_response(void **state)
 }
 
 /* A read that waits for its index to be applied also times out. */
-static void test_expiry_while_waiting_for_apply(void **state)
+TEST(test_expiry_while_waiting_for_apply)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, leader, 1);
@@ -477,9 +454,8 @@ static void test_expiry_while_waiting_for_apply(void **state)
     requests_end(harness);
 }
 
-static void test_too_many(void **state)
+TEST(test_too_many)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 11, .requests_max = 4};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
@@ -502,9 +478,8 @@ static void test_too_many(void **state)
 
 /* Writes and reads on all members. Messages are delivered in order on each link, but in random order between links. The
    harness checks each response. */
-static void test_random_interleaving(void **state)
+TEST(test_random_interleaving)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct harness_options options = {.count = 3, .seed = seed};
         struct harness *harness = harness_new(&options);
@@ -548,31 +523,4 @@ static void test_random_interleaving(void **state)
             requests_assert_done(harness, number, ERR_OK);
         requests_end(harness);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_alone),
-        cmocka_unit_test(test_sees_what_was_acknowledged),
-        cmocka_unit_test(test_follower_waits_until_applied),
-        cmocka_unit_test(test_leader_waits_for_a_quorum),
-        cmocka_unit_test(test_one_barrier_for_many),
-        cmocka_unit_test(test_a_slow_barrier_does_not_hold_up_the_next),
-        cmocka_unit_test(test_the_first_of_two_barriers_serves_only_its_own_reads),
-        cmocka_unit_test(test_later_reads_get_a_barrier_of_their_own),
-        cmocka_unit_test(test_waits_for_the_first_leader),
-        cmocka_unit_test(test_no_leader_comes),
-        cmocka_unit_test(test_deposed_leader_serves_no_read),
-        cmocka_unit_test(test_deposed_leader_for_good),
-        cmocka_unit_test(test_failed_barrier_is_retried),
-        cmocka_unit_test(test_leader_changes_under_a_barrier),
-        cmocka_unit_test(test_new_leader_waits_for_its_first_entry),
-        cmocka_unit_test(test_expiry),
-        cmocka_unit_test(test_late_response),
-        cmocka_unit_test(test_expiry_while_waiting_for_apply),
-        cmocka_unit_test(test_too_many),
-        cmocka_unit_test(test_random_interleaving),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

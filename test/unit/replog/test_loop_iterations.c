@@ -1,13 +1,8 @@
 /* Entries that need several loop iterations to apply, and members that are paused. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 
 static struct raft_status status_of(const struct harness *harness, member_id id)
 {
@@ -28,9 +23,8 @@ static void commit_on_leader(struct harness *harness, member_id leader, member_i
 }
 
 /* A put costs 16 key visits, so two of them fit into the budget of an iteration. */
-static void test_many_entries_span_iterations(void **state)
+TEST(test_many_entries_span_iterations)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 31, .apply_cost_max = 40};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -56,9 +50,8 @@ static void test_many_entries_span_iterations(void **state)
 }
 
 /* An entry that exceeds the budget of an iteration is applied only after its commit index was sent to the followers. */
-static void test_a_heavy_entry_is_announced(void **state)
+TEST(test_a_heavy_entry_is_announced)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 32, .apply_cost_max = 1};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -81,9 +74,8 @@ static void test_a_heavy_entry_is_announced(void **state)
 }
 
 /* All members were busy, or their host was suspended. The first one that resumes must not treat the others as dead. */
-static void test_all_members_pause_together(void **state)
+TEST(test_all_members_pause_together)
 {
-    (void)state;
     for (int first = 0; first < 2; first++) {
         struct harness_options options = {.count = 3, .seed = 33};
         struct harness *harness = harness_new(&options);
@@ -101,14 +93,4 @@ static void test_all_members_pause_together(void **state)
         assert_int_equal(status_of(harness, leader).term, term);
         requests_end(harness);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_many_entries_span_iterations),
-        cmocka_unit_test(test_a_heavy_entry_is_announced),
-        cmocka_unit_test(test_all_members_pause_together),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

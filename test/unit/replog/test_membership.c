@@ -1,13 +1,8 @@
 /* Membership: a simulated cluster of three members, of which this node is node-1. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../harness/harness.h"
+#include "../unit.h"
 #include "disk_fixture.h"
 #include "replog/join/membership.h"
 #include "test/sim/ports/sim_keys.h"
@@ -109,9 +104,8 @@ static void assert_verdict(const struct peer_identity *peer, enum handshake_stat
     assert_int_equal(rejection.reason, expected == HANDSHAKE_CLOSED ? ERR_WRONG_CLUSTER : ERR_OK);
 }
 
-static void test_initial_members_must_agree(void **unused)
+TEST(test_initial_members_must_agree)
 {
-    (void)unused;
     begin();
     struct peer_identity empty = peer_of(2, 0);
     assert_verdict(&empty, HANDSHAKE_BOOTSTRAPPING);
@@ -131,9 +125,8 @@ static void test_initial_members_must_agree(void **unused)
 }
 
 /* The members may have changed since the bootstrap, so the settings don't have to agree. */
-static void test_a_node_without_a_log_waits_for_members_and_last_seen(void **unused)
+TEST(test_a_node_without_a_log_waits_for_members_and_last_seen)
 {
-    (void)unused;
     begin();
     struct peer_identity member = peer_of(2, CLUSTER);
     struct configuration members = config.members;
@@ -152,9 +145,8 @@ static void test_a_node_without_a_log_waits_for_members_and_last_seen(void **unu
 }
 
 /* This node has an empty disk. Its cluster token may be for a new cluster, or for the one that node-2 is in. */
-static void test_a_token_tells_clusters_apart(void **unused)
+TEST(test_a_token_tells_clusters_apart)
 {
-    (void)unused;
     begin();
     membership_receive_configuration(&membership, &config.members);
     struct member_config other;
@@ -177,9 +169,8 @@ static void test_a_token_tells_clusters_apart(void **unused)
 }
 
 /* The settings give node-2 another address, omit node-3, and name a node-4 instead. */
-static void test_noted_members_rule(void **unused)
+TEST(test_noted_members_rule)
 {
-    (void)unused;
     begin();
     const struct configuration *members = &membership.members;
     assert_int_equal(members->count, 3); /* from the settings, because none are saved yet */
@@ -204,9 +195,8 @@ static void test_noted_members_rule(void **unused)
 }
 
 /* Members from the log are newer than all settings. */
-static void test_later_members_rule_alone(void **unused)
+TEST(test_later_members_rule_alone)
 {
-    (void)unused;
     begin();
     raft_state_record_initial_members(&config.members, &state);
     state.members.index = 7;
@@ -218,9 +208,8 @@ static void test_later_members_rule_alone(void **unused)
     end();
 }
 
-static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
+TEST(test_a_restarted_member_is_stale_unless_it_is_forced)
 {
-    (void)unused;
     begin();
     assert_false(membership_rules(&membership).stale);
     raft_state_record_initial_members(&config.members, &state);
@@ -255,9 +244,8 @@ static struct raft_state try_bootstrap(void)
     return saved;
 }
 
-static void test_the_bootstrap_is_durable(void **unused)
+TEST(test_the_bootstrap_is_durable)
 {
-    (void)unused;
     begin();
     meet(4, 0); /* node-4 isn't an initial member */
     meet(2, 0);
@@ -279,9 +267,8 @@ static void test_the_bootstrap_is_durable(void **unused)
 }
 
 /* The other members bootstrapped the cluster with an earlier disk of this member. */
-static void test_a_wiped_member_joins(void **unused)
+TEST(test_a_wiped_member_joins)
 {
-    (void)unused;
     begin();
     meet(2, CLUSTER);
     meet(3, CLUSTER);
@@ -314,9 +301,8 @@ static void receive_members(const struct configuration *members)
 
 /* An operator has added a member with this node's address. If that member is already running, this node doesn't take
    its ID. */
-static void test_a_new_node_finds_itself_by_its_address(void **unused)
+TEST(test_a_new_node_finds_itself_by_its_address)
 {
-    (void)unused;
     for (unsigned started = 0; started < 2; started++) {
         struct configuration members;
         begin_joining(&members);
@@ -329,9 +315,8 @@ static void test_a_new_node_finds_itself_by_its_address(void **unused)
     }
 }
 
-static void test_a_rejected_joiner_keeps_trying(void **unused)
+TEST(test_a_rejected_joiner_keeps_trying)
 {
-    (void)unused;
     struct configuration members;
     char text[ERROR_TEXT_BYTES] = "";
     begin_joining(&members);
@@ -347,9 +332,8 @@ static void test_a_rejected_joiner_keeps_trying(void **unused)
 }
 
 /* An initial member was removed, and its disk is empty. The node may only return as another member. */
-static void test_no_id_is_used_again(void **unused)
+TEST(test_no_id_is_used_again)
 {
-    (void)unused;
     for (unsigned may_join = 0; may_join < 2; may_join++) {
         struct configuration members;
         begin();
@@ -404,9 +388,8 @@ static void assert_verdict_with(const struct peer_identity *peer, enum handshake
     assert_int_equal(rejection.reason, reason);
 }
 
-static void test_a_member_validates_its_peers(void **unused)
+TEST(test_a_member_validates_its_peers)
 {
-    (void)unused;
     begin_with_log();
     struct peer_identity member = peer_of(2, CLUSTER), foreign = peer_of(2, CLUSTER + 1), wiped = peer_of(2, 0);
     member.hello.member = foreign.hello.member = wiped.hello.member = 2;
@@ -427,9 +410,8 @@ static void test_a_member_validates_its_peers(void **unused)
     end_with_log();
 }
 
-static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
+TEST(test_a_joiner_is_proposed_according_to_its_credential)
 {
-    (void)unused;
     begin_with_log();
     struct peer_identity joiner = {.key = {{9}},
                                    .hello = {.member = 4,
@@ -456,9 +438,8 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
     end_with_log();
 }
 
-static void test_who_may_announce_a_removal(void **unused)
+TEST(test_who_may_announce_a_removal)
 {
-    (void)unused;
     begin_with_log();
     state.members.index = 9;
     struct peer_identity peer = peer_of(2, CLUSTER);
@@ -477,25 +458,4 @@ static void test_who_may_announce_a_removal(void **unused)
     peer.admitted = (struct admission_decision){.credential = ADMITTED_BY_KEY, .member = 4}; /* no voter */
     assert_false(membership_receive_rejection(&membership, &peer, &removal));
     end_with_log();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_initial_members_must_agree),
-        cmocka_unit_test(test_a_node_without_a_log_waits_for_members_and_last_seen),
-        cmocka_unit_test(test_a_token_tells_clusters_apart),
-        cmocka_unit_test(test_noted_members_rule),
-        cmocka_unit_test(test_later_members_rule_alone),
-        cmocka_unit_test(test_a_restarted_member_is_stale_unless_it_is_forced),
-        cmocka_unit_test(test_the_bootstrap_is_durable),
-        cmocka_unit_test(test_a_wiped_member_joins),
-        cmocka_unit_test(test_a_new_node_finds_itself_by_its_address),
-        cmocka_unit_test(test_a_rejected_joiner_keeps_trying),
-        cmocka_unit_test(test_no_id_is_used_again),
-        cmocka_unit_test(test_a_member_validates_its_peers),
-        cmocka_unit_test(test_a_joiner_is_proposed_according_to_its_credential),
-        cmocka_unit_test(test_who_may_announce_a_removal),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,10 @@
 /* Changes of members: the rejected ones, the results of the others, and requests as entries. */
 #include "replog/core/membership_change.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "base/random.h"
 
 #define LEARNERS_MAX 1
@@ -57,9 +54,8 @@ static enum error change(enum member_change_kind kind, member_id id)
 
 /* ---- the rules ---- */
 
-static void test_a_member_comes_votes_and_goes(void **state)
+TEST(test_a_member_comes_votes_and_goes)
 {
-    (void)state;
     begin(3);
     assert_int_equal(add(4, MEMBER_JOINING, 0, 4), ERR_OK);
     assert_false(configuration_is_voter(&members, 4));
@@ -74,9 +70,8 @@ static void test_a_member_comes_votes_and_goes(void **state)
 }
 
 /* A member that was added by its address has no name until it has started. */
-static void test_a_member_without_a_name_cannot_vote(void **state)
+TEST(test_a_member_without_a_name_cannot_vote)
 {
-    (void)state;
     begin(3);
     struct configured_member joiner = member_at(4, 4);
     joiner.node_id[0] = '\0';
@@ -87,9 +82,8 @@ static void test_a_member_without_a_name_cannot_vote(void **state)
     assert_int_equal(change(MEMBER_PROMOTE, 4), ERR_OK);
 }
 
-static void test_members_that_cannot_be_added(void **state)
+TEST(test_members_that_cannot_be_added)
 {
-    (void)state;
     begin(3);
     assert_int_equal(add(3, MEMBER_JOINING, 0, 4), ERR_MEMBER_EXISTS);
     assert_int_equal(add(4, MEMBER_JOINING, 0, 3), ERR_URL_IN_USE);
@@ -106,18 +100,16 @@ static void test_members_that_cannot_be_added(void **state)
 }
 
 /* A request to join may arrive long after the member was removed. The request must not add it again. */
-static void test_a_removed_member_cannot_be_added_again(void **state)
+TEST(test_a_removed_member_cannot_be_added_again)
 {
-    (void)state;
     begin(3);
     assert_int_equal(change(MEMBER_REMOVE, 3), ERR_OK);
     assert_int_equal(add(3, MEMBER_JOINING, 0, 3), ERR_REMOVED);
     assert_int_equal(add(4, MEMBER_JOINING, 0, 3), ERR_OK); /* its address is free again */
 }
 
-static void test_there_are_seven_voters_and_few_learners(void **state)
+TEST(test_there_are_seven_voters_and_few_learners)
 {
-    (void)state;
     begin(VOTERS_MAX - 1);
     assert_int_equal(add(10, MEMBER_LEARNER, 0, 10), ERR_OK);
     assert_int_equal(add(11, MEMBER_LEARNER, 0, 11), ERR_TOO_MANY_LEARNERS);
@@ -131,9 +123,8 @@ static void test_there_are_seven_voters_and_few_learners(void **state)
 }
 
 /* max_learners may differ between nodes. Too many learners don't prevent new voters. */
-static void test_too_many_learners_are_no_matter_for_voters(void **state)
+TEST(test_too_many_learners_are_no_matter_for_voters)
 {
-    (void)state;
     begin(3);
     for (uint32_t i = 0; i < LEARNERS_MAX + 1; i++) {
         members.items[members.count] = member_at(10 + i, 10 + i);
@@ -146,9 +137,8 @@ static void test_too_many_learners_are_no_matter_for_voters(void **state)
 
 /* ---- replacing a member ---- */
 
-static void test_a_successor_may_have_the_same_address(void **state)
+TEST(test_a_successor_may_have_the_same_address)
 {
-    (void)state;
     begin(3);
     assert_int_equal(add(4, MEMBER_JOINING, 3, 3), ERR_OK);
     assert_int_equal(configuration_find(&members, 4)->replaces, 3);
@@ -164,9 +154,8 @@ static void test_a_successor_may_have_the_same_address(void **state)
 }
 
 /* The new node's disk was wiped as well, before the node could vote. */
-static void test_a_successor_can_be_replaced(void **state)
+TEST(test_a_successor_can_be_replaced)
 {
-    (void)state;
     begin(3);
     assert_int_equal(add(4, MEMBER_JOINING, 3, 3), ERR_OK);
     assert_int_equal(add(5, MEMBER_JOINING, 4, 3), ERR_OK);
@@ -178,9 +167,8 @@ static void test_a_successor_can_be_replaced(void **state)
 
 /* ---- updates ---- */
 
-static void test_an_update_leaves_alone_what_it_does_not_name(void **state)
+TEST(test_an_update_leaves_alone_what_it_does_not_name)
 {
-    (void)state;
     begin(3);
     const struct configured_member *second = &members.items[1];
     struct configured_member moved = member_at(2, 22);
@@ -206,9 +194,8 @@ static enum error set_policy(enum admission_policy policy, uint8_t secret)
     return is_valid ? member_change_apply(&received, LEARNERS_MAX, &members) : ERR_BAD_REQUEST;
 }
 
-static void test_the_policy_only_gets_stricter(void **state)
+TEST(test_the_policy_only_gets_stricter)
 {
-    (void)state;
     begin(3);
     assert_int_equal(set_policy(ADMISSION_UNDECIDED, 0), ERR_BAD_REQUEST);
     assert_int_equal(set_policy(ADMISSION_ADDRESSES, 7), ERR_BAD_REQUEST);
@@ -222,9 +209,8 @@ static void test_the_policy_only_gets_stricter(void **state)
     assert_int_equal(members.count, 3);
 }
 
-static void test_no_other_request_carries_a_policy(void **state)
+TEST(test_no_other_request_carries_a_policy)
 {
-    (void)state;
     struct member_change sent = {.kind = MEMBER_ADD, .member = member_at(4, 4), .policy = ADMISSION_ADDRESSES};
     struct entry *entry = member_change_entry(&sent);
     assert_false(member_change_read(entry, &sent));
@@ -250,9 +236,8 @@ static void assert_leader_responds(struct harness *harness, const struct member_
 }
 
 /* The member that proposes the joiner may have missed a change of the policy. */
-static void test_the_leader_adds_by_address_only_if_the_policy_allows_it(void **state)
+TEST(test_the_leader_adds_by_address_only_if_the_policy_allows_it)
 {
-    (void)state;
     for (enum admission_policy policy = ADMISSION_UNDECIDED; policy <= ADMISSION_CREDENTIALS; policy++) {
         struct harness *harness = begin_cluster(policy);
         struct member_change request = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
@@ -265,9 +250,8 @@ static void test_the_leader_adds_by_address_only_if_the_policy_allows_it(void **
     }
 }
 
-static void test_the_leader_rejects_invalid_names_and_urls(void **state)
+TEST(test_the_leader_rejects_invalid_names_and_urls)
 {
-    (void)state;
     struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
     for (unsigned adds = 0; adds < 2; adds++) {
         struct member_change valid = {.kind = adds ? MEMBER_ADD : MEMBER_UPDATE,
@@ -284,9 +268,8 @@ static void test_the_leader_rejects_invalid_names_and_urls(void **state)
     requests_end(harness);
 }
 
-static void test_a_policy_is_replicated_and_outlives_other_changes(void **state)
+TEST(test_a_policy_is_replicated_and_outlives_other_changes)
 {
-    (void)state;
     struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
     struct member_change strict = {.kind = MEMBERS_SET_POLICY, .policy = ADMISSION_CREDENTIALS, .secret_key = {{7}}};
     struct member_change loose = {.kind = MEMBERS_SET_POLICY, .policy = ADMISSION_ADDRESSES, .forced = true};
@@ -305,9 +288,8 @@ static void test_a_policy_is_replicated_and_outlives_other_changes(void **state)
 }
 
 /* The update would otherwise make its member look as if it had stayed (replog/join/address_rule.h). */
-static void test_a_move_is_recorded_before_other_changes(void **state)
+TEST(test_a_move_is_recorded_before_other_changes)
 {
-    (void)state;
     struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
     struct replog *leader = harness->members[harness_leader(harness)].replog;
     replog_set_unrecorded_move(leader, true);
@@ -331,9 +313,8 @@ static void test_a_move_is_recorded_before_other_changes(void **state)
 
 /* Each change adds or removes at most one vote. So any majority before a change and any majority after it have a member
    in common. */
-static void test_no_change_moves_more_than_one_vote(void **state)
+TEST(test_no_change_moves_more_than_one_vote)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     unsigned made = 0;
@@ -360,9 +341,8 @@ static void test_no_change_moves_more_than_one_vote(void **state)
 
 /* ---- as entries ---- */
 
-static void test_a_request_travels(void **state)
+TEST(test_a_request_travels)
 {
-    (void)state;
     for (unsigned kind = MEMBER_ADD; kind <= MEMBER_PROMOTE; kind++) {
         struct member_change sent = {
             .kind = (enum member_change_kind)kind, .forced = kind % 2 == 0, .member = member_at(7, 8)};
@@ -381,9 +361,8 @@ static void test_a_request_travels(void **state)
     }
 }
 
-static void test_the_release_only_rises(void **state)
+TEST(test_the_release_only_rises)
 {
-    (void)state;
     begin(3);
     const struct member_change raise = {.kind = MEMBERS_RAISE_RELEASE, .release = 3};
     struct entry *entry = member_change_entry(&raise);
@@ -403,9 +382,8 @@ static void apply_ok(struct member_change change)
     assert_int_equal(member_change_apply(&change, 1, &members), ERR_OK);
 }
 
-static void test_revocations_are_counted(void **state)
+TEST(test_revocations_are_counted)
 {
-    (void)state;
     begin(4);
     members.release = REVOCATIONS_RELEASE - 1;
     apply_ok((struct member_change){MEMBER_REMOVE, .member.id = members.items[3].id});
@@ -429,9 +407,8 @@ static void test_revocations_are_counted(void **state)
     assert_int_equal(members.revocation_count, 3);
 }
 
-static void test_a_configuration_has_its_entrys_index(void **state)
+TEST(test_a_configuration_has_its_entrys_index)
 {
-    (void)state;
     begin(3);
     struct entry *entry = configuration_entry(&members);
     struct configuration read;
@@ -460,9 +437,8 @@ static struct entry *cut(const struct entry *from, size_t size, enum entry_type 
     return entry;
 }
 
-static void test_other_entries_are_rejected(void **state)
+TEST(test_other_entries_are_rejected)
 {
-    (void)state;
     begin(3);
     struct member_change request = {.kind = MEMBER_ADD, .member = member_at(7, 8)}, received;
     struct configuration read;
@@ -486,32 +462,4 @@ static void test_other_entries_are_rejected(void **state)
     kind[1] = 2; /* forced */
     assert_false(member_change_read(sources[0], &received));
     for (size_t i = 0; i < ARRAY_COUNT(sources); i++) entry_unref(sources[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_member_comes_votes_and_goes),
-        cmocka_unit_test(test_a_member_without_a_name_cannot_vote),
-        cmocka_unit_test(test_members_that_cannot_be_added),
-        cmocka_unit_test(test_a_removed_member_cannot_be_added_again),
-        cmocka_unit_test(test_there_are_seven_voters_and_few_learners),
-        cmocka_unit_test(test_too_many_learners_are_no_matter_for_voters),
-        cmocka_unit_test(test_a_successor_may_have_the_same_address),
-        cmocka_unit_test(test_a_successor_can_be_replaced),
-        cmocka_unit_test(test_an_update_leaves_alone_what_it_does_not_name),
-        cmocka_unit_test(test_the_policy_only_gets_stricter),
-        cmocka_unit_test(test_no_other_request_carries_a_policy),
-        cmocka_unit_test(test_the_leader_adds_by_address_only_if_the_policy_allows_it),
-        cmocka_unit_test(test_the_leader_rejects_invalid_names_and_urls),
-        cmocka_unit_test(test_a_policy_is_replicated_and_outlives_other_changes),
-        cmocka_unit_test(test_a_move_is_recorded_before_other_changes),
-        cmocka_unit_test(test_no_change_moves_more_than_one_vote),
-        cmocka_unit_test(test_a_request_travels),
-        cmocka_unit_test(test_the_release_only_rises),
-        cmocka_unit_test(test_revocations_are_counted),
-        cmocka_unit_test(test_a_configuration_has_its_entrys_index),
-        cmocka_unit_test(test_other_entries_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 #include "replog/peers/peer_codec.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -137,9 +131,8 @@ static void assert_same(const struct peer_message *a, const struct peer_message 
     }
 }
 
-static void test_messages(void **state)
+TEST(test_messages)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 10);
     uint8_t data[300];
@@ -164,9 +157,8 @@ static void test_messages(void **state)
 }
 
 /* Older members rely on the numbers and types of the fields. Checks a heartbeat byte by byte. */
-static void test_bytes(void **state)
+TEST(test_bytes)
 {
-    (void)state;
     static const uint8_t expected[] = {
         27,   0,    0,    0, 0, 0, 0, 0, 27, 0, 0, 0, 2, 0, 0, 0, /* size, crc (below), protobuf bytes, kind */
         0x08, 5,                                                  /* type */
@@ -187,9 +179,8 @@ static void test_bytes(void **state)
 }
 
 /* protobuf-c, with code generated from proto/peer.proto, writes the same bytes and reads the same numbers. */
-static void test_schema(void **state)
+TEST(test_schema)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 12);
     for (int round = 0; round < 1000; round++) {
@@ -241,9 +232,8 @@ static void test_schema(void **state)
     }
 }
 
-static void test_frames_in_a_row(void **state)
+TEST(test_frames_in_a_row)
 {
-    (void)state;
     struct buffer out = {0};
     peer_handshake_frame_append(bytes_of_string("any content"), &out);
     for (uint64_t i = 0; i < 10; i++) {
@@ -282,9 +272,8 @@ static struct buffer sample_frame(void)
     return out;
 }
 
-static void test_truncated(void **state)
+TEST(test_truncated)
 {
-    (void)state;
     struct buffer frame = sample_frame();
     for (size_t size = 0; size <= frame.size; size++) {
         struct buffer copy = {0};
@@ -300,9 +289,8 @@ static void test_truncated(void **state)
 }
 
 /* Every flipped bit is noticed. */
-static void test_garbled(void **state)
+TEST(test_garbled)
 {
-    (void)state;
     struct buffer frame = sample_frame(), copy = {0};
     for (size_t bit = 0; bit < frame.size * 8; bit++) {
         frame.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
@@ -317,9 +305,8 @@ static void test_garbled(void **state)
     buffer_free(&copy);
 }
 
-static void test_other_protocols(void **state)
+TEST(test_other_protocols)
 {
-    (void)state;
     static const char *const texts[] = {"GET / HTTP/1.1\r\n\r\n", "PRI * HTTP/2.0\r\n\r\n", "\x16\x03\x01\x06",
                                         "SSH-2.0-x\r\n", "\xff\xff\xff\xff"};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -332,9 +319,8 @@ static void test_other_protocols(void **state)
     }
 }
 
-static void test_headers_rejected(void **state)
+TEST(test_headers_rejected)
 {
-    (void)state;
     static const struct {
         uint32_t content_bytes, protobuf_bytes, kind;
         enum error error;
@@ -384,9 +370,8 @@ static struct bytes message_frame(struct buffer *frame, uint64_t type, uint64_t 
 }
 
 /* Complete frames with invalid contents. */
-static void test_invalid_messages(void **state)
+TEST(test_invalid_messages)
 {
-    (void)state;
     struct buffer records = {0};
     struct entry *put = new_command(bytes_of_string("kv"));
     struct entry *empty = entry_new(ENTRY_EMPTY, 0);
@@ -483,9 +468,8 @@ static void test_invalid_messages(void **state)
 }
 
 /* Corrupt contents with valid checksums. No read goes past the end, and nothing leaks. */
-static void test_random_contents(void **state)
+TEST(test_random_contents)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 11);
     uint8_t data[40] = {0};
@@ -511,16 +495,4 @@ static void test_random_contents(void **state)
         buffer_free(&copy);
     }
     assert_in_range(taken, 5000, 19000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_messages),         cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_frames_in_a_row),  cmocka_unit_test(test_truncated),
-        cmocka_unit_test(test_garbled),          cmocka_unit_test(test_other_protocols),
-        cmocka_unit_test(test_headers_rejected), cmocka_unit_test(test_invalid_messages),
-        cmocka_unit_test(test_random_contents),  cmocka_unit_test(test_schema),
-    };
-    return cmocka_run_group_tests_name("peer_codec", tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Establishing and maintaining connections between members. test_handshake.c tests the handshake on them. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "peer_fixture.h"
 #include "replog/join/address_rule.h"
 #include "test/sim/ports/sim_keys.h"
@@ -43,9 +38,8 @@ static unsigned open_count(void)
 
 /* ---- timeouts and limits ---- */
 
-static void connecting_may_take_longer_than_the_handshake(void **state)
+TEST(connecting_may_take_longer_than_the_handshake)
 {
-    (void)state;
     begin(true);
     fake_listen(&fixture, &member);
     fixture.network.links[HOST_SELF][HOST_OTHER].latency = fixture.config.rpc_timeout / 2;
@@ -57,9 +51,8 @@ static void connecting_may_take_longer_than_the_handshake(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void an_unfinished_handshake_times_out(void **state)
+TEST(an_unfinished_handshake_times_out)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     member.hello.member = 0;
@@ -79,9 +72,8 @@ static void an_unfinished_handshake_times_out(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void status_messages_keep_an_idle_connection_alive(void **state)
+TEST(status_messages_keep_an_idle_connection_alive)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     struct fake_peer *fake = connect_and_settle(&member);
@@ -108,9 +100,8 @@ static void send_with_pauses(struct fake_peer *fake, time_ns pause, time_ns dura
     }
 }
 
-static void a_link_that_stalls_gets_a_longer_timeout_until_it_recovers(void **state)
+TEST(a_link_that_stalls_gets_a_longer_timeout_until_it_recovers)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     time_ns timeout = fixture.config.rpc_timeout;
@@ -128,9 +119,8 @@ static void a_link_that_stalls_gets_a_longer_timeout_until_it_recovers(void **st
     peer_fixture_free(&fixture);
 }
 
-static void a_crowd_keeps_no_member_out(void **state)
+TEST(a_crowd_keeps_no_member_out)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     for (unsigned round = 0; round < 100; round++) {
@@ -145,9 +135,8 @@ static void a_crowd_keeps_no_member_out(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void a_crowd_evicts_its_own_connections_first(void **state)
+TEST(a_crowd_evicts_its_own_connections_first)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     const struct fake_peer *slow = connect_and_settle(NULL);
@@ -159,9 +148,8 @@ static void a_crowd_evicts_its_own_connections_first(void **state)
 }
 
 /* Otherwise an impostor could silence the members that contradict it (join/startup_verification.h). */
-static void a_dialed_node_without_a_guest_slot_counts_as_a_rejection(void **state)
+TEST(a_dialed_node_without_a_guest_slot_counts_as_a_rejection)
 {
-    (void)state;
     begin(true);
     peer_fixture_start(&fixture);
     struct fake_script guest = holder_of_secret("guest");
@@ -180,9 +168,8 @@ static void a_dialed_node_without_a_guest_slot_counts_as_a_rejection(void **stat
     peer_fixture_free(&fixture);
 }
 
-static void guests_leave_capacity_for_members(void **state)
+TEST(guests_leave_capacity_for_members)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     struct fake_script guest = holder_of_secret("guest");
@@ -204,9 +191,8 @@ static void guests_leave_capacity_for_members(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void rejections_do_not_flood_the_log(void **state)
+TEST(rejections_do_not_flood_the_log)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     struct fake_script unknown = fake_script_of("node-3", &peer_fixture_unknown_key),
@@ -225,9 +211,8 @@ static void rejections_do_not_flood_the_log(void **state)
 /* ---- two connections of one member ---- */
 
 /* A second process runs with a copy of the member's files. */
-static void a_second_process_stays_out(void **state)
+TEST(a_second_process_stays_out)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     struct fake_script copy = member;
@@ -247,9 +232,8 @@ static void a_second_process_stays_out(void **state)
 }
 
 /* The impostor has the secret and the member's incarnation. It doesn't matter who came first, or who dialed. */
-static void the_pinned_key_wins(void **state)
+TEST(the_pinned_key_wins)
 {
-    (void)state;
     for (unsigned i = 0; i < 4; i++) {
         bool impostor_is_first = i & 1, first_is_dialed = i & 2;
         begin(first_is_dialed);
@@ -265,9 +249,8 @@ static void the_pinned_key_wins(void **state)
     }
 }
 
-static void simultaneous_dials_keep_the_connection_of_the_smaller_id(void **state)
+TEST(simultaneous_dials_keep_the_connection_of_the_smaller_id)
 {
-    (void)state;
     for (unsigned is_smaller = 0; is_smaller < 2; is_smaller++) {
         begin(is_smaller);
         fake_listen(&fixture, &member);
@@ -283,9 +266,8 @@ static void simultaneous_dials_keep_the_connection_of_the_smaller_id(void **stat
 }
 
 /* The other member is the first to notice that the connection is dead. */
-static void a_new_connection_of_the_same_process_replaces_the_old_one(void **state)
+TEST(a_new_connection_of_the_same_process_replaces_the_old_one)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     const struct fake_peer *first = connect_and_settle(&member), *second = connect_and_settle(&member);
@@ -313,9 +295,8 @@ static void send_located(struct fake_peer *fake)
     peer_fixture_settle(&fixture);
 }
 
-static void a_peer_is_accepted_once_each_has_found_the_other(void **state)
+TEST(a_peer_is_accepted_once_each_has_found_the_other)
 {
-    (void)state;
     begin_locating();
     fake_listen(&fixture, &member);
     struct fake_peer *fake = connect_and_settle(&member);
@@ -332,9 +313,8 @@ static void a_peer_is_accepted_once_each_has_found_the_other(void **state)
 }
 
 /* It makes no difference whether the original responds at its address. */
-static void a_clone_learns_nothing_but_why_it_is_rejected(void **state)
+TEST(a_clone_learns_nothing_but_why_it_is_rejected)
 {
-    (void)state;
     for (unsigned is_original_up = 0; is_original_up < 2; is_original_up++) {
         begin_locating();
         if (is_original_up) fake_listen(&fixture, &member);
@@ -357,9 +337,8 @@ static void a_clone_learns_nothing_but_why_it_is_rejected(void **state)
 }
 
 /* The first connection times out during the dial-back. */
-static void a_slow_dial_back_still_succeeds(void **state)
+TEST(a_slow_dial_back_still_succeeds)
 {
-    (void)state;
     begin_locating();
     fake_listen(&fixture, &member);
     fixture.network.links[HOST_SELF][HOST_OTHER].latency = 3 * fixture.config.rpc_timeout;
@@ -379,9 +358,8 @@ static void a_slow_dial_back_still_succeeds(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void a_node_has_moved_unless_its_listed_address_leads_to_it(void **state)
+TEST(a_node_has_moved_unless_its_listed_address_leads_to_it)
 {
-    (void)state;
     for (unsigned leads_to_it = 0; leads_to_it < 2; leads_to_it++) {
         begin(false);
         fixture.config.members.items[HOST_SELF].peer_urls.items[0].port++;
@@ -400,9 +378,8 @@ static void a_node_has_moved_unless_its_listed_address_leads_to_it(void **state)
 /* ---- dialing ---- */
 
 /* Only this member knows the other's new address. */
-static void the_member_with_the_larger_id_dials_in_the_end(void **state)
+TEST(the_member_with_the_larger_id_dials_in_the_end)
 {
-    (void)state;
     begin(false);
     fake_listen(&fixture, &member);
     peer_fixture_start(&fixture);
@@ -415,9 +392,8 @@ static void the_member_with_the_larger_id_dials_in_the_end(void **state)
 }
 
 /* The others wait for a member whose name they don't know yet, so it connects at once. */
-static void a_member_without_a_name_dials(void **state)
+TEST(a_member_without_a_name_dials)
 {
-    (void)state;
     begin(false);
     fake_listen(&fixture, &member);
     fixture.members.items[HOST_SELF].node_id[0] = '\0';
@@ -428,9 +404,8 @@ static void a_member_without_a_name_dials(void **state)
 }
 
 /* The first of the member's addresses doesn't work. */
-static void all_addresses_of_a_member_are_tried(void **state)
+TEST(all_addresses_of_a_member_are_tried)
 {
-    (void)state;
     begin(true);
     struct member_urls *urls = &fixture.members.items[HOST_OTHER].peer_urls;
     urls->items[urls->count++] = urls->items[0];
@@ -445,9 +420,8 @@ static void all_addresses_of_a_member_are_tried(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void dialing_backs_off_and_never_stops(void **state)
+TEST(dialing_backs_off_and_never_stops)
 {
-    (void)state;
     begin(true);
     member.hello.cluster.id++;
     fake_listen(&fixture, &member);
@@ -459,9 +433,8 @@ static void dialing_backs_off_and_never_stops(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void call_backs_are_rate_limited(void **state)
+TEST(call_backs_are_rate_limited)
 {
-    (void)state;
     begin(false);
     struct fake_script unknown = fake_script_of(fixture.other, &peer_fixture_unknown_key);
     fake_listen(&fixture, &unknown);
@@ -475,9 +448,8 @@ static void call_backs_are_rate_limited(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void a_connected_member_is_not_called_back(void **state)
+TEST(a_connected_member_is_not_called_back)
 {
-    (void)state;
     begin(false);
     fake_listen(&fixture, &member);
     peer_fixture_start(&fixture);
@@ -491,9 +463,8 @@ static void a_connected_member_is_not_called_back(void **state)
 }
 
 /* The other node is a pod that isn't a member yet. */
-static void expected_nodes_are_probed_at_a_limited_rate(void **state)
+TEST(expected_nodes_are_probed_at_a_limited_rate)
 {
-    (void)state;
     begin(false);
     struct configuration pods = fixture.config.members;
     fixture.config.expected_nodes = fixture.rules.expected_nodes = &pods;
@@ -541,9 +512,8 @@ static const char *common_name(const struct net_stream *stream)
     return fixture.other;
 }
 
-static void a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_address(void **state)
+TEST(a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_address)
 {
-    (void)state;
     begin_certified();
     fixture.net_operations.common_name = common_name;
     struct fake_script joiner = holder_of_secret(fixture.other);
@@ -560,9 +530,8 @@ static void a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_
 }
 
 /* The address in the member's Hello doesn't count, because any peer can claim it. */
-static void a_member_needs_a_certificate_for_its_address(void **state)
+TEST(a_member_needs_a_certificate_for_its_address)
 {
-    (void)state;
     begin_certified();
     certified_host = strcpy(member.hello.peer_url.host, "elsewhere");
     const struct fake_peer *fake = connect_and_settle(&member);
@@ -585,9 +554,8 @@ static void a_member_needs_a_certificate_for_its_address(void **state)
 }
 
 /* Other members may learn of the new address before the member moves, or after it has a new certificate. */
-static void an_address_changes_while_its_member_is_connected(void **state)
+TEST(an_address_changes_while_its_member_is_connected)
 {
-    (void)state;
     begin_certified();
     struct fake_peer *fake = connect_and_settle(&member);
     fixture.members.items[HOST_OTHER].peer_urls = member_urls_of("elsewhere", PEER_FIXTURE_PORT);
@@ -605,9 +573,8 @@ static void an_address_changes_while_its_member_is_connected(void **state)
 }
 
 /* The settings have the member's new address, while the log still has the old one. */
-static void an_address_of_the_settings_counts_as_well(void **state)
+TEST(an_address_of_the_settings_counts_as_well)
 {
-    (void)state;
     begin_certified();
     fixture.members.items[HOST_OTHER].peer_urls = member_urls_of("formerly", PEER_FIXTURE_PORT);
     peer_fixture_refresh(&fixture);
@@ -616,9 +583,8 @@ static void an_address_of_the_settings_counts_as_well(void **state)
     peer_fixture_free(&fixture);
 }
 
-static void a_joining_node_needs_a_certificate_for_its_advertised_address(void **state)
+TEST(a_joining_node_needs_a_certificate_for_its_advertised_address)
 {
-    (void)state;
     begin_certified();
     struct fake_script joiner = holder_of_secret("node-4");
     assert_int_equal(fake_rejection(connect_and_settle(&joiner)), ERR_UNTRUSTED);
@@ -629,9 +595,8 @@ static void a_joining_node_needs_a_certificate_for_its_advertised_address(void *
     peer_fixture_free(&fixture);
 }
 
-static void a_rejected_node_logs_why(void **state)
+TEST(a_rejected_node_logs_why)
 {
-    (void)state;
     begin(false);
     peer_fixture_start(&fixture);
     struct fake_peer *fake = connect_and_settle(&member);
@@ -642,41 +607,4 @@ static void a_rejected_node_logs_why(void **state)
     assert_non_null(strstr(fixture.logged, "rejected by a peer: node="));
     assert_non_null(strstr(fixture.logged, "code=untrusted what=\"the certificate is for nobody\""));
     peer_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(connecting_may_take_longer_than_the_handshake),
-        cmocka_unit_test(an_unfinished_handshake_times_out),
-        cmocka_unit_test(status_messages_keep_an_idle_connection_alive),
-        cmocka_unit_test(a_link_that_stalls_gets_a_longer_timeout_until_it_recovers),
-        cmocka_unit_test(a_crowd_keeps_no_member_out),
-        cmocka_unit_test(a_crowd_evicts_its_own_connections_first),
-        cmocka_unit_test(a_dialed_node_without_a_guest_slot_counts_as_a_rejection),
-        cmocka_unit_test(guests_leave_capacity_for_members),
-        cmocka_unit_test(rejections_do_not_flood_the_log),
-        cmocka_unit_test(a_second_process_stays_out),
-        cmocka_unit_test(the_pinned_key_wins),
-        cmocka_unit_test(simultaneous_dials_keep_the_connection_of_the_smaller_id),
-        cmocka_unit_test(a_new_connection_of_the_same_process_replaces_the_old_one),
-        cmocka_unit_test(a_peer_is_accepted_once_each_has_found_the_other),
-        cmocka_unit_test(a_clone_learns_nothing_but_why_it_is_rejected),
-        cmocka_unit_test(a_slow_dial_back_still_succeeds),
-        cmocka_unit_test(a_node_has_moved_unless_its_listed_address_leads_to_it),
-        cmocka_unit_test(the_member_with_the_larger_id_dials_in_the_end),
-        cmocka_unit_test(a_member_without_a_name_dials),
-        cmocka_unit_test(all_addresses_of_a_member_are_tried),
-        cmocka_unit_test(dialing_backs_off_and_never_stops),
-        cmocka_unit_test(call_backs_are_rate_limited),
-        cmocka_unit_test(a_connected_member_is_not_called_back),
-        cmocka_unit_test(expected_nodes_are_probed_at_a_limited_rate),
-        cmocka_unit_test(a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_address),
-        cmocka_unit_test(a_member_needs_a_certificate_for_its_address),
-        cmocka_unit_test(an_address_changes_while_its_member_is_connected),
-        cmocka_unit_test(an_address_of_the_settings_counts_as_well),
-        cmocka_unit_test(a_joining_node_needs_a_certificate_for_its_advertised_address),
-        cmocka_unit_test(a_rejected_node_logs_why),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

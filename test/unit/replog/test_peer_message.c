@@ -1,14 +1,10 @@
 #include "replog/raft/peer_message.h"
 
-#include <setjmp.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
-static void names_are_known_and_different(void **state)
+TEST(names_are_known_and_different)
 {
-    (void)state;
     for (unsigned a = PEER_PREVOTE; a < PEER_MESSAGE_TYPE_END; a++) {
         const char *name = peer_message_type_name((enum peer_message_type)a);
         assert_string_not_equal(name, "unknown");
@@ -21,9 +17,8 @@ static void names_are_known_and_different(void **state)
     assert_string_equal(peer_message_type_name((enum peer_message_type)1000000), "unknown");
 }
 
-static void release_drops_the_entries(void **state)
+TEST(release_drops_the_entries)
 {
-    (void)state;
     struct entry *entry = entry_new(ENTRY_COMMAND, 10);
     struct peer_message message = {.type = PEER_APPEND, .entries = mem_alloc(sizeof(struct entry *)), .entry_count = 1};
     message.entries[0] = entry_ref(entry);
@@ -33,13 +28,4 @@ static void release_drops_the_entries(void **state)
     assert_int_equal(entry->refs, 1);
     peer_message_release(&message); /* nothing is left to release */
     entry_unref(entry);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_are_known_and_different),
-        cmocka_unit_test(release_drops_the_entries),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Proofs of keys, with real signatures. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/types.h"
 #include "os/crypto/crypto.h"
 #include "replog/peers/handshake_codec.h"
@@ -26,9 +21,8 @@ static bool holds(const struct proof *proof, const struct proof_binding *where)
 }
 
 /* Other releases have to sign the same bytes. */
-static void test_the_signed_content_is_as_documented(void **unused)
+TEST(test_the_signed_content_is_as_documented)
 {
-    (void)unused;
     static const char context[] = "Coracle peer, client, cluster secret";
     uint8_t content[64 + sizeof context + NET_EXPORTER_BYTES];
     memset(content, ' ', 64);
@@ -40,9 +34,8 @@ static void test_the_signed_content_is_as_documented(void **unused)
     assert_true(os_keys.verify(&key, bytes_of(content, sizeof content), proof.signature));
 }
 
-static void test_a_proof_is_for_one_connection_and_one_role(void **unused)
+TEST(test_a_proof_is_for_one_connection_and_one_role)
 {
-    (void)unused;
     struct proof proof = prove(PROOF_OF_MEMBER_KEY);
     assert_true(holds(&proof, &binding));
     for (size_t i = 0; i < NET_EXPORTER_BYTES; i++) {
@@ -55,9 +48,8 @@ static void test_a_proof_is_for_one_connection_and_one_role(void **unused)
     assert_false(holds(&proof, &reflected));
 }
 
-static void test_a_proof_is_for_one_purpose(void **unused)
+TEST(test_a_proof_is_for_one_purpose)
 {
-    (void)unused;
     for (enum proof_purpose made = 0; made < PROOF_PURPOSE_COUNT; made++) {
         struct proof proof = prove(made);
         for (enum proof_purpose used = 0; used < PROOF_PURPOSE_COUNT; used++)
@@ -65,9 +57,8 @@ static void test_a_proof_is_for_one_purpose(void **unused)
     }
 }
 
-static void test_a_proof_is_for_one_key(void **unused)
+TEST(test_a_proof_is_for_one_key)
 {
-    (void)unused;
     struct proof proof = prove(PROOF_OF_MEMBER_KEY);
     proof.key = os_keys.public_of(&other);
     assert_false(holds(&proof, &binding));
@@ -75,9 +66,8 @@ static void test_a_proof_is_for_one_key(void **unused)
 }
 
 /* S + L satisfies the same equation as S (RFC 8032 §8.4). */
-static void test_a_signature_must_be_canonical(void **unused)
+TEST(test_a_signature_must_be_canonical)
 {
-    (void)unused;
     static const uint8_t order[32] = {0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58,       0xd6,
                                       0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde, 0x14, [31] = 0x10};
     struct proof proof = prove(PROOF_OF_MEMBER_KEY);
@@ -89,9 +79,8 @@ static void test_a_signature_must_be_canonical(void **unused)
 }
 
 /* Such a key has no private half: for one in at most eight messages, R = 1 and S = 0 is a correct signature. */
-static void test_a_key_of_small_order_proves_nothing(void **unused)
+TEST(test_a_key_of_small_order_proves_nothing)
 {
-    (void)unused;
     static const char *const y_coordinates[] = {
         "0100000000000000000000000000000000000000000000000000000000000000", /* order 1 */
         "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f", /* order 2 */
@@ -110,17 +99,4 @@ static void test_a_key_of_small_order_proves_nothing(void **unused)
             if (holds(&forged, &(struct proof_binding){.exporter = {attempt}})) fail_msg("key %zu", i);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_signed_content_is_as_documented),
-        cmocka_unit_test(test_a_proof_is_for_one_connection_and_one_role),
-        cmocka_unit_test(test_a_proof_is_for_one_purpose),
-        cmocka_unit_test(test_a_proof_is_for_one_key),
-        cmocka_unit_test(test_a_signature_must_be_canonical),
-        cmocka_unit_test(test_a_key_of_small_order_proves_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

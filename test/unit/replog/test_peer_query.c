@@ -1,13 +1,7 @@
 /* Queries of fake peers. A wrong PEER_QUERY_EMPTY could start a second cluster. */
 #include "replog/peers/peer_query.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "os/crypto/crypto.h"
 #include "peer_fixture.h"
 
@@ -41,18 +35,16 @@ static struct fake_script script_of_other(enum peer_cluster_state cluster_state)
     return script;
 }
 
-static void test_a_node_says_whether_it_is_in_a_cluster(void **unused)
+TEST(test_a_node_says_whether_it_is_in_a_cluster)
 {
-    (void)unused;
     struct fake_script member = script_of_other(PEER_IN_CLUSTER), empty = script_of_other(PEER_JOINING);
     assert_int_equal(query_script(&member), PEER_QUERY_IN_CLUSTER);
     assert_int_equal(query_script(&empty), PEER_QUERY_EMPTY);
     assert_int_equal(query_script(NULL), PEER_QUERY_FAILED); /* the host is unreachable */
 }
 
-static void test_only_the_right_node_with_the_secret_is_believed(void **unused)
+TEST(test_only_the_right_node_with_the_secret_is_believed)
 {
-    (void)unused;
     const struct fake_script empty = script_of_other(PEER_JOINING);
     struct fake_script scripts[] = {empty, empty, empty, empty, empty};
     scripts[0].keys[PROOF_OF_CLUSTER_SECRET] = NULL;
@@ -61,13 +53,4 @@ static void test_only_the_right_node_with_the_secret_is_believed(void **unused)
     scripts[3].hello.member = 0;                 /* sends no Hello */
     scripts[4].keys[PROOF_OF_MEMBER_KEY] = NULL; /* sends nothing */
     for (size_t i = 0; i < ARRAY_COUNT(scripts); i++) assert_int_equal(query_script(&scripts[i]), PEER_QUERY_FAILED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_node_says_whether_it_is_in_a_cluster),
-        cmocka_unit_test(test_only_the_right_node_with_the_secret_is_believed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

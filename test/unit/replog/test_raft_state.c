@@ -1,10 +1,8 @@
 #include "replog/files/raft_state.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "replog/configuration/member_config.h"
 #include "replog/log/wal_format.h"
 
@@ -30,9 +28,8 @@ static enum error decode(struct raft_state *out, uint64_t *generation)
     return raft_state_decode(bytes_of(file, sizeof file), out, generation, corruption);
 }
 
-static void state_is_laid_out_as_documented(void **state)
+TEST(state_is_laid_out_as_documented)
 {
-    (void)state;
     raft_state_encode(&example, 9, file);
     assert_memory_equal(file + 4, "CRST", 4);
     const uint8_t *payload = file + SLOT_HEADER_BYTES;
@@ -48,9 +45,8 @@ static void state_is_laid_out_as_documented(void **state)
 }
 
 /* If such a state counted as corrupt, the node would replace it, instead of telling its operator how to upgrade. */
-static void a_state_from_before_0_4_is_rejected_by_its_release(void **state)
+TEST(a_state_from_before_0_4_is_rejected_by_its_release)
 {
-    (void)state;
     static struct raft_state old, read;
     old = example;
     old.members.release = 3;
@@ -95,9 +91,8 @@ static struct configuration most_members(void)
     return members;
 }
 
-static void state_comes_back(void **state)
+TEST(state_comes_back)
 {
-    (void)state;
     struct raft_state longest = example;
     longest.recovering = false;
     memset(longest.node_id, 'n', NODE_ID_BYTES_MAX);
@@ -134,9 +129,8 @@ static void state_comes_back(void **state)
     }
 }
 
-static void a_corrupt_slot_never_takes_back_a_vote(void **state)
+TEST(a_corrupt_slot_never_takes_back_a_vote)
 {
-    (void)state;
     struct raft_state later = example;
     later.term = 6;
     later.vote = 77;
@@ -155,9 +149,8 @@ static void a_corrupt_slot_never_takes_back_a_vote(void **state)
     }
 }
 
-static void invalid_payloads_are_corruption(void **state)
+TEST(invalid_payloads_are_corruption)
 {
-    (void)state;
     uint8_t payload[200] = {0};
     raft_state_encode(&example, 1, file);
     memcpy(payload, file + SLOT_HEADER_BYTES, 79);
@@ -194,9 +187,8 @@ static void invalid_payloads_are_corruption(void **state)
 }
 
 /* If a new record needs a slot, the record of a node that isn't a member is evicted. Members' records stay. */
-static void records_of_non_members_are_evicted_first(void **state)
+TEST(records_of_non_members_are_evicted_first)
 {
-    (void)state;
     struct raft_state known = {.members = {.count = 2, .items = {{.id = 1}, {.id = 2}}}};
     for (member_id id = 1; id <= RAFT_STATE_OTHERS_MAX; id++) raft_state_peer_record(&known, id)->term = id;
     raft_state_peer_record(&known, 100)->term = 100;
@@ -205,9 +197,8 @@ static void records_of_non_members_are_evicted_first(void **state)
     assert_int_equal(raft_state_peer_record(&known, 100)->term, 100);
 }
 
-static void log_metadata_come_back(void **state)
+TEST(log_metadata_come_back)
 {
-    (void)state;
     const struct wal_metadata metadata = {.log_id = 11, .first_segment = 22, .last_segment = 33};
     memset(file, 0, sizeof file);
     wal_metadata_encode(&metadata, 5, file);
@@ -246,9 +237,8 @@ static void log_metadata_come_back(void **state)
     assert_int_equal(wal_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_NO_FILE);
 }
 
-static void an_identity_is_what_lasts(void **state)
+TEST(an_identity_is_what_lasts)
 {
-    (void)state;
     struct raft_state a = {
         .cluster_id = 1, .member = 2, .bootstrap_nonce = 3, .log_id = 4, .node_id = "n", .members = {.count = 1}};
     a.members.items[0] = (struct configured_member){.id = 2, .node_id = "n", .peer_urls = member_urls_of("h", 5)};
@@ -270,19 +260,4 @@ static void an_identity_is_what_lasts(void **state)
     others[6].members.count = 0;
     others[7].members.items[0].node_id[0]++;
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_false(raft_state_same_identity(&a, &others[i]));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(state_is_laid_out_as_documented),
-        cmocka_unit_test(a_state_from_before_0_4_is_rejected_by_its_release),
-        cmocka_unit_test(state_comes_back),
-        cmocka_unit_test(a_corrupt_slot_never_takes_back_a_vote),
-        cmocka_unit_test(invalid_payloads_are_corruption),
-        cmocka_unit_test(records_of_non_members_are_evicted_first),
-        cmocka_unit_test(log_metadata_come_back),
-        cmocka_unit_test(an_identity_is_what_lasts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

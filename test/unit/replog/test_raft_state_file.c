@@ -1,13 +1,10 @@
 /* The raft state's file: every save that was reported can be loaded, whatever happens. */
 #include "replog/files/raft_state_file.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "disk_fixture.h"
 #include "replog/files/slot_file.h"
@@ -138,9 +135,8 @@ static void save(uint64_t number)
     state_file_save(file, &state, number);
 }
 
-static void test_saves_and_loads(void **unused)
+TEST(test_saves_and_loads)
 {
-    (void)unused;
     set_up(1);
     assert_int_equal(load(), 0);
     assert_int_equal(save_now(1), ERR_OK);
@@ -189,9 +185,8 @@ static uint64_t live(uint64_t *begun)
     return promised;
 }
 
-static void test_a_crash_at_every_operation(void **unused)
+TEST(test_a_crash_at_every_operation)
 {
-    (void)unused;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         bool crashed = true;
         for (uint64_t at = 1; crashed; at++) {
@@ -218,9 +213,8 @@ static void test_a_crash_at_every_operation(void **unused)
     }
 }
 
-static void test_a_failure_at_every_operation(void **unused)
+TEST(test_a_failure_at_every_operation)
 {
-    (void)unused;
     bool failed = true;
     for (uint64_t at = 1; failed; at++) {
         set_up(at);
@@ -246,9 +240,8 @@ static void test_a_failure_at_every_operation(void **unused)
 }
 
 /* The last write of the first process isn't durable when the second one saves, and then the power fails. */
-static void test_a_process_exit_followed_by_a_power_loss(void **unused)
+TEST(test_a_process_exit_followed_by_a_power_loss)
 {
-    (void)unused;
     for (uint64_t seed = 0; seed < 800; seed += quick_step(4)) {
         set_up(seed);
         assert_int_equal(save_now(1), ERR_OK);
@@ -267,9 +260,8 @@ static void test_a_process_exit_followed_by_a_power_loss(void **unused)
 }
 
 /* One good slot is enough to continue. The next save repairs the corrupt one, even if it is interrupted. */
-static void test_a_corrupt_slot(void **unused)
+TEST(test_a_corrupt_slot)
 {
-    (void)unused;
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         /* Torn sectors are rare, so this needs many seeds. */
         for (uint64_t seed = 1; seed <= 3000; seed += quick_step(3)) {
@@ -299,9 +291,8 @@ static void test_a_corrupt_slot(void **unused)
 }
 
 /* A process that is killed between the two writes of a save leaves an outdated slot, which is no cause for alarm. */
-static void test_an_outdated_slot(void **unused)
+TEST(test_an_outdated_slot)
 {
-    (void)unused;
     uint8_t outdated[SLOT_BYTES];
     set_up(1);
     assert_int_equal(save_now(1), ERR_OK);
@@ -317,9 +308,8 @@ static void test_an_outdated_slot(void **unused)
     tear_down();
 }
 
-static void test_what_cannot_be_loaded(void **unused)
+TEST(test_what_cannot_be_loaded)
 {
-    (void)unused;
     struct raft_state state;
     char text[ERROR_TEXT_BYTES];
     set_up(1);
@@ -350,9 +340,8 @@ static void test_what_cannot_be_loaded(void **unused)
     tear_down();
 }
 
-static void test_what_cannot_be_read(void **unused)
+TEST(test_what_cannot_be_read)
 {
-    (void)unused;
     struct raft_state state;
     char text[ERROR_TEXT_BYTES];
     set_up(1);
@@ -379,9 +368,8 @@ static void test_what_cannot_be_read(void **unused)
 
 /* If a slot turns out to be corrupt on a running node, it is written first. So a crash during the repair leaves the
    good one. */
-static void test_a_slot_is_repaired(void **unused)
+TEST(test_a_slot_is_repaired)
 {
-    (void)unused;
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         for (uint64_t at = 0; at <= 4; at++) {
             set_up(at);
@@ -409,9 +397,8 @@ static void test_a_slot_is_repaired(void **unused)
 }
 
 /* Saves that are requested during a repair wait, or also do the repair. */
-static void test_a_save_during_a_repair(void **unused)
+TEST(test_a_save_during_a_repair)
 {
-    (void)unused;
     set_up(1);
     assert_int_equal(save_now(1), ERR_OK);
     state_file_repair(file, 1);
@@ -445,21 +432,4 @@ static void test_a_save_during_a_repair(void **unused)
     assert_int_equal(disk_fixture_waiting(&fixture), 0);
     assert_int_equal(saved_number, 5);
     tear_down();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_saves_and_loads),
-        cmocka_unit_test(test_a_crash_at_every_operation),
-        cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_a_process_exit_followed_by_a_power_loss),
-        cmocka_unit_test(test_a_corrupt_slot),
-        cmocka_unit_test(test_an_outdated_slot),
-        cmocka_unit_test(test_what_cannot_be_loaded),
-        cmocka_unit_test(test_what_cannot_be_read),
-        cmocka_unit_test(test_a_slot_is_repaired),
-        cmocka_unit_test(test_a_save_during_a_repair),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

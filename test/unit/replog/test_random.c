@@ -6,15 +6,12 @@
  *
  * CORACLE_LOG_SEED=N runs that seed alone and prints its trace; CORACLE_LOG_RUNS=N changes the number of runs.
  */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../harness/harness.h"
 #include "../quick.h"
+#include "../unit.h"
 
 #define RUNS 500
 #define OPERATIONS 500
@@ -304,9 +301,8 @@ static void fail_seed(uint64_t seed)
     if (problem[0] != 0) fail_msg("CORACLE_LOG_SEED=%llu: %s", (ull)seed, problem);
 }
 
-static void test_random_runs(void **state)
+TEST(test_random_runs)
 {
-    (void)state;
     const char *one = getenv("CORACLE_LOG_SEED");
     if (one != NULL) {
         fail_seed(strtoull(one, NULL, 10));
@@ -326,10 +322,4 @@ static void test_random_runs(void **state)
     assert_true(totals.applied > runs * 10);
     assert_true(totals.elections > runs + runs / 2);
     assert_true(totals.installed > runs / 20);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_random_runs)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

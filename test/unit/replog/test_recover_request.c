@@ -1,13 +1,9 @@
 #include "replog/recovery/recover_request.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
+#include "../unit.h"
 
-#include <cmocka.h>
-
-static void test_a_request_with_any_byte_changed_or_missing_is_rejected(void **state)
+TEST(test_a_request_with_any_byte_changed_or_missing_is_rejected)
 {
-    (void)state;
     struct recover_request sent = {1, 2, 3, 4, "node-2,node-3"}, read;
     struct buffer file = {0};
     recover_request_encode(&sent, &file);
@@ -25,9 +21,8 @@ static void test_a_request_with_any_byte_changed_or_missing_is_rejected(void **s
 }
 
 /* Root's command prints the response, and the node's user can write it. */
-static void test_a_response_cannot_control_a_terminal(void **state)
+TEST(test_a_response_cannot_control_a_terminal)
 {
-    (void)state;
     struct recover_response read;
     assert_true(recover_response_decode(bytes_of_string("00000000000000a1 newer_data\nRun it there.\n"), &read));
     assert_true(read.id == 0xa1 && read.state == RECOVER_NEWER_DATA);
@@ -36,13 +31,4 @@ static void test_a_response_cannot_control_a_terminal(void **state)
     assert_false(recover_response_decode(bytes_of_string("00000000000000a1 done\n\033[2J"), &read));
     assert_false(recover_response_decode(bytes_of_string("00000000000000a1 unknown\n"), &read));
     assert_false(recover_response_decode(bytes_of_string("a1 done\n"), &read));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_request_with_any_byte_changed_or_missing_is_rejected),
-        cmocka_unit_test(test_a_response_cannot_control_a_terminal),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

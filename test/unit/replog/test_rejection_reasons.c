@@ -1,14 +1,9 @@
 /* The debug log gives the reason for each denied vote, rejected append and rejected promotion. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "base/probe.h"
 #include "replog/core/membership_change.h"
 
@@ -94,18 +89,16 @@ static void assert_both_denied(struct follower *follower, raft_term term, raft_i
     assert_int_equal(probe_count(PROBE_VOTE_DENIED_OLDER_LOG), probed + is_probed);
 }
 
-static void test_a_candidate_with_a_stale_term_or_log(void **state)
+TEST(test_a_candidate_with_a_stale_term_or_log)
 {
-    (void)state;
     struct follower follower = follower_start(0, 0);
     assert_both_denied(&follower, 4, 10, "stale_term");
     assert_both_denied(&follower, 6, 9, "candidate_log_behind");
     follower_free(&follower);
 }
 
-static void test_a_second_candidate_in_one_term(void **state)
+TEST(test_a_second_candidate_in_one_term)
 {
-    (void)state;
     struct follower follower = follower_start(0, 0);
     receive(&follower, PEER_VOTE, 3, 6, 10, 4);
     assert_string_equal(logged, "");
@@ -114,9 +107,8 @@ static void test_a_second_candidate_in_one_term(void **state)
     follower_free(&follower);
 }
 
-static void test_a_candidate_while_the_leader_is_active(void **state)
+TEST(test_a_candidate_while_the_leader_is_active)
 {
-    (void)state;
     struct follower follower = follower_start(0, 0);
     receive(&follower, PEER_APPEND, 3, 5, 10, 4);
     assert_both_denied(&follower, 6, 10, "leader_active");
@@ -125,34 +117,30 @@ static void test_a_candidate_while_the_leader_is_active(void **state)
     follower_free(&follower);
 }
 
-static void test_a_member_that_has_just_started(void **state)
+TEST(test_a_member_that_has_just_started)
 {
-    (void)state;
     struct follower follower = follower_start(HARNESS_ELECTION_TIMEOUT, 0);
     assert_both_denied(&follower, 6, 10, "just_started");
     follower_free(&follower);
 }
 
-static void test_a_member_that_lost_entries(void **state)
+TEST(test_a_member_that_lost_entries)
 {
-    (void)state;
     struct follower follower = follower_start(0, 0);
     raft_set_recovering(follower.raft, &(struct raft_uncertainty){.extent_known = false});
     assert_both_denied(&follower, 6, 10, "recovering");
     follower_free(&follower);
 }
 
-static void test_a_member_that_lost_its_votes(void **state)
+TEST(test_a_member_that_lost_its_votes)
 {
-    (void)state;
     struct follower follower = follower_start(0, 7);
     assert_both_denied(&follower, 6, 10, "may_have_voted");
     follower_free(&follower);
 }
 
-static void test_rejected_appends(void **state)
+TEST(test_rejected_appends)
 {
-    (void)state;
     struct follower follower = follower_start(0, 0);
     receive(&follower, PEER_APPEND, 3, 4, 10, 4);
     assert_logged("rejected an append: reason=stale_term ");
@@ -181,9 +169,8 @@ static void assert_promotion_rejected(struct harness *harness, member_id leader,
     assert_logged(expected);
 }
 
-static void test_promotions_in_a_cluster_with_a_learner(void **state)
+TEST(test_promotions_in_a_cluster_with_a_learner)
 {
-    (void)state;
     struct harness *harness = harness_new(&(struct harness_options){.count = 3, .learners = 1, .any_commands = true});
     member_id leader = harness_elect(harness), follower = requests_third(leader, 3);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
@@ -201,9 +188,8 @@ static void test_promotions_in_a_cluster_with_a_learner(void **state)
     harness_free(harness);
 }
 
-static void test_the_promotion_of_a_member_that_was_just_added(void **state)
+TEST(test_the_promotion_of_a_member_that_was_just_added)
 {
-    (void)state;
     struct harness *harness = harness_new(&(struct harness_options){.count = 3, .any_commands = true});
     member_id leader = harness_elect(harness);
     struct member_change add = {.kind = MEMBER_ADD,
@@ -214,20 +200,4 @@ static void test_the_promotion_of_a_member_that_was_just_added(void **state)
     harness_run(harness, 3 * HARNESS_HEARTBEAT);
     assert_promotion_rejected(harness, leader, 4, "never_started");
     harness_free(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_candidate_with_a_stale_term_or_log),
-        cmocka_unit_test(test_a_second_candidate_in_one_term),
-        cmocka_unit_test(test_a_candidate_while_the_leader_is_active),
-        cmocka_unit_test(test_a_member_that_has_just_started),
-        cmocka_unit_test(test_a_member_that_lost_entries),
-        cmocka_unit_test(test_a_member_that_lost_its_votes),
-        cmocka_unit_test(test_rejected_appends),
-        cmocka_unit_test(test_promotions_in_a_cluster_with_a_learner),
-        cmocka_unit_test(test_the_promotion_of_a_member_that_was_just_added),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* The round-trip time between two voters, from the echo of a ping. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "replog/raft/peer_message.h"
 
 enum { CONNECTED_SINCE = 1000, NOW = 2000, UNKNOWN = -1 };
@@ -19,28 +14,17 @@ static time_ns round_trip_of(enum peer_message_type type, uint64_t sent_at, uint
     return round_trip;
 }
 
-static void the_time_for_which_the_peer_held_the_ping_does_not_count(void **state)
+TEST(the_time_for_which_the_peer_held_the_ping_does_not_count)
 {
-    (void)state;
     assert_int_equal(round_trip_of(PEER_HEALTH, NOW - 100, 0), 100);
     assert_int_equal(round_trip_of(PEER_HEALTH, NOW - 100, 97), 3);
     assert_int_equal(round_trip_of(PEER_HEALTH, NOW - 100, UINT64_MAX), 0);
 }
 
-static void only_pings_of_this_connection_count(void **state)
+TEST(only_pings_of_this_connection_count)
 {
-    (void)state;
     assert_int_equal(round_trip_of(PEER_HEALTH, 0, 0), UNKNOWN);
     assert_int_equal(round_trip_of(PEER_HEALTH, CONNECTED_SINCE - 1, 0), UNKNOWN);
     assert_int_equal(round_trip_of(PEER_HEALTH, NOW + 1, 0), UNKNOWN);
     assert_int_equal(round_trip_of(PEER_APPEND_REPLY, NOW - 100, 0), UNKNOWN);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_time_for_which_the_peer_held_the_ping_does_not_count),
-        cmocka_unit_test(only_pings_of_this_connection_count),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

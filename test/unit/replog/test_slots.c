@@ -1,10 +1,8 @@
 #include "replog/files/slots.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/random.h"
 #include "base/types.h"
@@ -36,9 +34,8 @@ static void expect(uint64_t generation, const char *payload, bool good_0, bool g
     assert_int_equal(corruption[0] == '\0', good_0 && good_1);
 }
 
-static void slot_is_laid_out_as_documented(void **state)
+TEST(slot_is_laid_out_as_documented)
 {
-    (void)state;
     uint8_t slot[SLOT_BYTES];
     memset(slot, 0xff, sizeof slot);
     slot_encode(0x44434241u, 7, 0x1122334455667788u, bytes_of_string("payload"), slot);
@@ -51,9 +48,8 @@ static void slot_is_laid_out_as_documented(void **state)
     for (size_t i = 31; i < SLOT_BYTES; i++) assert_int_equal(slot[i], 0);
 }
 
-static void a_file_that_was_never_saved_is_no_file(void **state)
+TEST(a_file_that_was_never_saved_is_no_file)
 {
-    (void)state;
     struct slot_content content;
     memset(file, 0, sizeof file);
     assert_int_equal(choose(&content), ERR_NO_FILE);
@@ -62,9 +58,8 @@ static void a_file_that_was_never_saved_is_no_file(void **state)
     assert_string_equal(corruption, "");
 }
 
-static void the_newer_of_two_good_slots_is_taken(void **state)
+TEST(the_newer_of_two_good_slots_is_taken)
 {
-    (void)state;
     save(0, 5, "five");
     save(1, 5, "five");
     expect(5, "five", true, true);
@@ -77,9 +72,8 @@ static void the_newer_of_two_good_slots_is_taken(void **state)
     expect(6, "six", true, false);
 }
 
-static void with_any_byte_of_one_slot_corrupt_the_other_is_taken(void **state)
+TEST(with_any_byte_of_one_slot_corrupt_the_other_is_taken)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     save(0, 8, "same");
@@ -93,9 +87,8 @@ static void with_any_byte_of_one_slot_corrupt_the_other_is_taken(void **state)
     }
 }
 
-static void with_both_slots_corrupt_nothing_is_taken(void **state)
+TEST(with_both_slots_corrupt_nothing_is_taken)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 2);
     save(0, 8, "same");
@@ -118,9 +111,8 @@ static void with_both_slots_corrupt_nothing_is_taken(void **state)
     assert_int_equal(choose(&content), ERR_CORRUPT_FILE);
 }
 
-static void a_file_cut_short_has_the_slots_that_it_has(void **state)
+TEST(a_file_cut_short_has_the_slots_that_it_has)
 {
-    (void)state;
     save(0, 8, "same");
     save(1, 8, "same");
     struct slot_content content;
@@ -131,9 +123,8 @@ static void a_file_cut_short_has_the_slots_that_it_has(void **state)
     }
 }
 
-static void another_kind_or_version_is_rejected(void **state)
+TEST(another_kind_or_version_is_rejected)
 {
-    (void)state;
     struct slot_content content;
     save(0, 8, "same");
     save(1, 8, "same");
@@ -150,9 +141,8 @@ static void another_kind_or_version_is_rejected(void **state)
     expect(8, "same", false, true);
 }
 
-static void a_payload_may_fill_the_slot_and_its_size_may_not_lie(void **state)
+TEST(a_payload_may_fill_the_slot_and_its_size_may_not_lie)
 {
-    (void)state;
     static uint8_t payload[SLOT_PAYLOAD_BYTES_MAX];
     memset(payload, 3, sizeof payload);
     slot_encode(MAGIC, 1, 1, bytes_of(payload, sizeof payload), file);
@@ -167,19 +157,4 @@ static void a_payload_may_fill_the_slot_and_its_size_may_not_lie(void **state)
         assert_int_equal(choose(&content), ERR_OK);
         assert_true(content.payload.size == 0 && !content.slot_good[0]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(slot_is_laid_out_as_documented),
-        cmocka_unit_test(a_file_that_was_never_saved_is_no_file),
-        cmocka_unit_test(the_newer_of_two_good_slots_is_taken),
-        cmocka_unit_test(with_any_byte_of_one_slot_corrupt_the_other_is_taken),
-        cmocka_unit_test(with_both_slots_corrupt_nothing_is_taken),
-        cmocka_unit_test(a_file_cut_short_has_the_slots_that_it_has),
-        cmocka_unit_test(another_kind_or_version_is_rejected),
-        cmocka_unit_test(a_payload_may_fill_the_slot_and_its_size_may_not_lie),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Members whose disk is slower than those of the others, and followers that lag. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 
 static struct raft_status status_of(const struct harness *harness, member_id id)
 {
@@ -24,9 +19,8 @@ static void put_and_run(struct harness *harness, member_id id, time_ns duration,
 
 /* The others commit without the leader's disk. One of them becomes the leader before unwritten entries use too much of
    the old leader's memory. */
-static void test_away_from_a_disk_that_hangs(void **state)
+TEST(test_away_from_a_disk_that_hangs)
 {
-    (void)state;
     struct harness_options options = {
         .count = 3, .release = 6, .seed = 71, .value_bytes = 1000, .unapplied_bytes_max = 20000};
     struct harness *harness = harness_new(&options);
@@ -43,9 +37,8 @@ static void test_away_from_a_disk_that_hangs(void **state)
 
 /* The leader stays, because the others have no quorum with free space. Entries that it hasn't written stay in memory,
    so their size is limited. */
-static void test_what_is_not_durable_is_limited(void **state)
+TEST(test_what_is_not_durable_is_limited)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 73, .value_bytes = 1000, .unapplied_bytes_max = 20000};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -64,9 +57,8 @@ static void test_what_is_not_durable_is_limited(void **state)
 }
 
 /* Whenever a write of this member completes, the others have already committed newer entries. */
-static void test_a_slow_disk_gets_its_snapshot(void **state)
+TEST(test_a_slow_disk_gets_its_snapshot)
 {
-    (void)state;
     struct harness_options options = {
         .count = 3, .seed = 74, .value_bytes = 1000, .make_snapshots = true, .snapshot_log_bytes_min = 20000};
     struct harness *harness = harness_new(&options);
@@ -88,9 +80,8 @@ static void test_a_slow_disk_gets_its_snapshot(void **state)
 }
 
 /* A follower that receives the log faster than it applies it must not fill its memory with it. */
-static void test_what_waits_to_be_applied_is_limited(void **state)
+TEST(test_what_waits_to_be_applied_is_limited)
 {
-    (void)state;
     struct harness_options options = {.count = 3,
                                       .seed = 75,
                                       .value_bytes = 1000,
@@ -118,9 +109,8 @@ static void test_what_waits_to_be_applied_is_limited(void **state)
 
 /* The leader can't read its log for a follower, perhaps because it has too many open files. The leader has no snapshot
    yet, so the follower can only wait for the log. */
-static void test_the_log_is_read_again(void **state)
+TEST(test_the_log_is_read_again)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 76, .value_bytes = 1000, .cache_bytes_max = 1000};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -134,16 +124,4 @@ static void test_the_log_is_read_again(void **state)
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(status_of(harness, follower).applied, status_of(harness, leader).last_index);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_away_from_a_disk_that_hangs),
-        cmocka_unit_test(test_what_is_not_durable_is_limited),
-        cmocka_unit_test(test_a_slow_disk_gets_its_snapshot),
-        cmocka_unit_test(test_what_waits_to_be_applied_is_limited),
-        cmocka_unit_test(test_the_log_is_read_again),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

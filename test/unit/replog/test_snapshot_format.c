@@ -1,10 +1,8 @@
 #include "replog/files/snapshot_format.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -109,9 +107,8 @@ static struct reading read_all(struct bytes file, struct random *random, size_t 
     return reading;
 }
 
-static void snapshot_is_laid_out_as_documented(void **state)
+TEST(snapshot_is_laid_out_as_documented)
 {
-    (void)state;
     struct buffer file = {0};
     struct snapshot_header header = {
         .snapshot_id = 0x1122334455667788u,
@@ -177,9 +174,8 @@ static void snapshot_is_laid_out_as_documented(void **state)
     buffer_free(&file);
 }
 
-static void a_valid_snapshot_is_read_in_pieces_of_any_size(void **state)
+TEST(a_valid_snapshot_is_read_in_pieces_of_any_size)
 {
-    (void)state;
     struct buffer file = example();
     struct random random;
     random_seed(&random, 4);
@@ -220,9 +216,8 @@ static void a_valid_snapshot_is_read_in_pieces_of_any_size(void **state)
     buffer_free(&file);
 }
 
-static void a_flip_anywhere_is_found(void **state)
+TEST(a_flip_anywhere_is_found)
 {
-    (void)state;
     struct buffer file = example();
     struct random random;
     random_seed(&random, 5);
@@ -245,9 +240,8 @@ static void a_flip_anywhere_is_found(void **state)
     buffer_free(&file);
 }
 
-static void a_truncated_file_is_incomplete(void **state)
+TEST(a_truncated_file_is_incomplete)
 {
-    (void)state;
     struct buffer file = example();
     struct random random;
     random_seed(&random, 6);
@@ -264,9 +258,8 @@ static void a_truncated_file_is_incomplete(void **state)
     buffer_free(&file);
 }
 
-static void chunks_that_are_swapped_lost_or_repeated_are_found(void **state)
+TEST(chunks_that_are_swapped_lost_or_repeated_are_found)
 {
-    (void)state;
     struct buffer file = example();
     size_t starts[7] = {0};
     uint32_t count = 0;
@@ -297,9 +290,8 @@ static void chunks_that_are_swapped_lost_or_repeated_are_found(void **state)
     buffer_free(&file);
 }
 
-static void chunks_of_another_snapshot_are_rejected(void **state)
+TEST(chunks_of_another_snapshot_are_rejected)
 {
-    (void)state;
     struct buffer file = {0};
     struct snapshot_header header = example_header();
     struct snapshot_writer writer = {.snapshot_id = header.snapshot_id};
@@ -323,9 +315,8 @@ static void put_crc(uint8_t *chunk, uint64_t check_id)
     put_u32(chunk, crc32c(crc32c(0, id, 8), chunk + 4, 12 + get_u32(chunk + 4)));
 }
 
-static void newer_versions_and_changed_types_are_rejected(void **state)
+TEST(newer_versions_and_changed_types_are_rejected)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 9);
     struct buffer file = example();
@@ -349,9 +340,8 @@ static void newer_versions_and_changed_types_are_rejected(void **state)
     }
 }
 
-static void invalid_headers_are_corruption(void **state)
+TEST(invalid_headers_are_corruption)
 {
-    (void)state;
     static const struct {
         size_t offset;
         size_t bytes;
@@ -391,9 +381,8 @@ static void invalid_headers_are_corruption(void **state)
     buffer_free(&file);
 }
 
-static void a_length_beyond_the_limit_is_rejected_at_once(void **state)
+TEST(a_length_beyond_the_limit_is_rejected_at_once)
 {
-    (void)state;
     static const uint32_t sizes[] = {SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX + 1, UINT32_MAX};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
         uint8_t chunk[16] = {0};
@@ -407,9 +396,8 @@ static void a_length_beyond_the_limit_is_rejected_at_once(void **state)
     }
 }
 
-static void the_longest_chunk_is_read(void **state)
+TEST(the_longest_chunk_is_read)
 {
-    (void)state;
     uint8_t *payload = mem_alloc(SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX);
     memset(payload, 7, SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX);
     struct buffer file = {0};
@@ -428,9 +416,8 @@ static void the_longest_chunk_is_read(void **state)
     buffer_free(&file);
 }
 
-static void names_are_parsed_exactly(void **state)
+TEST(names_are_parsed_exactly)
 {
-    (void)state;
     char name[SNAPSHOT_NAME_BYTES];
     snapshot_name(0xfedcba9876543210u, name);
     assert_string_equal(name, "snapshot-fedcba9876543210.snap");
@@ -449,9 +436,8 @@ static void names_are_parsed_exactly(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_false(snapshot_name_parse(others[i], &epoch));
 }
 
-static void metadata_come_back(void **state)
+TEST(metadata_come_back)
 {
-    (void)state;
     static uint8_t file[SLOT_COUNT * SLOT_BYTES];
     char corruption[SLOT_CORRUPTION_BYTES];
     const struct snapshot_metadata metadata = {1, 2, 3, 4, 5};
@@ -469,23 +455,4 @@ static void metadata_come_back(void **state)
         assert_int_equal(snapshot_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption),
                          size == 40 ? ERR_OK : ERR_CORRUPT_FILE);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(snapshot_is_laid_out_as_documented),
-        cmocka_unit_test(a_valid_snapshot_is_read_in_pieces_of_any_size),
-        cmocka_unit_test(a_flip_anywhere_is_found),
-        cmocka_unit_test(a_truncated_file_is_incomplete),
-        cmocka_unit_test(chunks_that_are_swapped_lost_or_repeated_are_found),
-        cmocka_unit_test(chunks_of_another_snapshot_are_rejected),
-        cmocka_unit_test(newer_versions_and_changed_types_are_rejected),
-        cmocka_unit_test(invalid_headers_are_corruption),
-        cmocka_unit_test(a_length_beyond_the_limit_is_rejected_at_once),
-        cmocka_unit_test(the_longest_chunk_is_read),
-        cmocka_unit_test(names_are_parsed_exactly),
-        cmocka_unit_test(metadata_come_back),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

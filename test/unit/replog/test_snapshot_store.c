@@ -7,9 +7,8 @@
 
 static struct node a;
 
-static void test_makes_and_loads(void **state)
+TEST(test_makes_and_loads)
 {
-    (void)state;
     start(&a, LEADER, 1);
     assert_int_equal(applied(&a), 0);
     assert_int_equal(snapshot_store_current(a.handler)->index, 0);
@@ -29,9 +28,8 @@ static void test_makes_and_loads(void **state)
 }
 
 /* A file whose size is a multiple of the read size must end correctly. */
-static void test_every_size_around_the_read_size(void **state)
+TEST(test_every_size_around_the_read_size)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 1, 1000);
     size_t overhead = (size_t)snapshot_store_current(a.handler)->size_bytes - 1000;
@@ -49,9 +47,8 @@ static void test_every_size_around_the_read_size(void **state)
     node_free(&a);
 }
 
-static void test_one_at_a_time_in_steps(void **state)
+TEST(test_one_at_a_time_in_steps)
 {
-    (void)state;
     start(&a, LEADER, 1);
     begin_make(&a, 5, 5 * MIB);
     unsigned slices = 0;
@@ -85,9 +82,8 @@ static void test_one_at_a_time_in_steps(void **state)
     node_free(&a);
 }
 
-static void test_giving_up(void **state)
+TEST(test_giving_up)
 {
-    (void)state;
     for (unsigned jobs = 0; jobs < 40; jobs++) {
         start(&a, LEADER, jobs);
         make(&a, 5, 1000);
@@ -107,9 +103,8 @@ static void test_giving_up(void **state)
     }
 }
 
-static void test_disk_full(void **state)
+TEST(test_disk_full)
 {
-    (void)state;
     start(&a, LEADER, 1);
     a.disk_fixture.disk.capacity_bytes = 700 * KIB;
     make(&a, 5, 100 * KIB);
@@ -139,9 +134,8 @@ static void live(struct node *node)
     }
 }
 
-static void test_a_crash_at_every_operation(void **state)
+TEST(test_a_crash_at_every_operation)
 {
-    (void)state;
     unsigned crash_count = 0, newer_count = 0;
     for (uint64_t seed = 1; seed <= 5; seed++) {
         bool crashed = true;
@@ -179,9 +173,8 @@ static void test_a_crash_at_every_operation(void **state)
     assert_true(newer_count > 2 / quick_step(3)); /* saved, but not reported before the crash */
 }
 
-static void test_a_failure_at_every_operation(void **state)
+TEST(test_a_failure_at_every_operation)
 {
-    (void)state;
     unsigned failed_count = 0, rejected_count = 0;
     bool failed = true;
     for (uint64_t at = 1; failed; at++) {
@@ -217,9 +210,8 @@ static void test_a_failure_at_every_operation(void **state)
 
 /* ---- corruption ---- */
 
-static void test_a_corrupt_snapshot(void **state)
+TEST(test_a_corrupt_snapshot)
 {
-    (void)state;
     static const uint64_t offsets[] = {0, 5, 20, 60, 400, 150 * KIB, 300 * KIB};
     for (size_t i = 0; i < ARRAY_COUNT(offsets) + 1; i++) {
         start(&a, LEADER, i);
@@ -259,9 +251,8 @@ static void misread_once(void *user, unsigned node, const char *path, uint64_t o
     *done = true;
 }
 
-static void test_a_snapshot_that_is_read_wrongly_once(void **state)
+TEST(test_a_snapshot_that_is_read_wrongly_once)
 {
-    (void)state;
     static const struct sim_disk_hooks hooks = {.reading = misread_once};
     bool done = false;
     start(&a, LEADER, 1);
@@ -276,9 +267,8 @@ static void test_a_snapshot_that_is_read_wrongly_once(void **state)
     node_free(&a);
 }
 
-static void test_a_snapshot_that_cannot_be_read(void **state)
+TEST(test_a_snapshot_that_cannot_be_read)
 {
-    (void)state;
     for (uint64_t offset = 0; offset < 400 * KIB; offset += 50 * KIB + 1) {
         start(&a, LEADER, offset);
         make(&a, 5, 400 * KIB);
@@ -299,9 +289,8 @@ static void test_a_snapshot_that_cannot_be_read(void **state)
     }
 }
 
-static void test_a_short_snapshot(void **state)
+TEST(test_a_short_snapshot)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 5, 400 * KIB);
     struct disk_file *file;
@@ -314,9 +303,8 @@ static void test_a_short_snapshot(void **state)
     node_free(&a);
 }
 
-static void test_corrupt_metadata(void **state)
+TEST(test_corrupt_metadata)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 5, 1000);
     /* One slot is corrupt. */
@@ -359,9 +347,8 @@ static void test_corrupt_metadata(void **state)
 }
 
 /* A snapshot that can't be read back as it was written is never used. */
-static void test_corruption_found_by_reading_back(void **state)
+TEST(test_corruption_found_by_reading_back)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 5, 1000);
     begin_make(&a, 6, 400 * KIB);
@@ -386,9 +373,8 @@ static void test_corruption_found_by_reading_back(void **state)
 
 /* A new snapshot of the same index replaces the corrupt one. Until then, the corrupt one isn't sent to peers, and
    afterward it is set aside. */
-static void test_a_corrupt_snapshot_is_renewed(void **state)
+TEST(test_a_corrupt_snapshot_is_renewed)
 {
-    (void)state;
     unsigned renewed = 0, missed = 0;
     bool crashed = true;
     for (uint64_t at = 0; crashed || at <= 1; at++) {
@@ -427,9 +413,8 @@ static void test_a_corrupt_snapshot_is_renewed(void **state)
 
 /* A transfer in progress is aborted, and requested again. If only the metadata are corrupt, they are rewritten, and the
    file stays. */
-static void test_a_renewal_ends_transfers(void **state)
+TEST(test_a_renewal_ends_transfers)
 {
-    (void)state;
     for (int corrupt = 0; corrupt <= 1; corrupt++) {
         start(&a, LEADER, 1);
         make(&a, 5, MIB);
@@ -447,9 +432,8 @@ static void test_a_renewal_ends_transfers(void **state)
 }
 
 /* After a downgrade, a snapshot in a newer format isn't corrupt. It stays in place for the release that can read it. */
-static void test_a_snapshot_of_a_newer_version_is_kept(void **state)
+TEST(test_a_snapshot_of_a_newer_version_is_kept)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 5, 1000);
     char path[64];
@@ -465,27 +449,4 @@ static void test_a_snapshot_of_a_newer_version_is_kept(void **state)
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 5);
     node_free(&a);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_makes_and_loads),
-        cmocka_unit_test(test_every_size_around_the_read_size),
-        cmocka_unit_test(test_one_at_a_time_in_steps),
-        cmocka_unit_test(test_giving_up),
-        cmocka_unit_test(test_disk_full),
-        cmocka_unit_test(test_a_crash_at_every_operation),
-        cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_a_corrupt_snapshot),
-        cmocka_unit_test(test_a_snapshot_that_is_read_wrongly_once),
-        cmocka_unit_test(test_a_snapshot_that_cannot_be_read),
-        cmocka_unit_test(test_a_short_snapshot),
-        cmocka_unit_test(test_corrupt_metadata),
-        cmocka_unit_test(test_corruption_found_by_reading_back),
-        cmocka_unit_test(test_a_corrupt_snapshot_is_renewed),
-        cmocka_unit_test(test_a_renewal_ends_transfers),
-        cmocka_unit_test(test_a_snapshot_of_a_newer_version_is_kept),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

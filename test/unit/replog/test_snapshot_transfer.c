@@ -99,9 +99,8 @@ static void free_both(void)
     node_free(&b);
 }
 
-static void test_sends_and_installs(void **state)
+TEST(test_sends_and_installs)
 {
-    (void)state;
     static const size_t sizes[] = {0, 100, 256 * KIB, 3 * MIB + 5};
     for (uint64_t seed = 1; seed <= 20; seed++) {
         start_both(seed);
@@ -135,9 +134,8 @@ static void lose_one(struct node *from)
 }
 
 /* Each of the first messages in either direction is lost, while the connection stays. */
-static void test_what_got_lost_is_sent_again(void **state)
+TEST(test_what_got_lost_is_sent_again)
 {
-    (void)state;
     for (unsigned losing = 0; losing < 12; losing++) {
         start_both(losing + 1);
         make(&a, 50, losing % 2 == 0 ? 100 : 2 * MIB);
@@ -165,9 +163,8 @@ static void test_what_got_lost_is_sent_again(void **state)
 }
 
 /* Each read waits behind the WAL's writes for longer than the leader waits for a response. */
-static void test_the_leaders_disk_is_slow(void **state)
+TEST(test_the_leaders_disk_is_slow)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
     for (unsigned reads = 0; reads < 10 && a.sent_count == 0; reads++) {
@@ -185,9 +182,8 @@ static void test_the_leaders_disk_is_slow(void **state)
 }
 
 /* A slow peer delays no other peer, and at most one window of data is in flight to it. */
-static void test_the_window(void **state)
+TEST(test_the_window)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 5 * MIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
@@ -213,9 +209,8 @@ static void test_the_window(void **state)
     free_both();
 }
 
-static void test_six_peers_at_once(void **state)
+TEST(test_six_peers_at_once)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 50, 2 * MIB);
     static struct node peers[MEMBERS_MAX - 1];
@@ -255,9 +250,8 @@ static void test_six_peers_at_once(void **state)
 }
 
 /* After a lost connection, the transfer continues. After a restart of the follower, it starts again. */
-static void test_resumes(void **state)
+TEST(test_resumes)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 60; seed += quick_step(5)) {
         start_both(seed);
         make(&a, 50, 3 * MIB);
@@ -340,9 +334,8 @@ static uint8_t *snapshot_bytes(raft_index index, size_t state_bytes, size_t *siz
     return bytes;
 }
 
-static void test_responses_of_the_receiver(void **state)
+TEST(test_responses_of_the_receiver)
 {
-    (void)state;
     start_both(1);
     size_t size, other_size;
     uint8_t *data = snapshot_bytes(50, 300 * KIB, &size);
@@ -412,9 +405,8 @@ static void test_responses_of_the_receiver(void **state)
 }
 
 /* Corruption at any position is noticed when it arrives, and none of the data is kept. */
-static void test_corruption_in_transit(void **state)
+TEST(test_corruption_in_transit)
 {
-    (void)state;
     start_both(1);
     size_t size;
     uint8_t *data = snapshot_bytes(50, 500 * KIB, &size);
@@ -458,9 +450,8 @@ static void test_corruption_in_transit(void **state)
 }
 
 /* The file is checked again when it is read back. */
-static void test_corruption_found_by_reading_back(void **state)
+TEST(test_corruption_found_by_reading_back)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
@@ -488,9 +479,8 @@ static void test_corruption_found_by_reading_back(void **state)
 }
 
 /* A corrupt file of the leader never reaches another member's state. */
-static void test_the_leaders_file_is_corrupt(void **state)
+TEST(test_the_leaders_file_is_corrupt)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
     disk_fixture_flip(&a.disk_fixture, current_path(&a), 300 * KIB, 1);
@@ -531,9 +521,8 @@ static void resend_snapshot(void)
 }
 
 /* A state machine that keeps its old state while it loads can reject a snapshot, and continue. */
-static void test_the_replog_rejects(void **state)
+TEST(test_the_replog_rejects)
 {
-    (void)state;
     start_both(1);
     b.functions.restore.release = NULL;
     make(&a, 50, 600 * KIB);
@@ -579,9 +568,8 @@ static void run_until_released(void)
     }
 }
 
-static void test_the_state_is_released_in_steps_before_loading(void **state)
+TEST(test_the_state_is_released_in_steps_before_loading)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
     make(&b, 5, 500 * KIB);
@@ -600,9 +588,8 @@ static void test_the_state_is_released_in_steps_before_loading(void **state)
 }
 
 /* The log catches up during the transfer. The state stays, and the unvalidated file doesn't become current. */
-static void test_a_redundant_snapshot_releases_nothing(void **state)
+TEST(test_a_redundant_snapshot_releases_nothing)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
     make(&b, 5, 1000);
@@ -622,9 +609,8 @@ static void test_a_redundant_snapshot_releases_nothing(void **state)
 
 /* Whatever fails after the release, the member stops, and starts again from its old files, with or without a snapshot
    of its own. */
-static void test_a_failed_load_loses_nothing(void **state)
+TEST(test_a_failed_load_loses_nothing)
 {
-    (void)state;
     enum { UNKNOWN_CHUNK, INVALID_CHUNK, INVALID_STATE, FLIPPED_BIT, CAUSES };
     for (unsigned i = 0; i < 2 * CAUSES; i++) {
         unsigned cause = i / 2;
@@ -660,9 +646,8 @@ static void test_a_failed_load_loses_nothing(void **state)
 }
 
 /* A member's first snapshot needs space for the metadata file. Without a state, the member waits for that space. */
-static void test_disk_full_after_the_release(void **state)
+TEST(test_disk_full_after_the_release)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
     run_until_released();
@@ -680,9 +665,8 @@ static void test_disk_full_after_the_release(void **state)
     free_both();
 }
 
-static void test_disk_full_at_the_receiver(void **state)
+TEST(test_disk_full_at_the_receiver)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 2 * MIB);
     make(&b, 5, 10 * KIB);
@@ -703,9 +687,8 @@ static void test_disk_full_at_the_receiver(void **state)
 }
 
 /* The leader makes a newer snapshot meanwhile. The older file is kept until its transfer has ended. */
-static void test_a_newer_snapshot_while_sending(void **state)
+TEST(test_a_newer_snapshot_while_sending)
 {
-    (void)state;
     for (int lost = 0; lost <= 1; lost++) {
         start_both(1);
         make(&a, 50, 5 * MIB);
@@ -742,9 +725,8 @@ static void test_a_newer_snapshot_while_sending(void **state)
 }
 
 /* A transfer of an earlier term doesn't block a new one. All transfers end when the leader steps down. */
-static void test_terms(void **state)
+TEST(test_terms)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 2 * MIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM - 1);
@@ -775,9 +757,8 @@ static void test_terms(void **state)
 
 /* A member stops making its own snapshot when it loads a leader's. A transfer is dropped if the member's own snapshot
    is newer. */
-static void test_making_and_receiving(void **state)
+TEST(test_making_and_receiving)
 {
-    (void)state;
     for (unsigned jobs = 0; jobs < 60; jobs += 3) {
         start_both(jobs);
         make(&a, 50, MIB);
@@ -807,9 +788,8 @@ static void test_making_and_receiving(void **state)
     free_both();
 }
 
-static void test_a_crash_at_every_operation(void **state)
+TEST(test_a_crash_at_every_operation)
 {
-    (void)state;
     unsigned crash_count = 0, older_count = 0, newer_count = 0;
     for (uint64_t seed = 1; seed <= 5; seed++) {
         start(&a, LEADER, seed);
@@ -849,9 +829,8 @@ static void test_a_crash_at_every_operation(void **state)
     assert_true(older_count > 30 && newer_count > 5);
 }
 
-static void test_a_failure_at_every_operation(void **state)
+TEST(test_a_failure_at_every_operation)
 {
-    (void)state;
     start(&a, LEADER, 1);
     make(&a, 50, 700 * KIB);
     bool failed = true;
@@ -889,9 +868,8 @@ static void test_a_failure_at_every_operation(void **state)
 }
 
 /* The follower tells a newer format from corruption, so that the leader doesn't suspect its own file. */
-static void test_a_snapshot_of_a_newer_version_is_rejected(void **state)
+TEST(test_a_snapshot_of_a_newer_version_is_rejected)
 {
-    (void)state;
     start_both(1);
     make(&a, 50, 1000);
     set_format_version(&a, current_path(&a), SNAPSHOT_VERSION + 1);
@@ -906,33 +884,4 @@ static void test_a_snapshot_of_a_newer_version_is_rejected(void **state)
     assert_int_equal(b.failed_count, 0);
     assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 0);
     free_both();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sends_and_installs),
-        cmocka_unit_test(test_what_got_lost_is_sent_again),
-        cmocka_unit_test(test_the_leaders_disk_is_slow),
-        cmocka_unit_test(test_the_window),
-        cmocka_unit_test(test_six_peers_at_once),
-        cmocka_unit_test(test_resumes),
-        cmocka_unit_test(test_responses_of_the_receiver),
-        cmocka_unit_test(test_corruption_in_transit),
-        cmocka_unit_test(test_corruption_found_by_reading_back),
-        cmocka_unit_test(test_the_leaders_file_is_corrupt),
-        cmocka_unit_test(test_the_replog_rejects),
-        cmocka_unit_test(test_the_state_is_released_in_steps_before_loading),
-        cmocka_unit_test(test_a_redundant_snapshot_releases_nothing),
-        cmocka_unit_test(test_a_failed_load_loses_nothing),
-        cmocka_unit_test(test_disk_full_after_the_release),
-        cmocka_unit_test(test_disk_full_at_the_receiver),
-        cmocka_unit_test(test_a_newer_snapshot_while_sending),
-        cmocka_unit_test(test_terms),
-        cmocka_unit_test(test_making_and_receiving),
-        cmocka_unit_test(test_a_crash_at_every_operation),
-        cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_a_snapshot_of_a_newer_version_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* A member's snapshots: created at one index while it serves, and loaded at startup or installed. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "replog/core/dedup.h"
 #include "test/unit/store/store_invariants.h"
@@ -22,9 +17,8 @@ static void end(struct harness *harness)
 
 /* All keys are overwritten and deleted while the snapshot is being written. The file contains the state at the
    beginning. */
-static void test_the_state_at_its_index(void **state)
+TEST(test_the_state_at_its_index)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 3, .value_bytes = 100000, .log_tail = 1000};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -71,9 +65,8 @@ static void test_the_state_at_its_index(void **state)
 }
 
 /* A file that is truncated at any byte, or has a changed byte, is rejected. The replog can then be freed. */
-static void test_a_bad_file_is_rejected(void **state)
+TEST(test_a_bad_file_is_rejected)
 {
-    (void)state;
     struct harness_options options = {.count = 1, .seed = 4};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
@@ -99,9 +92,8 @@ static void test_a_bad_file_is_rejected(void **state)
 }
 
 /* A follower that returns after the log was removed gets a snapshot, while writes continue. */
-static void test_a_follower_far_behind(void **state)
+TEST(test_a_follower_far_behind)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 5, .snapshot_log_bytes_min = 2000, .make_snapshots = true};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), away = harness_follower(harness);
@@ -124,9 +116,8 @@ static void test_a_follower_far_behind(void **state)
 }
 
 /* A requested snapshot is created even if little was written. The request completes when the snapshot is saved. */
-static void test_wanted(void **state)
+TEST(test_wanted)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 6, .make_snapshots = true};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -153,9 +144,8 @@ static void test_wanted(void **state)
     end(harness);
 }
 
-static void test_wanted_in_vain(void **state)
+TEST(test_wanted_in_vain)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .requests_max = 3};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -198,9 +188,8 @@ static void test_wanted_in_vain(void **state)
 
 /* A member that lost its disk creates no snapshot until it has received the terms of all members. Snapshot requests
    don't block reads. */
-static void test_wanted_of_a_recovering_member(void **state)
+TEST(test_wanted_of_a_recovering_member)
 {
-    (void)state;
     struct harness_options options = {.count = 5, .seed = 8, .requests_max = 3};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), wiped = leader % 5 + 1, away = wiped % 5 + 1;
@@ -240,9 +229,8 @@ static void test_wanted_of_a_recovering_member(void **state)
 }
 
 /* After a restore by an older release, the table of command dedup is full of members of other clusters. */
-static void test_sessions_of_foreign_members_are_evicted(void **state)
+TEST(test_sessions_of_foreign_members_are_evicted)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 12};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
@@ -273,18 +261,4 @@ static void test_sessions_of_foreign_members_are_evicted(void **state)
         assert_int_equal(harness_request(harness, put)->error, ERR_OK);
     }
     end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_state_at_its_index),
-        cmocka_unit_test(test_a_bad_file_is_rejected),
-        cmocka_unit_test(test_a_follower_far_behind),
-        cmocka_unit_test(test_wanted),
-        cmocka_unit_test(test_wanted_in_vain),
-        cmocka_unit_test(test_wanted_of_a_recovering_member),
-        cmocka_unit_test(test_sessions_of_foreign_members_are_evicted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,12 @@
 #include "../harness/requests.h"
 #include "replog/recovery/stale_disk.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 static const struct incarnation_record nothing = {.incarnation = UINT64_MAX};
 
-static void starts_from_the_same_files_get_different_incarnations(void **unused)
+TEST(starts_from_the_same_files_get_different_incarnations)
 {
-    (void)unused;
     struct raft_state original = {.incarnation = incarnation_next(0, 1000, 7)}, copy = original;
     stale_disk_begin_incarnation(&original, 1000, UINT64_C(1) << 60);
     stale_disk_begin_incarnation(&copy, 1000, UINT64_C(2) << 60);
@@ -24,9 +20,8 @@ static void starts_from_the_same_files_get_different_incarnations(void **unused)
     assert_true(copy.incarnation > before);
 }
 
-static void a_stale_disk_lacks_an_incarnation(void **unused)
+TEST(a_stale_disk_lacks_an_incarnation)
 {
-    (void)unused;
     struct raft_state disk = {.incarnation = incarnation_next(0, 1000, 7)}, old = disk;
     stale_disk_begin_incarnation(&disk, 1001, 8);
     struct incarnation_record known = {.incarnation = disk.incarnation};
@@ -43,9 +38,8 @@ static void a_stale_disk_lacks_an_incarnation(void **unused)
     assert_null(stale_disk_detect(&old, &nothing, &known));
 }
 
-static void the_newest_incarnations_are_remembered(void **unused)
+TEST(the_newest_incarnations_are_remembered)
 {
-    (void)unused;
     struct raft_state state = {.incarnation = 0};
     uint64_t past_incarnations[2 * RAFT_STATE_INCARNATIONS_MAX];
     for (uint64_t i = 0; i < ARRAY_COUNT(past_incarnations); i++) {
@@ -61,9 +55,8 @@ static void the_newest_incarnations_are_remembered(void **unused)
 }
 
 /* The files record the latest incarnation, but were copied while it was still running. */
-static void a_stale_disk_lacks_terms_and_entries(void **unused)
+TEST(a_stale_disk_lacks_terms_and_entries)
 {
-    (void)unused;
     struct raft_state state = {.incarnation = 5};
     stale_disk_switch_incarnation(&state, 6);
     struct incarnation_record files = {.incarnation = 6, .term = 3, .last_term = 3, .last_index = 10};
@@ -85,9 +78,8 @@ static void a_stale_disk_lacks_terms_and_entries(void **unused)
 
 /* Later leaders may replace an acknowledged entry. So the acknowledgment is remembered only for the term in which it
    was sent. */
-static void an_acknowledged_entry_belongs_to_its_term(void **unused)
+TEST(an_acknowledged_entry_belongs_to_its_term)
 {
-    (void)unused;
     struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 5});
     member_id leader = harness_elect(harness), next = harness_follower(harness), third = requests_third(leader, next);
     harness_put(harness, leader, 1);
@@ -103,16 +95,4 @@ static void an_acknowledged_entry_belongs_to_its_term(void **unused)
     assert_true(after.term > before.term);
     assert_int_equal(after.last_index, 0);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(starts_from_the_same_files_get_different_incarnations),
-        cmocka_unit_test(a_stale_disk_lacks_an_incarnation),
-        cmocka_unit_test(the_newest_incarnations_are_remembered),
-        cmocka_unit_test(a_stale_disk_lacks_terms_and_entries),
-        cmocka_unit_test(an_acknowledged_entry_belongs_to_its_term),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,10 @@
 #include "replog/join/membership.h"
 #include "replog/recovery/startup_recovery.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "disk_fixture.h"
 #include "replog/log/wal_format.h"
@@ -262,9 +259,8 @@ static void lose(const char *path, enum loss loss)
 
 /* ---- tests ---- */
 
-static void test_a_first_start_and_a_second(void **unused)
+TEST(test_a_first_start_and_a_second)
 {
-    (void)unused;
     set_up(1, 3);
     assert_int_equal(load_state(), ERR_OK);
     struct raft_state first = m.state;
@@ -292,9 +288,8 @@ static void assert_kept(const struct raft_state *before)
 
 /* A member that had lost its votes promised not to vote before a certain term. The promise ends when that term comes.
    Otherwise, later corruption of the log would look like lost votes. */
-static void test_a_promise_ends_with_its_term(void **unused)
+TEST(test_a_promise_ends_with_its_term)
 {
-    (void)unused;
     for (raft_term promised = 5; promised <= 7; promised++) {
         for (int recovering = 0; recovering <= 1; recovering++) {
             begin(promised, 3);
@@ -311,9 +306,8 @@ static void test_a_promise_ends_with_its_term(void **unused)
     }
 }
 
-static void test_a_lost_state_leaves_the_log(void **unused)
+TEST(test_a_lost_state_leaves_the_log)
 {
-    (void)unused;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         struct raft_state before = begin(loss, 3);
         m.wall_clock -= (time_ns)(loss % 2) * 500000 * TIME_NS_PER_S; /* a clock that went back has no effect */
@@ -340,9 +334,8 @@ static void test_a_lost_state_leaves_the_log(void **unused)
 
 /* A leader's snapshot is saved before the log is reset. If the snapshot is then lost, its entries are missing, although
    the log is complete. */
-static void test_a_lost_snapshot_reached_beyond_the_log(void **unused)
+TEST(test_a_lost_snapshot_reached_beyond_the_log)
 {
-    (void)unused;
     static const struct {
         raft_index index;
         raft_term term;
@@ -373,9 +366,8 @@ static void test_a_lost_snapshot_reached_beyond_the_log(void **unused)
     }
 }
 
-static void test_incarnations_are_unique(void **unused)
+TEST(test_incarnations_are_unique)
 {
-    (void)unused;
     begin(5, 3);
     uint64_t incarnations[6];
     for (unsigned i = 0; i < ARRAY_COUNT(incarnations); i++) {
@@ -390,9 +382,8 @@ static void test_incarnations_are_unique(void **unused)
     tear_down();
 }
 
-static void test_a_crash_during_recovery(void **unused)
+TEST(test_a_crash_during_recovery)
 {
-    (void)unused;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         if (loss == LOSS_UNREADABLE) continue; /* a new write makes the sector readable again */
         bool crashed = true;
@@ -415,9 +406,8 @@ static void test_a_crash_during_recovery(void **unused)
 }
 
 /* Copies the files of a running member, and of one that has stopped. */
-static void test_a_copy_of_running_files_catches_up(void **unused)
+TEST(test_a_copy_of_running_files_catches_up)
 {
-    (void)unused;
     for (unsigned stopped = 0; stopped < 2; stopped++) {
         begin(5, 3);
         assert_int_equal(load_state(), ERR_OK); /* records the file's identity */
@@ -442,9 +432,8 @@ static void test_a_copy_of_running_files_catches_up(void **unused)
 }
 
 /* A single member has never exchanged votes with others, so nothing is lost. */
-static void test_alone(void **unused)
+TEST(test_alone)
 {
-    (void)unused;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         struct raft_state before = begin(loss, 1);
         lose(STATE, loss);
@@ -463,9 +452,8 @@ static void test_alone(void **unused)
 }
 
 /* The log's metadata list the members that have joined since. */
-static void test_a_single_node_cluster_that_has_grown(void **unused)
+TEST(test_a_single_node_cluster_that_has_grown)
 {
-    (void)unused;
     begin(1, 1);
     assert_int_equal(load_state(), ERR_OK);
     load_replog();
@@ -495,9 +483,8 @@ static void assert_no_initial_member(void)
     assert_true(m.state.term > 0); /* not a first start, because the log's directory has files */
 }
 
-static void test_both_are_lost(void **unused)
+TEST(test_both_are_lost)
 {
-    (void)unused;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         bool crashed = true;
         for (uint64_t at = 1; crashed; at++) {
@@ -528,9 +515,8 @@ static void test_both_are_lost(void **unused)
     }
 }
 
-static void test_both_are_lost_and_there_is_nobody_else(void **unused)
+TEST(test_both_are_lost_and_there_is_nobody_else)
 {
-    (void)unused;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         begin(loss, 1);
         lose(STATE, loss == LOSS_UNREADABLE ? LOSS_ZEROED : loss);
@@ -544,9 +530,8 @@ static void test_both_are_lost_and_there_is_nobody_else(void **unused)
     }
 }
 
-static void test_files_of_another_node(void **unused)
+TEST(test_files_of_another_node)
 {
-    (void)unused;
     begin(1, 3);
     lose(STATE, LOSS_FLIPPED);
     snprintf(m.config.node_id, sizeof m.config.node_id, "node-2");
@@ -558,9 +543,8 @@ static void test_files_of_another_node(void **unused)
 }
 
 /* Otherwise each of the three nodes would continue as a separate cluster. */
-static void test_single_node_data_with_three_configured_members(void **unused)
+TEST(test_single_node_data_with_three_configured_members)
 {
-    (void)unused;
     begin(1, 1);
     m.config.members.count = 3;
     assert_int_equal(load_state(), ERR_OK); /* etcd's --initial-cluster has no effect on a node with data */
@@ -575,9 +559,8 @@ static void test_single_node_data_with_three_configured_members(void **unused)
 }
 
 /* Restoring a backup without a name creates data for the node "default". Hosts get renamed, too. */
-static void test_a_new_name(void **unused)
+TEST(test_a_new_name)
 {
-    (void)unused;
     for (uint32_t members = 1; members <= 3; members += 2) {
         struct raft_state before = begin(members, members);
         configured_member_set_name(&m.config.members.items[0], "other");
@@ -590,9 +573,8 @@ static void test_a_new_name(void **unused)
 }
 
 /* An operator has mixed up the directories of two nodes. */
-static void test_the_name_of_another_node(void **unused)
+TEST(test_the_name_of_another_node)
 {
-    (void)unused;
     begin(1, 3);
     snprintf(m.config.node_id, sizeof m.config.node_id, "node-2");
     assert_int_equal(load_state(), ERR_CONFIG); /* both are members */
@@ -620,9 +602,8 @@ static void force_start(void)
     assert_false(status().raft.recovering);
 }
 
-static void test_the_operator_forces_it(void **unused)
+TEST(test_the_operator_forces_it)
 {
-    (void)unused;
     for (int later = 0; later <= 1; later++) {
         begin(1, 3);
         lose(STATE, LOSS_FLIPPED);
@@ -640,9 +621,8 @@ static void test_the_operator_forces_it(void **unused)
 }
 
 /* The member may also vote although its log is corrupt, and doesn't remember the corruption at the next start. */
-static void test_the_operator_forces_a_corrupt_log(void **unused)
+TEST(test_the_operator_forces_a_corrupt_log)
 {
-    (void)unused;
     begin(2, 3);
     disk_fixture_flip(&m.disk_fixture, LOG "/log-0000000000000001.seg", WAL_SEGMENT_HEADER_BYTES + 100, 1);
     assert_int_equal(load_state(), ERR_OK);
@@ -660,28 +640,4 @@ static void test_the_operator_forces_a_corrupt_log(void **unused)
     assert_false(status().raft.recovering);
     assert_int_equal(status().raft.last_index, ENTRIES);
     tear_down();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_first_start_and_a_second),
-        cmocka_unit_test(test_a_promise_ends_with_its_term),
-        cmocka_unit_test(test_a_lost_state_leaves_the_log),
-        cmocka_unit_test(test_a_lost_snapshot_reached_beyond_the_log),
-        cmocka_unit_test(test_incarnations_are_unique),
-        cmocka_unit_test(test_a_crash_during_recovery),
-        cmocka_unit_test(test_a_copy_of_running_files_catches_up),
-        cmocka_unit_test(test_alone),
-        cmocka_unit_test(test_a_single_node_cluster_that_has_grown),
-        cmocka_unit_test(test_both_are_lost),
-        cmocka_unit_test(test_both_are_lost_and_there_is_nobody_else),
-        cmocka_unit_test(test_files_of_another_node),
-        cmocka_unit_test(test_single_node_data_with_three_configured_members),
-        cmocka_unit_test(test_a_new_name),
-        cmocka_unit_test(test_the_name_of_another_node),
-        cmocka_unit_test(test_the_operator_forces_it),
-        cmocka_unit_test(test_the_operator_forces_a_corrupt_log),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Which peers a node trusts directly after startup (replog/join/startup_verification.h). */
 #include "replog/join/startup_verification.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 enum { SELF = 1, HONEST, LIAR, THIRD };
 #define DEADLINE (5 * TIME_NS_PER_S)
@@ -95,9 +90,8 @@ static bool holds(struct scene *scene, member_id id, bool has_log)
            startup_verification_blocks(&scene->verification, &scene->survey, &scene->peers[id], &rules);
 }
 
-static void the_first_peer_waits_for_all_that_can_be_reached(void **state)
+TEST(the_first_peer_waits_for_all_that_can_be_reached)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_KEY);
     assert_int_equal(advance(scene, true, DEADLINE - 1), VERIFICATION_COLLECTING);
@@ -108,18 +102,16 @@ static void the_first_peer_waits_for_all_that_can_be_reached(void **state)
     assert_false(holds(scene, LIAR, true));
 }
 
-static void a_silent_member_is_awaited_until_the_deadline(void **state)
+TEST(a_silent_member_is_awaited_until_the_deadline)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     report(scene, HONEST, ADMITTED_BY_KEY);
     assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
 }
 
 /* The informed member is gone again before the node could act on its report. */
-static void a_report_outlasts_its_connection(void **state)
+TEST(a_report_outlasts_its_connection)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
     assert_int_equal(advance(scene, true, 0), VERIFICATION_COLLECTING);
@@ -129,9 +121,8 @@ static void a_report_outlasts_its_connection(void **state)
     assert_true(configuration_has_removed(&scene->own, LIAR));
 }
 
-static void a_dispute_outlasts_the_silence_of_either_side(void **state)
+TEST(a_dispute_outlasts_the_silence_of_either_side)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     configuration_remove(report(scene, LIAR, ADMITTED_BY_KEY), HONEST);
     configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
@@ -150,9 +141,8 @@ static void a_dispute_outlasts_the_silence_of_either_side(void **state)
 }
 
 /* Here this node is a learner, so the two others are a majority. */
-static void a_majority_ends_a_dispute(void **state)
+TEST(a_majority_ends_a_dispute)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     scene->own.items[SELF - 1].role = MEMBER_LEARNER;
     struct configuration *forged = report(scene, LIAR, ADMITTED_BY_KEY);
@@ -167,9 +157,8 @@ static void a_majority_ends_a_dispute(void **state)
     assert_true(configuration_has_removed(&scene->own, LIAR));
 }
 
-static void a_learner_disputes_nobody(void **state)
+TEST(a_learner_disputes_nobody)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     scene->own.items[LIAR - 1].role = MEMBER_LEARNER;
     configuration_remove(report(scene, LIAR, ADMITTED_BY_KEY), HONEST);
@@ -178,9 +167,8 @@ static void a_learner_disputes_nobody(void **state)
     assert_int_equal(scene->own.count, 4);
 }
 
-static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **state)
+TEST(an_empty_node_holds_a_key_that_another_member_has_not_pinned)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_ADDRESS)->policy = ADMISSION_ADDRESSES;
     scene->evidence[LIAR].key.bytes[1] = 66;
@@ -199,9 +187,8 @@ static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **
     assert_true(holds(scene, LIAR, false));
 }
 
-static void whatever_was_revoked_is_held_in_any_standing(void **state)
+TEST(whatever_was_revoked_is_held_in_any_standing)
 {
-    (void)state;
     for (enum peer_cluster_state cluster_state = PEER_BOOTSTRAPPING; cluster_state <= PEER_IN_CLUSTER;
          cluster_state++) {
         struct scene *scene = scene_begin();
@@ -223,9 +210,8 @@ static void whatever_was_revoked_is_held_in_any_standing(void **state)
     }
 }
 
-static void an_empty_node_does_not_follow_one_address_while_another_rejects_it(void **state)
+TEST(an_empty_node_does_not_follow_one_address_while_another_rejects_it)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_ADDRESS);
     surveyed(scene, HONEST)->last_dial = DIAL_WAS_REJECTED;
@@ -237,9 +223,8 @@ static void an_empty_node_does_not_follow_one_address_while_another_rejects_it(v
     assert_true(holds(scene, LIAR, false));
 }
 
-static void an_empty_node_with_the_secret_need_not_wait(void **state)
+TEST(an_empty_node_with_the_secret_need_not_wait)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     report(scene, HONEST, ADMITTED_BY_JOIN_TOKEN); /* its key may have been removed since the token was made */
     assert_true(holds(scene, HONEST, false));
@@ -247,9 +232,8 @@ static void an_empty_node_with_the_secret_need_not_wait(void **state)
     assert_false(holds(scene, HONEST, false));
 }
 
-static void a_voter_that_is_down_may_know_a_newer_policy(void **state)
+TEST(a_voter_that_is_down_may_know_a_newer_policy)
 {
-    (void)state;
     struct scene *scene = scene_begin();
     struct configuration members = all_four();
     report(scene, HONEST, ADMITTED_BY_KEY);
@@ -263,22 +247,4 @@ static void a_voter_that_is_down_may_know_a_newer_policy(void **state)
     members = all_four();
     surveyed(scene, THIRD)->last_dial = DIAL_FOUND_OTHER;
     assert_true(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_first_peer_waits_for_all_that_can_be_reached),
-        cmocka_unit_test(a_silent_member_is_awaited_until_the_deadline),
-        cmocka_unit_test(a_report_outlasts_its_connection),
-        cmocka_unit_test(a_dispute_outlasts_the_silence_of_either_side),
-        cmocka_unit_test(a_majority_ends_a_dispute),
-        cmocka_unit_test(a_learner_disputes_nobody),
-        cmocka_unit_test(an_empty_node_holds_a_key_that_another_member_has_not_pinned),
-        cmocka_unit_test(whatever_was_revoked_is_held_in_any_standing),
-        cmocka_unit_test(an_empty_node_does_not_follow_one_address_while_another_rejects_it),
-        cmocka_unit_test(an_empty_node_with_the_secret_need_not_wait),
-        cmocka_unit_test(a_voter_that_is_down_may_know_a_newer_policy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

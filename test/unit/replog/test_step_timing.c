@@ -1,12 +1,7 @@
 /* A member measures the duration of its steps with the monotonic clock. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/requests.h"
+#include "../unit.h"
 #include "replog/host/member_internal.h"
 
 /* Both clocks advance by their `leap` each time that they are read. */
@@ -61,23 +56,12 @@ static uint64_t count_slow_steps(time_ns wall_leap, time_ns precise_leap)
     return member.stats.slow_applies;
 }
 
-static void test_a_jump_of_the_wall_clock_is_not_a_slow_step(void **state)
+TEST(test_a_jump_of_the_wall_clock_is_not_a_slow_step)
 {
-    (void)state;
     assert_int_equal(count_slow_steps(3600 * TIME_NS_PER_S, 0), 0);
 }
 
-static void test_a_slow_step_is_counted(void **state)
+TEST(test_a_slow_step_is_counted)
 {
-    (void)state;
     assert_int_equal(count_slow_steps(0, TIME_NS_PER_S), 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_jump_of_the_wall_clock_is_not_a_slow_step),
-        cmocka_unit_test(test_a_slow_step_is_counted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,11 @@
  * Commands that no member can read. Such commands are never proposed, whoever sends them. If such a command is in a log
  * anyway, all members skip it, continue, and agree.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/requests.h"
 #include "../quick.h"
 #include "../txn_maker.h"
+#include "../unit.h"
 #include "base/mem.h"
 
 #define TEXT(text) bytes_of_string(text)
@@ -107,9 +102,8 @@ static struct entry *unreadable(unsigned number)
 }
 
 /* The client gets an error, and the log doesn't get the command. */
-static void test_none_is_proposed(void **state)
+TEST(test_none_is_proposed)
 {
-    (void)state;
     struct harness *harness = new_harness(1);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     put(harness, leader, "before");
@@ -129,9 +123,8 @@ static void test_none_is_proposed(void **state)
 
 /* Such an entry may come from an older version without this check, or from a memory error before the checksum was
    computed. */
-static void test_all_members_skip_it_in_a_log(void **state)
+TEST(test_all_members_skip_it_in_a_log)
 {
-    (void)state;
     struct harness *harness = new_harness(2);
     put(harness, harness_elect(harness), "before");
     harness_run(harness, 3 * HARNESS_HEARTBEAT);
@@ -250,9 +243,8 @@ static void disarm_all(struct harness *harness, member_id leader)
     }
 }
 
-static void test_any_frame(void **state)
+TEST(test_any_frame)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct harness *harness = new_harness(seed);
         struct random random;
@@ -277,9 +269,8 @@ static void test_any_frame(void **state)
 }
 
 /* The same commands in the members' logs, as an older version could have left them. Identities are random, too. */
-static void test_any_log(void **state)
+TEST(test_any_log)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct harness *harness = new_harness(seed);
         struct random random;
@@ -364,9 +355,8 @@ static void send_any(struct harness *harness, struct random *random, struct aren
     for (uint32_t i = 0; i < message.entry_count; i++) entry_unref(entries[i]);
 }
 
-static void test_any_message(void **state)
+TEST(test_any_message)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 300; seed += quick_step(3)) {
         struct harness *harness = new_harness(seed);
         struct random random;
@@ -391,9 +381,8 @@ static void test_any_message(void **state)
 }
 
 /* If members accepted the highest possible term, they could never elect a leader again. */
-static void test_a_term_that_no_election_reached(void **state)
+TEST(test_a_term_that_no_election_reached)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), down = harness_follower(harness);
     put(harness, leader, "before");
@@ -407,14 +396,4 @@ static void test_a_term_that_no_election_reached(void **state)
     put(harness, harness_leader(harness), "after");
     assert_all_agree(harness, "after");
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_none_is_proposed), cmocka_unit_test(test_all_members_skip_it_in_a_log),
-        cmocka_unit_test(test_any_frame),        cmocka_unit_test(test_any_log),
-        cmocka_unit_test(test_any_message),      cmocka_unit_test(test_a_term_that_no_election_reached),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

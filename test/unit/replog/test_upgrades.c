@@ -1,13 +1,8 @@
 /* A cluster of an older release runs a newer binary, and its leader finishes the upgrade. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
+#include "../unit.h"
 
 enum { OLD = 3, NEW = 4 };
 #define WAIT (10 * TIME_NS_PER_S)
@@ -31,9 +26,8 @@ static void assert_release(struct harness *harness, uint32_t expected)
     }
 }
 
-static void test_it_finishes_by_itself(void **state)
+TEST(test_it_finishes_by_itself)
 {
-    (void)state;
     struct harness *harness = begin(WAIT);
     harness_elect(harness);
     harness_run(harness, WAIT / 2);
@@ -47,9 +41,8 @@ static void test_it_finishes_by_itself(void **state)
     requests_end(harness);
 }
 
-static void test_it_waits_for_a_member_that_is_away(void **state)
+TEST(test_it_waits_for_a_member_that_is_away)
 {
-    (void)state;
     struct harness *harness = begin(WAIT);
     harness_elect(harness);
     harness_isolate(harness, harness_follower(harness));
@@ -61,9 +54,8 @@ static void test_it_waits_for_a_member_that_is_away(void **state)
     requests_end(harness);
 }
 
-static void test_it_waits_for_a_member_of_the_old_release(void **state)
+TEST(test_it_waits_for_a_member_of_the_old_release)
 {
-    (void)state;
     struct harness *harness = begin(WAIT);
     harness->members[2].config.release = OLD;
     harness_elect(harness);
@@ -80,9 +72,8 @@ static void test_it_waits_for_a_member_of_the_old_release(void **state)
 }
 
 /* The host carries the elapsed waiting time over to the next start. Downgrading a member resets it. */
-static void test_it_resumes_after_restarts(void **state)
+TEST(test_it_resumes_after_restarts)
 {
-    (void)state;
     for (int goes_back = 0; goes_back <= 1; goes_back++) {
         struct harness *harness = begin(WAIT);
         harness_elect(harness);
@@ -104,24 +95,11 @@ static void test_it_resumes_after_restarts(void **state)
     }
 }
 
-static void test_it_waits_for_an_operator(void **state)
+TEST(test_it_waits_for_an_operator)
 {
-    (void)state;
     struct harness *harness = begin(0);
     harness_elect(harness);
     harness_run(harness, 3 * WAIT);
     assert_release(harness, OLD);
     requests_end(harness);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_it_finishes_by_itself),
-        cmocka_unit_test(test_it_waits_for_a_member_that_is_away),
-        cmocka_unit_test(test_it_waits_for_a_member_of_the_old_release),
-        cmocka_unit_test(test_it_resumes_after_restarts),
-        cmocka_unit_test(test_it_waits_for_an_operator),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,9 @@
    failures at every operation. */
 #include "wal_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "replog/log/wal_format.h"
@@ -43,9 +40,8 @@ static void restart(enum wal_outcome outcome)
     assert_int_equal(fixture.result.outcome, outcome);
 }
 
-static void test_appends_and_recovers(void **state)
+TEST(test_appends_and_recovers)
 {
-    (void)state;
     start(64 * MIB);
     assert_int_equal(fixture.result.last_index, 0);
     assert_true(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(1)));
@@ -69,9 +65,8 @@ static void test_appends_and_recovers(void **state)
 }
 
 /* Each batch takes one write call and one sync, even if it begins a segment. */
-static void test_one_write_and_one_sync(void **state)
+TEST(test_one_write_and_one_sync)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 60; i++) {
         disk_fixture_run(&fixture.disk_fixture);
@@ -86,9 +81,8 @@ static void test_one_write_and_one_sync(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_segments_grow(void **state)
+TEST(test_segments_grow)
 {
-    (void)state;
     start(64 * MIB);
     wal_fixture_append(&fixture, 1, 10);
     /* The spare is large enough for the usual maximum size of a batch. */
@@ -108,9 +102,8 @@ static void test_segments_grow(void **state)
 }
 
 /* A batch can be written between two steps of filling a spare. */
-static void test_an_append_does_not_wait_for_a_spare(void **state)
+TEST(test_an_append_does_not_wait_for_a_spare)
 {
-    (void)state;
     start(64 * MIB);
     wal_fixture_begin_write(&fixture, 0, 1, 10);
     assert_true(disk_fixture_run_one(&fixture.disk_fixture));
@@ -130,9 +123,8 @@ static void test_an_append_does_not_wait_for_a_spare(void **state)
 }
 
 /* A crash left an unfinished file after the spare, which recovery removes. No later recovery may miss that file. */
-static void test_a_file_after_the_spare_leaves_no_hole(void **state)
+TEST(test_a_file_after_the_spare_leaves_no_hole)
 {
-    (void)state;
     start(128 * KIB);
     wal_fixture_append(&fixture, 1, 10);
     assert_int_equal(metadata().last_segment, 2);
@@ -149,9 +141,8 @@ static void test_a_file_after_the_spare_leaves_no_hole(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_large_batches(void **state)
+TEST(test_large_batches)
 {
-    (void)state;
     start(128 * KIB);
     wal_fixture_append(&fixture, 1, 10);
     assert_int_equal(disk_fixture_size(&fixture.disk_fixture, wal_fixture_segment(2)), 128 * KIB);
@@ -171,9 +162,8 @@ static void test_large_batches(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_conflicts(void **state)
+TEST(test_conflicts)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 3, 500);
     fixture.term++;
@@ -193,9 +183,8 @@ static void test_conflicts(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_reads_back(void **state)
+TEST(test_reads_back)
 {
-    (void)state;
     start(64 * KIB);
     assert_int_equal(wal_fixture_read(&fixture, 1, 10, 1000), 0); /* there are no such entries */
     for (unsigned i = 0; i < 40; i++) wal_fixture_append(&fixture, 1 + i % 4, 200 + 50 * i);
@@ -238,9 +227,8 @@ static void test_reads_back(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_removes_what_a_snapshot_covers(void **state)
+TEST(test_removes_what_a_snapshot_covers)
 {
-    (void)state;
     start(64 * KIB);
     assert_int_equal(wal_remove_before(fixture.manager, 0, 0), 1);
     while (metadata().last_segment < 6) wal_fixture_append(&fixture, 2, 2000);
@@ -281,9 +269,8 @@ static void test_removes_what_a_snapshot_covers(void **state)
 
 /* A start doesn't read entries that a snapshot covers, whether they are corrupt or not. If that snapshot is lost, the
    entries are read. */
-static void test_reads_only_what_no_snapshot_covers(void **state)
+TEST(test_reads_only_what_no_snapshot_covers)
 {
-    (void)state;
     start(64 * KIB);
     while (metadata().last_segment < 6) wal_fixture_append(&fixture, 2, 2000);
     raft_index last = fixture.log.last_index;
@@ -312,9 +299,8 @@ static void test_reads_only_what_no_snapshot_covers(void **state)
 
 /* With a steady load and regular snapshots, almost no new files are created. After a restart, the log is clean, and
    files from before aren't reused. */
-static void test_files_are_used_again(void **state)
+TEST(test_files_are_used_again)
 {
-    (void)state;
     unsigned made[2] = {0, 0};
     for (unsigned restarts = 0; restarts < 2; restarts++) {
         start(64 * KIB);
@@ -340,9 +326,8 @@ static void test_files_are_used_again(void **state)
     assert_true(made[1] > made[0]);
 }
 
-static void test_resets_after_an_installed_snapshot(void **state)
+TEST(test_resets_after_an_installed_snapshot)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 40; i++) wal_fixture_append(&fixture, 1, 3000);
     wal_fixture_begin_reset(&fixture, 1000);
@@ -380,9 +365,8 @@ static uint64_t extra_writes(unsigned batch_bytes)
     return *writes - before - 8 * MIB / batch_bytes;
 }
 
-static void test_only_segments_for_small_batches_are_written_twice(void **state)
+TEST(test_only_segments_for_small_batches_are_written_twice)
 {
-    (void)state;
     start(1 * MIB);
     uint64_t for_small = extra_writes(32 * KIB);
     extra_writes(128 * KIB);
@@ -398,9 +382,8 @@ static void test_only_segments_for_small_batches_are_written_twice(void **state)
 
 /* ---- a full disk ---- */
 
-static void test_a_blocked_append_gets_a_small_segment(void **state)
+TEST(test_a_blocked_append_gets_a_small_segment)
 {
-    (void)state;
     struct sim_disk *disk = &fixture.disk_fixture.disk;
     start(2 * MIB);
     wal_fixture_append(&fixture, 1, 10);
@@ -421,9 +404,8 @@ static void test_a_blocked_append_gets_a_small_segment(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_a_full_disk(void **state)
+TEST(test_a_full_disk)
 {
-    (void)state;
     start(64 * KIB);
     wal_fixture_append(&fixture, 1, 10);
     fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk) + 20 * KIB;
@@ -462,9 +444,8 @@ static void test_a_full_disk(void **state)
 }
 
 /* Removing old segments frees the space. */
-static void test_removal_frees_space(void **state)
+TEST(test_removal_frees_space)
 {
-    (void)state;
     start(64 * KIB);
     fixture.disk_fixture.disk.capacity_bytes = 64 * KIB * 3 + 8 * KIB;
     while (fixture.full_count == 0) wal_fixture_append(&fixture, 1, 3000);
@@ -490,9 +471,8 @@ static void test_removal_frees_space(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_disk_full_from_the_start(void **state)
+TEST(test_disk_full_from_the_start)
 {
-    (void)state;
     wal_fixture_init(&fixture, 1, 64 * KIB);
     fixture.disk_fixture.disk.capacity_bytes = 40 * KIB;
     assert_int_equal(wal_fixture_recover(&fixture), ERR_NO_SPACE);
@@ -505,9 +485,8 @@ static void test_disk_full_from_the_start(void **state)
 }
 
 /* If a spare is too small for a batch and can't grow, it can still be used for smaller ones. */
-static void test_a_spare_that_cannot_grow(void **state)
+TEST(test_a_spare_that_cannot_grow)
 {
-    (void)state;
     start(64 * KIB);
     wal_fixture_append(&fixture, 1, 10);
     fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk) + 20 * KIB;
@@ -531,9 +510,8 @@ static uint64_t batch_offset(unsigned number)
 }
 
 /* Maybe no descriptor was free. The segment's contents are still good. */
-static void test_a_segment_that_cannot_be_opened_is_not_corrupt(void **state)
+TEST(test_a_segment_that_cannot_be_opened_is_not_corrupt)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 8; i++) wal_fixture_append(&fixture, 1, 100);
     fixture.disk_fixture.disk.fail_read_at = fixture.disk_fixture.disk.counters.reads + 1;
@@ -544,9 +522,8 @@ static void test_a_segment_that_cannot_be_opened_is_not_corrupt(void **state)
     wal_fixture_free(&fixture);
 }
 
-static void test_a_corrupt_batch(void **state)
+TEST(test_a_corrupt_batch)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 8; i++) wal_fixture_append(&fixture, 1, 100);
     disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(1), batch_offset(5) + 60, 4);
@@ -617,9 +594,8 @@ static void recover_uncertain(void)
 
 /* wal_clear_uncertainty is called while a header that marks the log as uncertain is being written. The next segment's
    header doesn't have the mark. */
-static void test_uncertainty_is_cleared_during_a_write(void **state)
+TEST(test_uncertainty_is_cleared_during_a_write)
 {
-    (void)state;
     for (int reset = 0; reset <= 1; reset++) {
         start(64 * KIB);
         wal_fixture_append(&fixture, 1, 3000);
@@ -659,9 +635,8 @@ static void test_uncertainty_is_cleared_during_a_write(void **state)
     }
 }
 
-static void test_a_missing_segment(void **state)
+TEST(test_a_missing_segment)
 {
-    (void)state;
     for (uint64_t missing = 1; missing <= 5; missing++) {
         start(64 * KIB);
         while (metadata().last_segment < 5) wal_fixture_append(&fixture, 1, 3000);
@@ -698,9 +673,8 @@ static void lose_metadata(bool corruption)
     }
 }
 
-static void test_lost_metadata(void **state)
+TEST(test_lost_metadata)
 {
-    (void)state;
     for (int corruption = 0; corruption <= 1; corruption++) {
         /* An unused spare after the last segment shows that the log is complete. */
         start(64 * KIB);
@@ -741,9 +715,8 @@ static void test_lost_metadata(void **state)
     }
 }
 
-static void test_other_files(void **state)
+TEST(test_other_files)
 {
-    (void)state;
     start(64 * KIB);
     wal_fixture_append(&fixture, 2, 10);
 
@@ -790,9 +763,8 @@ static void test_other_files(void **state)
 }
 
 /* Unreadable sectors count as corruption at any position. All readable data around them are used. */
-static void test_what_cannot_be_read(void **state)
+TEST(test_what_cannot_be_read)
 {
-    (void)state;
     for (uint64_t offset = 0; offset < batch_offset(10); offset += WAL_BATCH_ALIGNMENT) {
         start(64 * KIB);
         for (unsigned i = 0; i < 8; i++) wal_fixture_append(&fixture, 1, 100);
@@ -830,9 +802,8 @@ static void test_what_cannot_be_read(void **state)
 
 /* The corruption is in a full segment, or in the current one. In both cases, the segment is removed as soon as a snapshot
    covers it. */
-static void test_corruption_found_while_serving(void **state)
+TEST(test_corruption_found_while_serving)
 {
-    (void)state;
     for (int current = 0; current <= 1; current++) {
         for (int idle = 0; idle <= 1; idle++) {
             start(64 * KIB);
@@ -882,9 +853,8 @@ static void test_corruption_found_while_serving(void **state)
 
 /* The log is idle, and the snapshot covers everything. The corrupt segment is removed, and the log begins again with
    only a header. */
-static void test_corruption_in_an_idle_log(void **state)
+TEST(test_corruption_in_an_idle_log)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 5; i++) wal_fixture_append(&fixture, 1, 100);
     disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(1), batch_offset(4) + 60,
@@ -905,9 +875,8 @@ static void test_corruption_in_an_idle_log(void **state)
 }
 
 /* After a crash at any point, all acknowledged entries are there, or the log is uncertain. */
-static void test_a_crash_while_corruption_is_repaired(void **state)
+TEST(test_a_crash_while_corruption_is_repaired)
 {
-    (void)state;
     for (int write = 0; write <= 1; write++) {
         bool crashed = true;
         unsigned certain = 0, uncertain = 0;
@@ -946,9 +915,8 @@ static void test_a_crash_while_corruption_is_repaired(void **state)
     }
 }
 
-static void test_the_metadata_are_saved_again(void **state)
+TEST(test_the_metadata_are_saved_again)
 {
-    (void)state;
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         for (uint64_t at = 0; at < 4; at++) {
             start(64 * KIB);
@@ -969,40 +937,4 @@ static void test_the_metadata_are_saved_again(void **state)
             wal_fixture_free(&fixture);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_appends_and_recovers),
-        cmocka_unit_test(test_one_write_and_one_sync),
-        cmocka_unit_test(test_segments_grow),
-        cmocka_unit_test(test_an_append_does_not_wait_for_a_spare),
-        cmocka_unit_test(test_a_file_after_the_spare_leaves_no_hole),
-        cmocka_unit_test(test_large_batches),
-        cmocka_unit_test(test_conflicts),
-        cmocka_unit_test(test_reads_back),
-        cmocka_unit_test(test_removes_what_a_snapshot_covers),
-        cmocka_unit_test(test_reads_only_what_no_snapshot_covers),
-        cmocka_unit_test(test_files_are_used_again),
-        cmocka_unit_test(test_resets_after_an_installed_snapshot),
-        cmocka_unit_test(test_only_segments_for_small_batches_are_written_twice),
-        cmocka_unit_test(test_a_blocked_append_gets_a_small_segment),
-        cmocka_unit_test(test_a_full_disk),
-        cmocka_unit_test(test_removal_frees_space),
-        cmocka_unit_test(test_disk_full_from_the_start),
-        cmocka_unit_test(test_a_spare_that_cannot_grow),
-        cmocka_unit_test(test_a_segment_that_cannot_be_opened_is_not_corrupt),
-        cmocka_unit_test(test_a_corrupt_batch),
-        cmocka_unit_test(test_uncertainty_is_cleared_during_a_write),
-        cmocka_unit_test(test_a_missing_segment),
-        cmocka_unit_test(test_lost_metadata),
-        cmocka_unit_test(test_other_files),
-        cmocka_unit_test(test_what_cannot_be_read),
-        cmocka_unit_test(test_corruption_found_while_serving),
-        cmocka_unit_test(test_corruption_in_an_idle_log),
-        cmocka_unit_test(test_a_crash_while_corruption_is_repaired),
-        cmocka_unit_test(test_the_metadata_are_saved_again),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,11 +2,7 @@
    reader. test_wal_faults.c crashes a WAL that compresses. */
 #include "wal_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "replog/log/wal_salvage.h"
 
@@ -105,9 +101,8 @@ static bool looks_compressible(uint32_t count, size_t payload_bytes, enum payloa
     return result;
 }
 
-static void test_only_large_text_is_tried(void **state)
+TEST(test_only_large_text_is_tried)
 {
-    (void)state;
     assert_true(looks_compressible(1, 10000, SIMILAR_TEXT, 0));
     assert_true(looks_compressible(4, 1000, SIMILAR_TEXT, 0));
     assert_true(looks_compressible(3, 10000, SIMILAR_TEXT, 2));
@@ -119,9 +114,8 @@ static void test_only_large_text_is_tried(void **state)
     assert_false(looks_compressible(1, WAL_BATCH_RECORD_BYTES_TARGET, SIMILAR_TEXT, 0));
 }
 
-static void test_similar_entries_shrink_and_come_back(void **state)
+TEST(test_similar_entries_shrink_and_come_back)
 {
-    (void)state;
     struct batch batch = {0};
     add_entries(&batch, 40, 5000, SIMILAR_TEXT);
     encode(&batch);
@@ -138,9 +132,8 @@ static void test_similar_entries_shrink_and_come_back(void **state)
 }
 
 /* The sizes cross the points at which the batch needs another page, with and without compression. */
-static void test_a_batch_is_compressed_only_if_it_shrinks(void **state)
+TEST(test_a_batch_is_compressed_only_if_it_shrinks)
 {
-    (void)state;
     unsigned compressed_count = 0, unchanged_count = 0;
     for (size_t payload_bytes = 1800; payload_bytes < 4000; payload_bytes++) {
         struct batch batch = {0};
@@ -175,9 +168,8 @@ static const char *parse_error(struct bytes content, const struct wal_block_head
 }
 
 /* The checksums of the blocks are assumed to match, as they would after a faulty or hostile writer. */
-static void test_wrong_sizes_are_errors(void **state)
+TEST(test_wrong_sizes_are_errors)
 {
-    (void)state;
     struct batch batch = {0};
     add_entries(&batch, 4, 1500, SIMILAR_TEXT);
     encode(&batch);
@@ -208,9 +200,8 @@ static void test_wrong_sizes_are_errors(void **state)
 }
 
 /* Wherever the content is cut off, what is reported as correct is correct, and the rest is zero. */
-static void test_the_start_of_a_batch_decompresses(void **state)
+TEST(test_the_start_of_a_batch_decompresses)
 {
-    (void)state;
     struct batch batch = {0};
     add_entries(&batch, 6, 1000, SIMILAR_TEXT);
     encode(&batch);
@@ -260,9 +251,8 @@ static uint32_t salvage_count(const struct batch *batch)
     return count;
 }
 
-static void test_salvage_finds_the_entries_before_a_corrupt_block(void **state)
+TEST(test_salvage_finds_the_entries_before_a_corrupt_block)
 {
-    (void)state;
     struct batch batch = {0};
     add_entries(&batch, 30, 2000, SIMILAR_TEXT);
     encode(&batch);
@@ -290,9 +280,8 @@ static void test_salvage_finds_the_entries_before_a_corrupt_block(void **state)
 }
 
 /* The fragment tells an operator which key is lost. */
-static void test_a_corrupt_first_block_leaves_a_fragment(void **state)
+TEST(test_a_corrupt_first_block_leaves_a_fragment)
 {
-    (void)state;
     struct batch batch = {0};
     add_entries(&batch, 4, 2000, SIMILAR_TEXT);
     encode(&batch);
@@ -330,9 +319,8 @@ static uint64_t append(unsigned count, size_t payload_bytes)
     return after.used_bytes - before.used_bytes;
 }
 
-static void test_the_setting_may_change_at_each_start(void **state)
+TEST(test_the_setting_may_change_at_each_start)
 {
-    (void)state;
     wal_fixture_init(&fixture, 1, 64 * MIB);
     wal_fixture_recover_ok(&fixture, WAL_CLEAN);
     wal_fixture_append(&fixture, 1, 10);
@@ -356,9 +344,8 @@ static void test_the_setting_may_change_at_each_start(void **state)
 }
 
 /* All ten batches together are smaller on disk than the limit of the read. But it needs only three. */
-static void test_a_read_decompresses_no_more_than_it_needs(void **state)
+TEST(test_a_read_decompresses_no_more_than_it_needs)
 {
-    (void)state;
     wal_fixture_init(&fixture, 1, 64 * MIB);
     restart(true);
     uint64_t stored = 0;
@@ -373,20 +360,4 @@ static void test_a_read_decompresses_no_more_than_it_needs(void **state)
     assert_int_equal(wal_fixture_read(&fixture, 1, 20, 190 * KIB), 5);
     assert_int_equal(fixture.disk_fixture.disk.counters.reads - before, 4 * per_batch);
     wal_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_large_text_is_tried),
-        cmocka_unit_test(test_similar_entries_shrink_and_come_back),
-        cmocka_unit_test(test_a_batch_is_compressed_only_if_it_shrinks),
-        cmocka_unit_test(test_wrong_sizes_are_errors),
-        cmocka_unit_test(test_the_start_of_a_batch_decompresses),
-        cmocka_unit_test(test_salvage_finds_the_entries_before_a_corrupt_block),
-        cmocka_unit_test(test_a_corrupt_first_block_leaves_a_fragment),
-        cmocka_unit_test(test_the_setting_may_change_at_each_start),
-        cmocka_unit_test(test_a_read_decompresses_no_more_than_it_needs),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,11 @@
  * Recovery of a corrupt log: corruption is noticed at any position. If it can't be distinguished from a torn end, it isn't
  * treated as one. log_fixture.h describes the logs.
  */
-#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "log_fixture.h"
 
@@ -49,9 +47,8 @@ static void expect_detected(struct fixture *fixture, const char *where, size_t a
     fixture_found_free(&found);
 }
 
-static void a_flipped_bit_in_any_byte_is_detected(void **state)
+TEST(a_flipped_bit_in_any_byte_is_detected)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 2; seed++) {
         struct fixture fixture;
         fixture_init(&fixture, seed);
@@ -71,9 +68,8 @@ static void a_flipped_bit_in_any_byte_is_detected(void **state)
     }
 }
 
-static void a_zeroed_or_stale_sector_before_the_end_is_detected(void **state)
+TEST(a_zeroed_or_stale_sector_before_the_end_is_detected)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 5);
     fixture_write_many(&fixture, 3, 64 * 1024, 900);
@@ -125,9 +121,8 @@ static void a_zeroed_or_stale_sector_before_the_end_is_detected(void **state)
     fixture_free(&fixture);
 }
 
-static void corruption_in_the_last_batch_is_uncertain_not_torn(void **state)
+TEST(corruption_in_the_last_batch_is_uncertain_not_torn)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 9);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -168,9 +163,8 @@ static void corruption_in_the_last_batch_is_uncertain_not_torn(void **state)
     fixture_free(&fixture);
 }
 
-static void corruption_that_a_conflict_replaced_is_harmless(void **state)
+TEST(corruption_that_a_conflict_replaced_is_harmless)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 9);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -188,9 +182,8 @@ static void corruption_that_a_conflict_replaced_is_harmless(void **state)
     fixture_free(&fixture);
 }
 
-static void missing_files_are_noticed(void **state)
+TEST(missing_files_are_noticed)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 11);
     fixture_write_many(&fixture, 4, 64 * 1024, 900);
@@ -219,9 +212,8 @@ static void missing_files_are_noticed(void **state)
     fixture_free(&fixture);
 }
 
-static void a_spare_after_a_missing_last_segment_does_not_hide_it(void **state)
+TEST(a_spare_after_a_missing_last_segment_does_not_hide_it)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 11);
     fixture_write_many(&fixture, 2, 64 * 1024, 900);
@@ -239,9 +231,8 @@ static void a_spare_after_a_missing_last_segment_does_not_hide_it(void **state)
     fixture_free(&fixture);
 }
 
-static void a_truncated_file_is_detected(void **state)
+TEST(a_truncated_file_is_detected)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 11);
     fixture_write_many(&fixture, 2, 64 * 1024, 900);
@@ -260,9 +251,8 @@ static void a_truncated_file_is_detected(void **state)
     fixture_free(&fixture);
 }
 
-static void what_cannot_be_read_is_corruption(void **state)
+TEST(what_cannot_be_read_is_corruption)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 11);
     fixture_write_many(&fixture, 1, 64 * 1024, 900);
@@ -280,9 +270,8 @@ static void what_cannot_be_read_is_corruption(void **state)
     fixture_free(&fixture);
 }
 
-static void a_misplaced_or_foreign_segment_is_corruption(void **state)
+TEST(a_misplaced_or_foreign_segment_is_corruption)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 13);
     fixture_write_many(&fixture, 3, 64 * 1024, 900);
@@ -316,9 +305,8 @@ static void a_misplaced_or_foreign_segment_is_corruption(void **state)
     fixture_free(&fixture);
 }
 
-static void another_version_is_told_apart(void **state)
+TEST(another_version_is_told_apart)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 13);
     fixture_write_many(&fixture, 1, 64 * 1024, 900);
@@ -344,9 +332,8 @@ static void write_one_more(struct fixture *fixture, uint64_t number, uint32_t pr
     fixture->next_number = saved;
 }
 
-static void a_batch_number_that_comes_again_or_is_skipped_is_corruption(void **state)
+TEST(a_batch_number_that_comes_again_or_is_skipped_is_corruption)
 {
-    (void)state;
     static const int64_t off_by[] = {-2, -1, 1, 2, 1000};
     for (size_t i = 0; i < ARRAY_COUNT(off_by); i++) {
         struct fixture fixture;
@@ -363,9 +350,8 @@ static void a_batch_number_that_comes_again_or_is_skipped_is_corruption(void **s
     }
 }
 
-static void a_batch_that_breaks_the_chain_is_corruption(void **state)
+TEST(a_batch_that_breaks_the_chain_is_corruption)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 13);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -379,9 +365,8 @@ static void a_batch_that_breaks_the_chain_is_corruption(void **state)
     fixture_free(&fixture);
 }
 
-static void a_batch_that_changes_committed_entries_is_corruption(void **state)
+TEST(a_batch_that_changes_committed_entries_is_corruption)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 13);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -397,9 +382,8 @@ static void a_batch_that_changes_committed_entries_is_corruption(void **state)
 }
 
 /* Blocks with valid checksums, but with fields that no writer produces. */
-static void invalid_fields_are_corruption(void **state)
+TEST(invalid_fields_are_corruption)
 {
-    (void)state;
     static const struct {
         size_t offset;
         size_t bytes;
@@ -453,23 +437,7 @@ static void invalid_fields_are_corruption(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_flipped_bit_in_any_byte_is_detected),
-        cmocka_unit_test(a_zeroed_or_stale_sector_before_the_end_is_detected),
-        cmocka_unit_test(corruption_in_the_last_batch_is_uncertain_not_torn),
-        cmocka_unit_test(corruption_that_a_conflict_replaced_is_harmless),
-        cmocka_unit_test(missing_files_are_noticed),
-        cmocka_unit_test(a_spare_after_a_missing_last_segment_does_not_hide_it),
-        cmocka_unit_test(a_truncated_file_is_detected),
-        cmocka_unit_test(what_cannot_be_read_is_corruption),
-        cmocka_unit_test(a_misplaced_or_foreign_segment_is_corruption),
-        cmocka_unit_test(another_version_is_told_apart),
-        cmocka_unit_test(a_batch_number_that_comes_again_or_is_skipped_is_corruption),
-        cmocka_unit_test(a_batch_that_breaks_the_chain_is_corruption),
-        cmocka_unit_test(a_batch_that_changes_committed_entries_is_corruption),
-        cmocka_unit_test(invalid_fields_are_corruption),
-    };
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = unit_run(NULL, NULL);
     fixture_reuses = true;
-    return failed + cmocka_run_group_tests(tests, NULL, NULL);
+    return failed + unit_run(NULL, NULL);
 }

@@ -4,13 +4,11 @@
  * of wal_scan.h. In runs with corruption, recovery must never treat an acknowledged entry as absent, however often a crash
  * interrupts the repair.
  */
-#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "log_fixture.h"
 #include "replog/log/wal_scan.h"
@@ -340,18 +338,16 @@ static void run(uint64_t seed, int cycles, bool corruption)
     fixture_free(fixture);
 }
 
-static void crashes_alone_lose_nothing_and_leave_nothing_uncertain(void **state)
+TEST(crashes_alone_lose_nothing_and_leave_nothing_uncertain)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 200; seed += quick_step(5)) {
         fixture_reuses = seed % 2 == 0;
         run(seed, 25, false);
     }
 }
 
-static void corruption_is_never_taken_for_absence(void **state)
+TEST(corruption_is_never_taken_for_absence)
 {
-    (void)state;
     for (uint64_t seed = 1000; seed < 1800; seed += quick_step(5)) {
         fixture_reuses = seed % 2 == 0;
         run(seed, 25, true);
@@ -367,9 +363,5 @@ int main(int argc, char **argv)
         run(seed, 25, strcmp(argv[2], "corruption") == 0);
         return 0;
     }
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(crashes_alone_lose_nothing_and_leave_nothing_uncertain),
-        cmocka_unit_test(corruption_is_never_taken_for_absence),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return unit_run(NULL, NULL);
 }

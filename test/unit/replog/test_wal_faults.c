@@ -4,13 +4,10 @@
  */
 #include "wal_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 
 #define KIB 1024u
 
@@ -119,9 +116,8 @@ static void start_through_crashes(void)
     start_again(true);
 }
 
-static void test_a_crash_at_every_operation(void **state)
+TEST(test_a_crash_at_every_operation)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 2; seed++) {
         bool crashed = true;
         for (uint64_t at = 1; crashed; at += quick_step(5)) {
@@ -147,9 +143,8 @@ static void test_a_crash_at_every_operation(void **state)
 }
 
 /* Each crash interrupts the recovery from the previous one. */
-static void test_many_crashes(void **state)
+TEST(test_many_crashes)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 200; seed += quick_step(3)) {
         /* The larger segments need several steps to fill. */
         wal_fixture_init(&fixture, seed, seed % 10 == 0 ? 2500 * KIB : 64 * KIB);
@@ -166,9 +161,8 @@ static void test_many_crashes(void **state)
 }
 
 /* The process is killed, but the host keeps running. */
-static void test_killed_processes(void **state)
+TEST(test_killed_processes)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 60; seed += quick_step(3)) {
         wal_fixture_init(&fixture, seed, 64 * KIB);
         wal_fixture_recover_ok(&fixture, WAL_CLEAN);
@@ -231,22 +225,19 @@ static void fail_everywhere(enum error error)
     if (error == ERR_NO_SPACE) assert_true(full_count > 14 / step);
 }
 
-static void test_a_failure_at_every_operation(void **state)
+TEST(test_a_failure_at_every_operation)
 {
-    (void)state;
     fail_everywhere(ERR_IO);
 }
 
-static void test_disk_full_at_every_operation(void **state)
+TEST(test_disk_full_at_every_operation)
 {
-    (void)state;
     fail_everywhere(ERR_NO_SPACE);
 }
 
 /* Recovery can't know which of two files with one segment number is the right one, so it must not choose. */
-static void test_a_duplicate_segment_number(void **state)
+TEST(test_a_duplicate_segment_number)
 {
-    (void)state;
     wal_fixture_init(&fixture, 1, 64 * KIB);
     wal_fixture_recover_ok(&fixture, WAL_CLEAN);
     for (unsigned i = 0; i < 10; i++) wal_fixture_append(&fixture, 1, 20 * KIB);
@@ -269,17 +260,4 @@ static void test_a_duplicate_segment_number(void **state)
     wal_fixture_recover_ok(&fixture, WAL_CLEAN);
     assert_int_equal(fixture.found.last_index, 10);
     wal_fixture_free(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_crash_at_every_operation),
-        cmocka_unit_test(test_many_crashes),
-        cmocka_unit_test(test_killed_processes),
-        cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_disk_full_at_every_operation),
-        cmocka_unit_test(test_a_duplicate_segment_number),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,8 @@
 #include "replog/log/wal_format.h"
 
-#include <setjmp.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -29,9 +27,8 @@ static uint32_t sum(uint32_t seed, const uint8_t *block)
     return crc32c(crc32c(seed, block, 4), block + 8, 504);
 }
 
-static void segment_header_is_laid_out_as_documented(void **state)
+TEST(segment_header_is_laid_out_as_documented)
 {
-    (void)state;
     uint8_t block[WAL_BLOCK_BYTES];
     memset(block, 0xff, sizeof block);
     wal_segment_header_encode(&example_header, block);
@@ -77,9 +74,8 @@ static void segment_header_is_laid_out_as_documented(void **state)
     assert_false(out.uncertain || out.extent_known);
 }
 
-static void a_flip_anywhere_corruptions_a_segment_header(void **state)
+TEST(a_flip_anywhere_corruptions_a_segment_header)
 {
-    (void)state;
     uint8_t block[WAL_BLOCK_BYTES];
     wal_segment_header_encode(&example_header, block);
     struct wal_segment_header out;
@@ -134,9 +130,8 @@ static void free_batch(struct batch *batch)
     mem_free(batch->data);
 }
 
-static void batch_is_laid_out_as_documented(void **state)
+TEST(batch_is_laid_out_as_documented)
 {
-    (void)state;
     static const size_t payloads[] = {5, 600, 0, 900};
     struct batch batch;
     make_batch(&batch, 4, payloads);
@@ -193,9 +188,8 @@ static enum error decode(const struct batch *batch, uint64_t *bad_offset)
     return ERR_OK;
 }
 
-static void batches_of_all_sizes_come_back(void **state)
+TEST(batches_of_all_sizes_come_back)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 3);
     for (size_t payload = 0; payload < 1100; payload++) {
@@ -217,9 +211,8 @@ static void batches_of_all_sizes_come_back(void **state)
     }
 }
 
-static void a_flip_anywhere_in_a_batch_is_found(void **state)
+TEST(a_flip_anywhere_in_a_batch_is_found)
 {
-    (void)state;
     static const size_t payloads[] = {5, 600, 0, 900};
     struct batch batch;
     make_batch(&batch, 4, payloads);
@@ -260,9 +253,8 @@ static void a_flip_anywhere_in_a_batch_is_found(void **state)
     free_batch(&batch);
 }
 
-static void a_block_torn_at_any_byte_is_partial(void **state)
+TEST(a_block_torn_at_any_byte_is_partial)
 {
-    (void)state;
     static const size_t payloads[] = {5, 600, 0, 900};
     struct batch batch;
     make_batch(&batch, 4, payloads);
@@ -287,9 +279,8 @@ static void a_block_torn_at_any_byte_is_partial(void **state)
 }
 
 /* This must hold for any earlier use of the file, and for a batch's blocks as well as its padding. */
-static void a_block_torn_over_an_old_one_is_partial(void **state)
+TEST(a_block_torn_over_an_old_one_is_partial)
 {
-    (void)state;
     static const size_t payloads[] = {900};
     struct batch old, new;
     struct wal_block_header header;
@@ -321,9 +312,8 @@ static void a_block_torn_over_an_old_one_is_partial(void **state)
     }
 }
 
-static void names_are_parsed_exactly(void **state)
+TEST(names_are_parsed_exactly)
 {
-    (void)state;
     char name[WAL_SEGMENT_NAME_BYTES];
     static const uint64_t numbers[] = {1, 10, 255, 0x123456789abcdef0u, UINT64_MAX};
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
@@ -364,19 +354,4 @@ static void names_are_parsed_exactly(void **state)
         assert_false(wal_segment_name_parse(others[i], &file));
         assert_true(file.number == 4711 && file.created_as == 4711);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(segment_header_is_laid_out_as_documented),
-        cmocka_unit_test(a_flip_anywhere_corruptions_a_segment_header),
-        cmocka_unit_test(batch_is_laid_out_as_documented),
-        cmocka_unit_test(batches_of_all_sizes_come_back),
-        cmocka_unit_test(a_flip_anywhere_in_a_batch_is_found),
-        cmocka_unit_test(a_block_torn_at_any_byte_is_partial),
-        cmocka_unit_test(a_block_torn_over_an_old_one_is_partial),
-        cmocka_unit_test(names_are_parsed_exactly),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,11 @@
    copy, and has every entry that was acknowledged before the copy began (wal.h). */
 #include "wal_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 
 #define KIB 1024u
@@ -97,9 +94,8 @@ static unsigned files_aside(void)
 }
 
 /* The next batch's offset is copied before the batch is written, and the offsets after it are copied later. */
-static void test_a_batch_is_missing(void **state)
+TEST(test_a_batch_is_missing)
 {
-    (void)state;
     for (unsigned alone = 0; alone < 2; alone++) {
         begin(1, 3);
         char segment[64];
@@ -132,9 +128,8 @@ static void fill_segment(void)
         wal_fixture_append(&fixture, 1, 10 * KIB);
 }
 
-static void test_the_next_segment_is_copied_later(void **state)
+TEST(test_the_next_segment_is_copied_later)
 {
-    (void)state;
     begin(2, 3);
     copy_file(wal_fixture_segment(1));
     fill_segment();
@@ -150,9 +145,8 @@ static void test_the_next_segment_is_copied_later(void **state)
 }
 
 /* Power fails at each step of the copy's first append. No later recovery may miss the segment that was quarantined. */
-static void test_a_crash_after_a_segment_was_quarantined(void **state)
+TEST(test_a_crash_after_a_segment_was_quarantined)
 {
-    (void)state;
     for (unsigned steps = 0, run = 0; run + 1 >= steps; steps++) {
         begin(2, 3);
         copy_file(wal_fixture_segment(1));
@@ -172,9 +166,8 @@ static void test_a_crash_after_a_segment_was_quarantined(void **state)
 }
 
 /* The header of the spare is read before the spare is used, and the rest later. */
-static void test_a_segment_without_its_header(void **state)
+TEST(test_a_segment_without_its_header)
 {
-    (void)state;
     begin(3, 3);
     char segment[64];
     snprintf(segment, sizeof segment, "%s", wal_fixture_segment(2));
@@ -192,9 +185,8 @@ static void test_a_segment_without_its_header(void **state)
 }
 
 /* The metadata name segments that didn't exist yet when the directory was listed. */
-static void test_new_segments_are_missing(void **state)
+TEST(test_new_segments_are_missing)
 {
-    (void)state;
     begin(4, 3);
     copy_file(wal_fixture_segment(1));
     copy_file(wal_fixture_segment(2));
@@ -208,9 +200,8 @@ static void test_new_segments_are_missing(void **state)
 }
 
 /* A copy doesn't explain any of these. The start fails, and no file changes. */
-static void test_corruption_that_a_copy_cannot_explain(void **state)
+TEST(test_corruption_that_a_copy_cannot_explain)
 {
-    (void)state;
     enum { CORRUPT, TWO_SEGMENTS_LATER, USED_AGAIN, CASES };
     for (unsigned wrong = 0; wrong < CASES; wrong++) {
         begin(5, 3);
@@ -266,9 +257,8 @@ static void free_space(void)
 }
 
 /* `cp` succeeds: it has read the segment before its removal, and reads the metadata after it. */
-static void test_a_segment_is_removed_after_it_was_copied(void **state)
+TEST(test_a_segment_is_removed_after_it_was_copied)
 {
-    (void)state;
     for (unsigned spare_is_late = 0; spare_is_late < 2; spare_is_late++) {
         begin(7, 3);
         copy_file(wal_fixture_segment(1));
@@ -284,9 +274,8 @@ static void test_a_segment_is_removed_after_it_was_copied(void **state)
 }
 
 /* `cp` fails, and an operator uses the copy anyway. It lacks acknowledged entries, so the member must not start. */
-static void test_a_segment_is_removed_before_it_was_copied(void **state)
+TEST(test_a_segment_is_removed_before_it_was_copied)
 {
-    (void)state;
     enum { EARLY_METADATA = 1, EARLY_SPARE = 2, HAS_OLDER_SEGMENT = 4, CASES = 8 };
     for (unsigned order = 0; order < CASES; order++) {
         wal_fixture_init(&fixture, 8, 128 * KIB);
@@ -312,9 +301,8 @@ static void test_a_segment_is_removed_before_it_was_copied(void **state)
 }
 
 /* No file is removed while a copy may be in progress. */
-static void test_files_stay(void **state)
+TEST(test_files_stay)
 {
-    (void)state;
     begin(6, 3);
     for (unsigned i = 0; i < 4; i++) {
         fill_segment();
@@ -358,9 +346,8 @@ static void copy_while_writing(void)
     sim_disk_sync_all(&copy);
 }
 
-static void test_random_copies(void **state)
+TEST(test_random_copies)
 {
-    (void)state;
     unsigned rounds = 0, gaps = 0;
     for (uint64_t seed = 1; seed <= 2000; seed += quick_step(9), rounds++) {
         begin(seed, 1 + (unsigned)seed % 40);
@@ -386,21 +373,4 @@ static void test_random_copies(void **state)
         end();
     }
     assert_true(gaps > rounds / 10);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_batch_is_missing),
-        cmocka_unit_test(test_the_next_segment_is_copied_later),
-        cmocka_unit_test(test_a_crash_after_a_segment_was_quarantined),
-        cmocka_unit_test(test_a_segment_without_its_header),
-        cmocka_unit_test(test_new_segments_are_missing),
-        cmocka_unit_test(test_corruption_that_a_copy_cannot_explain),
-        cmocka_unit_test(test_a_segment_is_removed_after_it_was_copied),
-        cmocka_unit_test(test_a_segment_is_removed_before_it_was_copied),
-        cmocka_unit_test(test_files_stay),
-        cmocka_unit_test(test_random_copies),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

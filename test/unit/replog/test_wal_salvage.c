@@ -1,11 +1,6 @@
 /* Reading a corrupt log: returns everything that isn't corrupt, invents nothing, and reports what is lost. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "log_fixture.h"
 #include "replog/log/wal_salvage.h"
 
@@ -38,9 +33,8 @@ static uint32_t count_intact(const struct fixture *fixture, const struct wal_sal
     return count;
 }
 
-static void test_an_intact_log(void **state)
+TEST(test_an_intact_log)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct fixture fixture;
         fixture_init(&fixture, seed);
@@ -79,9 +73,8 @@ static uint32_t count_in_block(const struct fixture *fixture, const struct fixtu
 }
 
 /* Corrupts each block in turn. All entries outside of it are found. */
-static void test_a_corrupt_block_loses_only_its_own_entries(void **state)
+TEST(test_a_corrupt_block_loses_only_its_own_entries)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct fixture fixture;
         fixture_init(&fixture, seed);
@@ -108,9 +101,8 @@ static void test_a_corrupt_block_loses_only_its_own_entries(void **state)
 }
 
 /* A bit of a value is corrupt. The value is lost, but the put itself and all later entries are found. */
-static void test_remains(void **state)
+TEST(test_remains)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 1);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -137,9 +129,8 @@ static void test_remains(void **state)
 }
 
 /* With any corruption, including missing segments, no entries are invented. */
-static void test_nothing_is_made_up(void **state)
+TEST(test_nothing_is_made_up)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 200; seed++) {
         struct fixture fixture;
         fixture_init(&fixture, seed);
@@ -158,15 +149,4 @@ static void test_nothing_is_made_up(void **state)
         wal_salvage_free(salvaged);
         fixture_free(&fixture);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_intact_log),
-        cmocka_unit_test(test_a_corrupt_block_loses_only_its_own_entries),
-        cmocka_unit_test(test_remains),
-        cmocka_unit_test(test_nothing_is_made_up),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,21 +4,18 @@
  */
 #include "replog/log/wal_scan.h"
 
-#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "log_fixture.h"
 
 static const struct fixture_base no_base;
 
-static void no_segment_is_an_empty_log(void **state)
+TEST(no_segment_is_an_empty_log)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 1);
     struct wal_scan_result result = fixture_expect(&fixture, WAL_CLEAN, &fixture.log);
@@ -40,9 +37,8 @@ static void no_segment_is_an_empty_log(void **state)
     fixture_free(&fixture);
 }
 
-static void an_intact_log_is_clean(void **state)
+TEST(an_intact_log_is_clean)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) {
         struct fixture fixture;
         fixture_init(&fixture, seed);
@@ -60,9 +56,8 @@ static void an_intact_log_is_clean(void **state)
     }
 }
 
-static void the_largest_batch_is_read_back(void **state)
+TEST(the_largest_batch_is_read_back)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 1);
     fixture_add_segment(&fixture, 72u * 1024 * 1024);
@@ -93,9 +88,8 @@ static void write_before_last(struct fixture *fixture, uint64_t seed, uint32_t *
     *blocks = last->blocks;
 }
 
-static void the_last_batch_cut_at_every_byte_is_torn(void **state)
+TEST(the_last_batch_cut_at_every_byte_is_torn)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 6; seed++) {
         struct fixture fixture;
         uint32_t blocks;
@@ -131,9 +125,8 @@ static void the_last_batch_cut_at_every_byte_is_torn(void **state)
     }
 }
 
-static void a_last_batch_with_sectors_missing_is_torn(void **state)
+TEST(a_last_batch_with_sectors_missing_is_torn)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 400; seed++) {
         struct fixture fixture;
         uint32_t blocks;
@@ -187,9 +180,8 @@ static void a_last_batch_with_sectors_missing_is_torn(void **state)
     }
 }
 
-static void a_complete_first_batch_without_its_header_is_kept(void **state)
+TEST(a_complete_first_batch_without_its_header_is_kept)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 3);
     fixture_write_many(&fixture, 2, 64 * 1024, 300);
@@ -208,9 +200,8 @@ static void a_complete_first_batch_without_its_header_is_kept(void **state)
     fixture_free(&fixture);
 }
 
-static void a_segment_begun_for_a_conflict_does_not_truncate_without_its_batch(void **state)
+TEST(a_segment_begun_for_a_conflict_does_not_truncate_without_its_batch)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 3);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -227,9 +218,8 @@ static void a_segment_begun_for_a_conflict_does_not_truncate_without_its_batch(v
     fixture_free(&fixture);
 }
 
-static void only_a_new_segment_may_follow_a_torn_end(void **state)
+TEST(only_a_new_segment_may_follow_a_torn_end)
 {
-    (void)state;
     struct fixture fixture;
     uint32_t blocks;
     write_before_last(&fixture, 0, &blocks);
@@ -258,9 +248,8 @@ static void only_a_new_segment_may_follow_a_torn_end(void **state)
 
 /* ---- Snapshots ---- */
 
-static void a_snapshot_may_lie_anywhere_in_the_log(void **state)
+TEST(a_snapshot_may_lie_anywhere_in_the_log)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct fixture fixture;
         fixture_init(&fixture, seed);
@@ -297,9 +286,8 @@ static void a_snapshot_may_lie_anywhere_in_the_log(void **state)
 }
 
 /* fixture_scan compares the result with a scan that omits these segments. */
-static void segments_that_a_snapshot_covers_need_not_be_read(void **state)
+TEST(segments_that_a_snapshot_covers_need_not_be_read)
 {
-    (void)state;
     unsigned shorter = 0;
     for (uint64_t seed = 1; seed <= 200; seed += quick_step(10)) {
         struct fixture fixture;
@@ -323,9 +311,8 @@ static void segments_that_a_snapshot_covers_need_not_be_read(void **state)
 
 /* A conflict began a new segment directly after the snapshot's last entry, but its batch wasn't written. So the entries
    that it should replace are still in the log, and the previous segment is needed. */
-static void a_header_without_its_batch_covers_nothing(void **state)
+TEST(a_header_without_its_batch_covers_nothing)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 3);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -349,9 +336,8 @@ static void a_header_without_its_batch_covers_nothing(void **state)
     fixture_free(&fixture);
 }
 
-static void corruption_below_the_snapshot_is_harmless(void **state)
+TEST(corruption_below_the_snapshot_is_harmless)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 21);
     fixture_add_segment(&fixture, 256 * 1024);
@@ -381,9 +367,8 @@ static void corruption_below_the_snapshot_is_harmless(void **state)
     fixture_free(&fixture);
 }
 
-static void a_snapshot_that_the_log_contradicts(void **state)
+TEST(a_snapshot_that_the_log_contradicts)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 21);
     fixture_add_segment(&fixture, 256 * 1024);
@@ -426,9 +411,8 @@ static void reset_after(struct fixture *fixture, struct fixture_base base)
     wal_segment_header_encode(&header, segment->data);
 }
 
-static void an_install_resets_the_log(void **state)
+TEST(an_install_resets_the_log)
 {
-    (void)state;
     /* The log ends before the snapshot; at it; after it, with other entries; is corrupt; or doesn't exist. */
     for (int kind = 0; kind < 5; kind++) {
         struct fixture fixture;
@@ -513,9 +497,8 @@ static void fetch(struct fixture *fixture, const struct fixture_log *from, uint3
     fixture_write_entries(fixture, entries, count);
 }
 
-static void a_partial_repair_stays_uncertain(void **state)
+TEST(a_partial_repair_stays_uncertain)
 {
-    (void)state;
     for (int endless = 0; endless < 2; endless++) {
         struct fixture fixture;
         fixture_init(&fixture, 41);
@@ -562,9 +545,8 @@ static void a_partial_repair_stays_uncertain(void **state)
     }
 }
 
-static void the_repair_may_lose_its_header(void **state)
+TEST(the_repair_may_lose_its_header)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 43);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -591,9 +573,8 @@ static void the_repair_may_lose_its_header(void **state)
 }
 
 /* A repaired segment that begins before a later snapshot. */
-static void a_snapshot_inside_what_was_repaired(void **state)
+TEST(a_snapshot_inside_what_was_repaired)
 {
-    (void)state;
     struct fixture fixture;
     fixture_init(&fixture, 47);
     fixture_add_segment(&fixture, 64 * 1024);
@@ -627,26 +608,7 @@ static void a_snapshot_inside_what_was_repaired(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(no_segment_is_an_empty_log),
-        cmocka_unit_test(an_intact_log_is_clean),
-        cmocka_unit_test(the_largest_batch_is_read_back),
-        cmocka_unit_test(the_last_batch_cut_at_every_byte_is_torn),
-        cmocka_unit_test(a_last_batch_with_sectors_missing_is_torn),
-        cmocka_unit_test(a_complete_first_batch_without_its_header_is_kept),
-        cmocka_unit_test(a_segment_begun_for_a_conflict_does_not_truncate_without_its_batch),
-        cmocka_unit_test(only_a_new_segment_may_follow_a_torn_end),
-        cmocka_unit_test(a_snapshot_may_lie_anywhere_in_the_log),
-        cmocka_unit_test(segments_that_a_snapshot_covers_need_not_be_read),
-        cmocka_unit_test(a_header_without_its_batch_covers_nothing),
-        cmocka_unit_test(corruption_below_the_snapshot_is_harmless),
-        cmocka_unit_test(a_snapshot_that_the_log_contradicts),
-        cmocka_unit_test(an_install_resets_the_log),
-        cmocka_unit_test(a_partial_repair_stays_uncertain),
-        cmocka_unit_test(the_repair_may_lose_its_header),
-        cmocka_unit_test(a_snapshot_inside_what_was_repaired),
-    };
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = unit_run(NULL, NULL);
     fixture_reuses = true;
-    return failed + cmocka_run_group_tests(tests, NULL, NULL);
+    return failed + unit_run(NULL, NULL);
 }

@@ -1,12 +1,9 @@
 /* Checks the used part of a segment: every changed byte there is found, and changes elsewhere are ignored. */
 #include "replog/log/wal_format.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -60,9 +57,8 @@ static enum error verify(size_t slice, bool headless, uint64_t *bad_offset)
     return wal_scrub_end(&verify, bad_offset);
 }
 
-static void an_intact_segment_passes_with_any_read_size(void **state)
+TEST(an_intact_segment_passes_with_any_read_size)
 {
-    (void)state;
     make_segment();
     uint64_t bad;
     for (size_t slice = WAL_BATCH_ALIGNMENT; slice <= SEGMENT_BYTES; slice += WAL_BATCH_ALIGNMENT) {
@@ -75,9 +71,8 @@ static void an_intact_segment_passes_with_any_read_size(void **state)
     assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_OK);
 }
 
-static void every_flipped_bit_is_found(void **state)
+TEST(every_flipped_bit_is_found)
 {
-    (void)state;
     make_segment();
     for (size_t at = 0; at < used; at++) {
         uint64_t bad = 0;
@@ -89,9 +84,8 @@ static void every_flipped_bit_is_found(void **state)
 }
 
 /* Sectors that were zeroed, never written, or belong elsewhere. Each block is valid by itself. */
-static void misplaced_blocks_are_found(void **state)
+TEST(misplaced_blocks_are_found)
 {
-    (void)state;
     make_segment();
     uint64_t bad;
     uint8_t kept[WAL_BLOCK_BYTES];
@@ -124,9 +118,8 @@ static void misplaced_blocks_are_found(void **state)
 }
 
 /* A crash during the first write may have written the batch, but not the header. */
-static void a_segment_without_its_header(void **state)
+TEST(a_segment_without_its_header)
 {
-    (void)state;
     uint64_t bad;
     for (int cut = 0; cut <= 1; cut++) {
         make_segment();
@@ -142,9 +135,8 @@ static void a_segment_without_its_header(void **state)
     assert_int_equal(verify(SEGMENT_BYTES, true, &bad), ERR_CORRUPT_FILE);
 }
 
-static void another_log_or_segment_is_found(void **state)
+TEST(another_log_or_segment_is_found)
 {
-    (void)state;
     make_segment();
     struct wal_scrub verify;
     uint64_t bad;
@@ -152,16 +144,4 @@ static void another_log_or_segment_is_found(void **state)
     assert_int_equal(wal_scrub_feed(&verify, segment, used, &bad), ERR_CORRUPT_FILE);
     wal_scrub_begin(&verify, LOG_ID, (struct wal_file){NUMBER + 1, NUMBER + 1}, false);
     assert_int_equal(wal_scrub_feed(&verify, segment, used, &bad), ERR_CORRUPT_FILE);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_intact_segment_passes_with_any_read_size),
-        cmocka_unit_test(every_flipped_bit_is_found),
-        cmocka_unit_test(misplaced_blocks_are_found),
-        cmocka_unit_test(a_segment_without_its_header),
-        cmocka_unit_test(another_log_or_segment_is_found),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* The path of a write: proposed locally or forwarded, committed, applied locally, and given exactly one response. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "../harness/requests.h"
+#include "../unit.h"
 
 #define MS TIME_NS_PER_MS
 
@@ -18,9 +13,8 @@ static struct harness *new_harness(uint32_t count)
 
 /* ---- durability rule 4 ---- */
 
-static void test_alone(void **state)
+TEST(test_alone)
 {
-    (void)state;
     struct harness *harness = new_harness(1);
     assert_int_equal(harness_elect(harness), 1);
     uint64_t put = harness_put(harness, 1, 0);
@@ -33,9 +27,8 @@ static void test_alone(void **state)
     requests_end(harness);
 }
 
-static void test_leader_responds_when_committed_and_applied(void **state)
+TEST(test_leader_responds_when_committed_and_applied)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, leader, 3);
@@ -61,9 +54,8 @@ static void test_leader_responds_when_committed_and_applied(void **state)
 
 /* The leader's own write may complete last. Two followers are a quorum, so the leader needn't have the entry on
    disk. */
-static void test_leader_counts_itself_last(void **state)
+TEST(test_leader_counts_itself_last)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness);
     uint64_t put = harness_put(harness, leader, 3);
@@ -85,9 +77,8 @@ static void test_leader_counts_itself_last(void **state)
     requests_end(harness);
 }
 
-static void test_follower_responds_when_applied_locally(void **state)
+TEST(test_follower_responds_when_applied_locally)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -118,9 +109,8 @@ static void test_follower_responds_when_applied_locally(void **state)
 }
 
 /* The reply contains the commit index, so the follower needn't wait for a heartbeat. */
-static void test_follower_needs_no_heartbeat(void **state)
+TEST(test_follower_needs_no_heartbeat)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_elect(harness);
     member_id follower = harness_follower(harness);
@@ -134,9 +124,8 @@ static void test_follower_needs_no_heartbeat(void **state)
     requests_end(harness);
 }
 
-static void test_results_say_what_happened(void **state)
+TEST(test_results_say_what_happened)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_elect(harness);
     for (member_id id = 1; id <= 3; id++) {
@@ -164,9 +153,8 @@ static void test_results_say_what_happened(void **state)
 
 /* ---- unknown outcomes ---- */
 
-static void test_forward_times_out_and_happens_later(void **state)
+TEST(test_forward_times_out_and_happens_later)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1);
@@ -192,9 +180,8 @@ static void set_full(struct harness *harness, member_id id, bool full)
 }
 
 /* A rejection after the timeout gives no second result. */
-static void test_rejection_after_timeout(void **state)
+TEST(test_rejection_after_timeout)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1);
@@ -212,9 +199,8 @@ static void test_rejection_after_timeout(void **state)
     requests_end(harness);
 }
 
-static void test_partitioned_leader(void **state)
+TEST(test_partitioned_leader)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness);
     harness_isolate(harness, leader);
@@ -237,9 +223,8 @@ static void test_partitioned_leader(void **state)
 }
 
 /* The followers have the entry, but the leader never learns this. The next leader commits it. */
-static void test_committed_by_the_next_leader(void **state)
+TEST(test_committed_by_the_next_leader)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness);
     uint64_t put = harness_put(harness, leader, 1);
@@ -260,9 +245,8 @@ static void test_committed_by_the_next_leader(void **state)
 
 /* The same, but the old leader returns while the request waits. The request completes when its own member applies the
    entry. */
-static void test_response_from_a_deposed_leader(void **state)
+TEST(test_response_from_a_deposed_leader)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .request_timeout = 60 * TIME_NS_PER_S};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -284,9 +268,8 @@ static void test_response_from_a_deposed_leader(void **state)
 }
 
 /* Older requests with later deadlines don't delay younger ones beyond the request timeout. */
-static void test_deadlines_of_both_kinds(void **state)
+TEST(test_deadlines_of_both_kinds)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .request_timeout = 4000 * MS, .forward_timeout = 500 * MS};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), other = harness_follower(harness);
@@ -315,9 +298,8 @@ static void test_deadlines_of_both_kinds(void **state)
 
 /* ---- limits ---- */
 
-static void test_too_many(void **state)
+TEST(test_too_many)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .requests_max = 5};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
@@ -361,9 +343,8 @@ static uint64_t renew(struct harness *harness, member_id id, uint32_t key)
 }
 
 /* One owner's requests leave capacity for those of others, on the leader and on the other members. */
-static void test_a_greedy_owner(void **state)
+TEST(test_a_greedy_owner)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .requests_max = 12};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -384,9 +365,8 @@ static void test_a_greedy_owner(void **state)
 }
 
 /* Expensive commands have a higher admission weight. One of them is always admitted. */
-static void test_expensive_commands(void **state)
+TEST(test_expensive_commands)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness);
@@ -404,9 +384,8 @@ static void test_expensive_commands(void **state)
     requests_end(harness);
 }
 
-static void test_too_much_unapplied(void **state)
+TEST(test_too_much_unapplied)
 {
-    (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .unapplied_bytes_max = 10000, .value_bytes = 3000};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -450,9 +429,8 @@ static void test_too_much_unapplied(void **state)
     requests_end(harness);
 }
 
-static void test_disk_full(void **state)
+TEST(test_disk_full)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
@@ -508,9 +486,8 @@ static void settle_without_disk(struct harness *harness, member_id stuck)
 }
 
 /* A member whose log is stalled has stale data. So it rejects reads at once, and clients try another member. */
-static void test_reads_of_a_stalled_member(void **state)
+TEST(test_reads_of_a_stalled_member)
 {
-    (void)state;
     struct harness_options options = {
         .count = 3, .seed = 1, .append_bytes_max = 500, .inflight_bytes_max = 1000, .unapplied_bytes_max = 1000};
     struct harness *harness = harness_new(&options);
@@ -537,9 +514,8 @@ static void test_reads_of_a_stalled_member(void **state)
 
 /* One forwarded command is delayed while as many others as there are slots are completed. By then it is too old, and
    isn't applied. */
-static void test_stuck_behind_a_window_of_others(void **state)
+TEST(test_stuck_behind_a_window_of_others)
 {
-    (void)state;
     struct harness_options options = {
         .count = 3, .seed = 7, .request_timeout = 1000 * TIME_NS_PER_S, .forward_timeout = 1000 * TIME_NS_PER_S};
     struct harness *harness = harness_new(&options);
@@ -579,9 +555,8 @@ static void test_stuck_behind_a_window_of_others(void **state)
 
 /* The leader crashes during many writes of all members. Each remaining member responds to each of its requests once, in
    time. */
-static void test_leader_dies_in_the_middle(void **state)
+TEST(test_leader_dies_in_the_middle)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 8; seed++) {
         struct harness_options options = {.count = 5, .seed = seed};
         struct harness *harness = harness_new(&options);
@@ -614,9 +589,8 @@ static void test_leader_dies_in_the_middle(void **state)
 }
 
 /* A restarted member counts from 1 again. The sequences of its earlier incarnation don't interfere. */
-static void test_restart_begins_a_new_incarnation(void **state)
+TEST(test_restart_begins_a_new_incarnation)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     harness_elect(harness);
     member_id follower = harness_follower(harness);
@@ -639,9 +613,8 @@ static void test_restart_begins_a_new_incarnation(void **state)
 /* A member whose disk was wiped, and whose clock was slow, starts with an incarnation that it had long ago. Its
    commands count as duplicates until it sees a later incarnation of itself in applied entries. The member then
    continues with a higher one, also after restarts. */
-static void test_a_reused_incarnation_is_superseded(void **state)
+TEST(test_a_reused_incarnation_is_superseded)
 {
-    (void)state;
     struct harness *harness = new_harness(3);
     for (member_id id = 1; id <= 3; id++) harness->members[id].incarnation = 5000;
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
@@ -669,9 +642,8 @@ static void test_a_reused_incarnation_is_superseded(void **state)
 
 /* Two processes that continue from the same incarnation must not reach the same new one. Otherwise the second would
    respond to its clients with the results of the first. */
-static void test_two_processes_supersede_an_incarnation_differently(void **state)
+TEST(test_two_processes_supersede_an_incarnation_differently)
 {
-    (void)state;
     uint64_t reached[2];
     for (unsigned incarnation = 0; incarnation < 2; incarnation++) {
         struct harness *harness = new_harness(3);
@@ -689,34 +661,4 @@ static void test_two_processes_supersede_an_incarnation_differently(void **state
     }
     assert_true(reached[0] > 5001 && reached[1] > 5001);
     assert_true(reached[0] + 1000 < reached[1] || reached[1] + 1000 < reached[0]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_alone),
-        cmocka_unit_test(test_leader_responds_when_committed_and_applied),
-        cmocka_unit_test(test_leader_counts_itself_last),
-        cmocka_unit_test(test_follower_responds_when_applied_locally),
-        cmocka_unit_test(test_follower_needs_no_heartbeat),
-        cmocka_unit_test(test_results_say_what_happened),
-        cmocka_unit_test(test_forward_times_out_and_happens_later),
-        cmocka_unit_test(test_rejection_after_timeout),
-        cmocka_unit_test(test_partitioned_leader),
-        cmocka_unit_test(test_committed_by_the_next_leader),
-        cmocka_unit_test(test_response_from_a_deposed_leader),
-        cmocka_unit_test(test_deadlines_of_both_kinds),
-        cmocka_unit_test(test_too_many),
-        cmocka_unit_test(test_a_greedy_owner),
-        cmocka_unit_test(test_expensive_commands),
-        cmocka_unit_test(test_too_much_unapplied),
-        cmocka_unit_test(test_disk_full),
-        cmocka_unit_test(test_reads_of_a_stalled_member),
-        cmocka_unit_test(test_stuck_behind_a_window_of_others),
-        cmocka_unit_test(test_leader_dies_in_the_middle),
-        cmocka_unit_test(test_restart_begins_a_new_incarnation),
-        cmocka_unit_test(test_a_reused_incarnation_is_superseded),
-        cmocka_unit_test(test_two_processes_supersede_an_incarnation_differently),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

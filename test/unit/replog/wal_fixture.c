@@ -1,12 +1,9 @@
 #include "wal_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 static void on_written(void *user, uint64_t number, uint64_t file_bytes)

@@ -1,14 +1,8 @@
 /* Identifying the caller by auth tokens, passwords and certificates, and when these expire. */
 #include "server/authenticator.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "../api/fixture.h"
+#include "../unit.h"
 #include "codec/base64.h"
 #include "server/jwt.h"
 
@@ -99,9 +93,8 @@ static void make_token(const char *name)
     assert_true(authenticator_issue_token(authenticator, number_of(name), &token));
 }
 
-static void a_token_identifies_its_user(void **state)
+TEST_WITH(a_token_identifies_its_user, begin, finish)
 {
-    (void)state;
     make_token("ann");
     assert_int_equal(identify_by_token().user, number_of("ann"));
     assert_int_equal(awaited_request.wait, 0); /* identified without an awaited request */
@@ -115,9 +108,8 @@ static void a_token_identifies_its_user(void **state)
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-static void an_unused_token_expires(void **state)
+TEST_WITH(an_unused_token_expires, begin, finish)
 {
-    (void)state;
     make_token("ann");
     for (unsigned i = 0; i < 10; i++) {
         now += TTL - TIME_NS_PER_S;
@@ -128,9 +120,8 @@ static void an_unused_token_expires(void **state)
 }
 
 /* One user has more tokens than the cache holds. */
-static void many_tokens_evict_no_other_users_token(void **state)
+TEST_WITH(many_tokens_evict_no_other_users_token, begin, finish)
 {
-    (void)state;
     make_token("ann");
     struct buffer anns = token;
     token = (struct buffer){0};
@@ -153,9 +144,8 @@ static void many_tokens_evict_no_other_users_token(void **state)
     assert_int_equal(identify_by_token().user, number_of("ann"));
 }
 
-static void a_token_is_invalid_after_its_user_changes(void **state)
+TEST_WITH(a_token_is_invalid_after_its_user_changes, begin, finish)
 {
-    (void)state;
     make_token("ann");
     change(USER_PASSWORD, "ann", "", "another hash");
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
@@ -176,9 +166,8 @@ static void a_token_is_invalid_after_its_user_changes(void **state)
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-static void a_token_from_the_future_needs_a_read_barrier(void **state)
+TEST_WITH(a_token_from_the_future_needs_a_read_barrier, begin, finish)
 {
-    (void)state;
     buffer_clear(&token);
     buffer_append_string(&token, "ffff.3e8.00000000000000000000000000000000");
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
@@ -201,9 +190,8 @@ static bool identify_by_password(const char *both, const struct kv_result *reque
     return known;
 }
 
-static void a_password_is_checked_once_in_a_while(void **state)
+TEST_WITH(a_password_is_checked_once_in_a_while, begin, finish)
 {
-    (void)state;
     const struct kv_result good = {.error = ERR_OK}, bad = {.error = ERR_BAD_PASSWORD};
     struct caller caller;
     assert_false(identify_by_password("ann:ann's", NULL, &caller));
@@ -227,9 +215,8 @@ static void a_password_is_checked_once_in_a_while(void **state)
     assert_false(identify_by_password("ann:ann's", NULL, &caller));
 }
 
-static void an_unknown_name_takes_as_long(void **state)
+TEST_WITH(an_unknown_name_takes_as_long, begin, finish)
 {
-    (void)state;
     const struct kv_result bad = {.error = ERR_BAD_PASSWORD}, good = {.error = ERR_OK};
     struct caller caller;
     assert_false(identify_by_password("bob:bob's", NULL, &caller));
@@ -243,9 +230,8 @@ static void an_unknown_name_takes_as_long(void **state)
     assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
 }
 
-static void a_certificate_counts_without_credentials(void **state)
+TEST_WITH(a_certificate_counts_without_credentials, begin, finish)
 {
-    (void)state;
     struct credentials none = {.kind = CREDENTIALS_NONE};
     struct caller caller;
     assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &caller, &awaited_request));
@@ -265,9 +251,8 @@ static void a_certificate_counts_without_credentials(void **state)
 }
 
 /* A member that has just started knows no users until it has applied its log. */
-static void credentials_are_rechecked_if_authentication_turns_out_to_be_on(void **state)
+TEST_WITH(credentials_are_rechecked_if_authentication_turns_out_to_be_on, begin, finish)
 {
-    (void)state;
     struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = text("YW5uOmFubidz")};
     struct credentials none = {.kind = CREDENTIALS_NONE};
     struct caller with_password, with_certificate, anonymous;
@@ -310,9 +295,8 @@ static int begin_with_signer(void **state)
     return begin_with(&signer);
 }
 
-static void a_signed_token_expires(void **state)
+TEST_WITH(a_signed_token_expires, begin_with_signer, finish)
 {
-    (void)state;
     make_token("ann");
     assert_int_equal(identify_by_token().user, number_of("ann"));
     now += TTL - TIME_NS_PER_S;
@@ -324,9 +308,8 @@ static void a_signed_token_expires(void **state)
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-static void any_change_invalidates_a_signed_token_for_keys(void **state)
+TEST_WITH(any_change_invalidates_a_signed_token_for_keys, begin_with_signer, finish)
 {
-    (void)state;
     make_token("ann");
     assert_int_equal(identify_by_token().user, number_of("ann"));
     struct caller caller = identify_by_token();
@@ -337,9 +320,8 @@ static void any_change_invalidates_a_signed_token_for_keys(void **state)
     assert_int_equal(permissions_check_read(users(), &caller, text("a"), text("")), ERR_STALE_AUTH_TOKEN);
 }
 
-static void a_signed_token_must_name_a_user(void **state)
+TEST_WITH(a_signed_token_must_name_a_user, begin_with_signer, finish)
 {
-    (void)state;
     buffer_clear(&token);
     struct buffer signature = {0};
     jwt_write("HS256", text("bob"), users()->revision, 5000, &token);
@@ -350,25 +332,4 @@ static void a_signed_token_must_name_a_user(void **state)
     change(USER_ADD, "bob", "", "hash");
     struct caller caller = identify_by_token();
     assert_int_equal(permissions_check_read(users(), &caller, text("a"), text("")), ERR_STALE_AUTH_TOKEN);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
-#define TEST_SIGNED(name) cmocka_unit_test_setup_teardown(name, begin_with_signer, finish)
-    const struct CMUnitTest tests[] = {
-        TEST(a_token_identifies_its_user),
-        TEST(an_unused_token_expires),
-        TEST(many_tokens_evict_no_other_users_token),
-        TEST(a_token_is_invalid_after_its_user_changes),
-        TEST(a_token_from_the_future_needs_a_read_barrier),
-        TEST(a_password_is_checked_once_in_a_while),
-        TEST(an_unknown_name_takes_as_long),
-        TEST(a_certificate_counts_without_credentials),
-        TEST(credentials_are_rechecked_if_authentication_turns_out_to_be_on),
-        TEST_SIGNED(a_signed_token_expires),
-        TEST_SIGNED(any_change_invalidates_a_signed_token_for_keys),
-        TEST_SIGNED(a_signed_token_must_name_a_user),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,11 @@
 /* A member lacks entries that the log no longer has, in a simulated cluster whose clients continue to write. */
 #include "test/sim/sweeps/sim_script.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "server/awaited_requests.h"
 
 #define KIB 1024u
@@ -28,9 +24,8 @@ static bool has_caught_up(const struct sim_script *script)
            sim_cluster_status(&script->cluster, LATE, &late) && late.raft.commit + 20 > leader.raft.commit;
 }
 
-static void it_catches_up_while_clients_write(void **state)
+TEST(it_catches_up_while_clients_write)
 {
-    (void)state;
     struct server_config config;
     sim_script_config(&config);
     config.member.segment_bytes = 256 * KIB;
@@ -94,9 +89,8 @@ static void run_until_released(struct sim_script *script, uint64_t seed, struct 
     assert_true(is_released(script));
 }
 
-static void a_read_waits_until_the_snapshot_is_loaded(void **state)
+TEST(a_read_waits_until_the_snapshot_is_loaded)
 {
-    (void)state;
     struct server_config config;
     struct sim_script script;
     run_until_released(&script, 3, &config, 10 * TIME_NS_PER_S); /* so the member isn't unavailable yet */
@@ -108,9 +102,8 @@ static void a_read_waits_until_the_snapshot_is_loaded(void **state)
     sim_script_end(&script);
 }
 
-static void a_member_that_has_been_away_for_long_rejects_the_read(void **state)
+TEST(a_member_that_has_been_away_for_long_rejects_the_read)
 {
-    (void)state;
     struct server_config config;
     struct sim_script script;
     run_until_released(&script, 1, &config, 200 * TIME_NS_PER_MS);
@@ -134,9 +127,8 @@ static enum error accept_request(void *user, uint64_t number, const struct await
 }
 
 /* A call would read the store after a successful read barrier. Password checks and lease renewals don't read it. */
-static void a_read_in_flight_fails(void **state)
+TEST(a_read_in_flight_fails)
 {
-    (void)state;
     struct server_config config;
     struct sim_script script;
     run_until_released(&script, 1, &config, 200 * TIME_NS_PER_MS);
@@ -162,9 +154,8 @@ static void a_read_in_flight_fails(void **state)
 }
 
 /* The power fails at each disk operation from the release to the end of the installation. */
-static void a_crash_without_a_state_loses_nothing(void **state)
+TEST(a_crash_without_a_state_loses_nothing)
 {
-    (void)state;
     uint64_t operations = 0;
     for (bool crashed = true; crashed; operations += quick_step(3)) {
         struct server_config config;
@@ -185,9 +176,8 @@ static void a_crash_without_a_state_loses_nothing(void **state)
 }
 
 /* All nodes lose power at some disk operation of their first start, while an anonymous client tries to write. */
-static void a_cluster_with_a_root_password_is_never_open(void **state)
+TEST(a_cluster_with_a_root_password_is_never_open)
 {
-    (void)state;
     struct server_config config;
     sim_script_config(&config);
     config.root_password = "secret";
@@ -213,17 +203,4 @@ static void a_cluster_with_a_root_password_is_never_open(void **state)
         }
         sim_script_end(&script);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_catches_up_while_clients_write),
-        cmocka_unit_test(a_read_waits_until_the_snapshot_is_loaded),
-        cmocka_unit_test(a_member_that_has_been_away_for_long_rejects_the_read),
-        cmocka_unit_test(a_read_in_flight_fails),
-        cmocka_unit_test(a_crash_without_a_state_loses_nothing),
-        cmocka_unit_test(a_cluster_with_a_root_password_is_never_open),
-    };
-    return cmocka_run_group_tests_name("catch_up", tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Client connections: responses that are streamed or never sent, and the memory that slow readers use. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../http/http2_frames.h"
+#include "../unit.h"
 #include "base/protobuf_wire.h"
 #include "clients_fixture.h"
 #include "codec/base64.h"
@@ -103,9 +98,8 @@ static void put_large(const char *key)
 
 /* As in etcd, the client receives nothing, not even for its next request, until it sends a request that has a
    response. */
-static void test_a_stream_without_a_response(void **state)
+TEST_WITH(test_a_stream_without_a_response, NULL, close_fixture)
 {
-    (void)state;
     static const char *const silent[] = {"", "{\"progress_request\":{}}", "{\"cancel_request\":{\"watch_id\":\"7\"}}"};
     clients_open(&fixture, 64 * MIB);
     for (size_t i = 0; i < 3; i++) {
@@ -125,9 +119,8 @@ static void test_a_stream_without_a_response(void **state)
 }
 
 /* HTTP/2 announces the length of a body that it omits, like HTTP/1.1. */
-static void test_lengths_without_a_body(void **state)
+TEST_WITH(test_lengths_without_a_body, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     fixture_put(&fixture.node, bytes_of_string("a"), bytes_of_string("1"));
     struct client_socket *socket = clients_connect(&fixture);
@@ -173,9 +166,8 @@ static void wait_for_a_lock(const char *timeout_header)
 }
 
 /* The waiter's key is deleted, although the call's deadline has passed. */
-static void test_a_lock_that_times_out(void **state)
+TEST_WITH(test_a_lock_that_times_out, NULL, close_fixture)
 {
-    (void)state;
     wait_for_a_lock("grpc-timeout: 2S");
     clients_wait(&fixture, 1);
     assert_true(has_key("door/2"));
@@ -184,9 +176,8 @@ static void test_a_lock_that_times_out(void **state)
 }
 
 /* The time since boot plus this timeout doesn't fit into 64 bits. */
-static void test_the_longest_timeout(void **state)
+TEST_WITH(test_the_longest_timeout, NULL, close_fixture)
 {
-    (void)state;
     wait_for_a_lock("grpc-timeout: 2562047H");
     clients_wait(&fixture, 3);
     assert_true(has_key("door/2"));
@@ -205,9 +196,8 @@ static void acknowledge_shutdown_ping(struct client_socket *socket)
 
 /* During shutdown, a node waits for clients that are still reading a response, complete or not. Endless streams are
    closed. */
-static void test_shutdown_during_large_responses(void **state)
+TEST_WITH(test_shutdown_during_large_responses, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     put_large("k1");
     put_large("k2");
@@ -250,9 +240,8 @@ static void test_shutdown_during_large_responses(void **state)
 
 /* A request that arrives during shutdown is served as the connection's last one. An idle connection is closed after a
    delay. */
-static void test_a_request_during_shutdown(void **state)
+TEST_WITH(test_a_request_during_shutdown, NULL, close_fixture)
 {
-    (void)state;
     static const char request[] = "GET /v1/data/none HTTP/1.1\r\nHost: h\r\n\r\n";
     clients_open(&fixture, 64 * MIB);
     struct client_socket *used = clients_connect(&fixture), *fresh = clients_connect(&fixture),
@@ -282,9 +271,8 @@ static void test_a_request_during_shutdown(void **state)
 }
 
 /* A new node waits for the other members. Requests for data wait too, but requests about the node itself are served. */
-static void test_before_there_is_a_replog(void **state)
+TEST_WITH(test_before_there_is_a_replog, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     struct kv *kv = fixture.node.api.kv;
     fixture.node.api.kv = NULL;
@@ -314,9 +302,8 @@ static void test_before_there_is_a_replog(void **state)
 
 /* The same over HTTP/2. A client that only makes gRPC calls gets no bytes before the node serves, so that it can use
    another member meanwhile. */
-static void test_http2_before_there_is_a_replog(void **state)
+TEST_WITH(test_http2_before_there_is_a_replog, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     fixture_put(&fixture.node, bytes_of_string("a"), bytes_of_string("1"));
     struct kv *kv = fixture.node.api.kv;
@@ -367,9 +354,8 @@ static void enable_users(void)
 }
 
 /* By then, the client has timed out, and may have retried on other nodes. */
-static void test_a_password_that_takes_too_long(void **state)
+TEST_WITH(test_a_password_that_takes_too_long, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     enable_users();
     const char *get = "GET /v1/data/a HTTP/1.1\r\nHost: h\r\nAuthorization: Basic cm9vdDpzZWNyZXQ=\r\n\r\n";
@@ -395,9 +381,8 @@ static void test_a_password_that_takes_too_long(void **state)
 
 /* The certificate's name is freed with the connection, although a request may still be waiting for its user to be
    identified. */
-static void test_a_certificate_of_a_closed_connection(void **state)
+TEST_WITH(test_a_certificate_of_a_closed_connection, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     fixture.config.certificates_name_users = true;
     enable_users();
@@ -425,9 +410,8 @@ static void test_a_certificate_of_a_closed_connection(void **state)
 
 /* One connection has many streams with an event for each, and its client reads nothing at first. The memory stays
    within the limit for one connection, and all events arrive in the end. */
-static void test_silent_watchers(void **state)
+TEST_WITH(test_silent_watchers, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     struct client_socket *socket = connect_silent();
     for (uint32_t i = 0; i < MANY; i++) watch_by_grpc(socket, 2 * i + 1, "k");
@@ -446,9 +430,8 @@ static void test_silent_watchers(void **state)
     assert_true(clients_memory() < before + MIB);
 }
 
-static void test_silent_ranges(void **state)
+TEST_WITH(test_silent_ranges, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     put_large("k");
     struct client_socket *socket = connect_silent();
@@ -481,9 +464,8 @@ static void test_silent_ranges(void **state)
 }
 
 /* A learner has no watches, and rejects one at once, even if the client reads nothing. */
-static void test_a_watch_on_a_silent_learner(void **state)
+TEST_WITH(test_a_watch_on_a_silent_learner, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     put_large("k");
     struct client_socket *socket = connect_silent();
@@ -503,9 +485,8 @@ static void test_a_watch_on_a_silent_learner(void **state)
 }
 
 /* The client doesn't even read that its streams were reset. */
-static void test_a_client_that_never_reads(void **state)
+TEST_WITH(test_a_client_that_never_reads, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     put_large("k");
     size_t before = clients_memory();
@@ -525,9 +506,8 @@ static void test_a_client_that_never_reads(void **state)
 }
 
 /* If all connections together exceed the limit, those that use the most memory are closed. */
-static void test_greedy_connections(void **state)
+TEST_WITH(test_greedy_connections, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 16 * MIB);
     put_large("k");
     fixture_put(&fixture.node, bytes_of_string("small"), bytes_of_string("1"));
@@ -549,9 +529,8 @@ static void test_greedy_connections(void **state)
 }
 
 /* Large responses that are due in the same iteration are sent one after the other, if the clients read them. */
-static void test_many_large_responses_in_an_iteration(void **state)
+TEST_WITH(test_many_large_responses_in_an_iteration, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     put_large("k");
     size_t before = clients_memory();
@@ -568,9 +547,8 @@ static void test_many_large_responses_in_an_iteration(void **state)
 }
 
 /* After all watchers have read a large event, its memory is free again. */
-static void test_watchers_by_http(void **state)
+TEST_WITH(test_watchers_by_http, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 32 * MIB);
     for (uint32_t i = 0; i < MANY; i++) {
         struct client_socket *socket = clients_connect(&fixture);
@@ -609,9 +587,8 @@ static uint32_t left_after_one_more(uint32_t count)
 
 /* The oldest connection without a complete request is closed first, whatever it has sent. Next is the one whose last
    request is the oldest. */
-static void test_idle_connections_are_evicted(void **state)
+TEST_WITH(test_idle_connections_are_evicted, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     fixture.config.connections_max = 6;
     struct client_socket *watcher = clients_connect(&fixture), *early = clients_connect(&fixture),
@@ -635,9 +612,8 @@ static void test_idle_connections_are_evicted(void **state)
 }
 
 /* A connection with work in progress stays, even among many others. If all are busy, a new connection is rejected. */
-static void test_busy_connections_stay(void **state)
+TEST_WITH(test_busy_connections_stay, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 64 * MIB);
     fixture.config.connections_max = 4;
     for (uint32_t i = 0; i < 4; i++) {
@@ -677,9 +653,8 @@ static void open_fixture_with_users(uint64_t memory_max, uint32_t connections_ma
 }
 
 /* Unauthenticated clients open more connections than the limit allows, each with a stream that never ends. */
-static void test_streams_of_unauthenticated_clients(void **state)
+TEST_WITH(test_streams_of_unauthenticated_clients, NULL, close_fixture)
 {
-    (void)state;
     open_fixture_with_users(64 * MIB, 32);
     struct client_socket *const roots = connect_user("root");
     for (uint32_t i = 0; i < 100; i++) {
@@ -697,9 +672,8 @@ static void test_streams_of_unauthenticated_clients(void **state)
 }
 
 /* A user's new connections evict others of the same user, even if all are busy. */
-static void test_a_greedy_user(void **state)
+TEST_WITH(test_a_greedy_user, NULL, close_fixture)
 {
-    (void)state;
     open_fixture_with_users(64 * MIB, 32);
     struct client_socket *const roots = connect_user("root");
     uint32_t open = 0;
@@ -715,9 +689,8 @@ static void test_a_greedy_user(void **state)
 }
 
 /* Unauthenticated clients send large requests that never end. A user's request is as large, and arrives slowly. */
-static void test_large_requests_of_unauthenticated_clients(void **state)
+TEST_WITH(test_large_requests_of_unauthenticated_clients, NULL, close_fixture)
 {
-    (void)state;
     static const uint8_t part[HTTP1_FEED_BYTES_MAX];
     static const char head[] = "PUT /v1/data/k HTTP/1.1\r\nHost: h\r\nContent-Length: 1310720\r\n\r\n";
     open_fixture_with_users(16 * MIB, 200);
@@ -745,9 +718,8 @@ static void test_large_requests_of_unauthenticated_clients(void **state)
 
 /* Many requests for the keys of a large lease, and a client with small requests. The small ones don't wait long, and
    all responses are complete. */
-static void test_a_big_lease(void **state)
+TEST_WITH(test_a_big_lease, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 1024 * MIB);
     struct store *store = fixture_store(&fixture.node);
     assert_int_equal(store_lease_grant(store, 7, 100), ERR_OK);
@@ -781,9 +753,8 @@ static void test_a_big_lease(void **state)
 
 /* All requests arrive at once. Together, their responses would use too much memory, and make the loop iteration very
    long. */
-static void test_many_requests_for_a_long_value(void **state)
+TEST_WITH(test_many_requests_for_a_long_value, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 1024 * MIB);
     struct store *store = fixture_store(&fixture.node);
     struct buffer value = {0};
@@ -810,9 +781,8 @@ static void test_many_requests_for_a_long_value(void **state)
 }
 
 /* A response that is sent in parts equals one that is sent at once: all keys in order, and the lease's other fields. */
-static void test_a_big_lease_as_json(void **state)
+TEST_WITH(test_a_big_lease_as_json, NULL, close_fixture)
 {
-    (void)state;
     clients_open(&fixture, 1024 * MIB);
     struct store *store = fixture_store(&fixture.node);
     assert_int_equal(store_lease_grant(store, 7, 100), ERR_OK);
@@ -858,9 +828,8 @@ static void use_up_the_iteration(void)
 }
 
 /* HTTP/1.1 and HTTP/2 requests arrive faster than they can be served. None is lost, and the responses are in order. */
-static void test_more_requests_than_the_budget_allows(void **state)
+TEST_WITH(test_more_requests_than_the_budget_allows, NULL, close_fixture)
 {
-    (void)state;
     enum { REQUESTS = 600 };
     clients_open(&fixture, 1024 * MIB);
     fixture_put(&fixture.node, bytes_of_string("k"), bytes_of_string("v"));
@@ -910,37 +879,4 @@ static void test_more_requests_than_the_budget_allows(void **state)
     for (const char *at = (const char *)lines.data; (at = strstr(at, "grpc-status=0")) != NULL; at++) good++;
     assert_int_equal(good, 500);
     buffer_free(&lines);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_more_requests_than_the_budget_allows, close_fixture),
-        cmocka_unit_test_teardown(test_a_stream_without_a_response, close_fixture),
-        cmocka_unit_test_teardown(test_lengths_without_a_body, close_fixture),
-        cmocka_unit_test_teardown(test_a_lock_that_times_out, close_fixture),
-        cmocka_unit_test_teardown(test_the_longest_timeout, close_fixture),
-        cmocka_unit_test_teardown(test_shutdown_during_large_responses, close_fixture),
-        cmocka_unit_test_teardown(test_a_request_during_shutdown, close_fixture),
-        cmocka_unit_test_teardown(test_before_there_is_a_replog, close_fixture),
-        cmocka_unit_test_teardown(test_http2_before_there_is_a_replog, close_fixture),
-        cmocka_unit_test_teardown(test_a_password_that_takes_too_long, close_fixture),
-        cmocka_unit_test_teardown(test_a_certificate_of_a_closed_connection, close_fixture),
-        cmocka_unit_test_teardown(test_silent_watchers, close_fixture),
-        cmocka_unit_test_teardown(test_silent_ranges, close_fixture),
-        cmocka_unit_test_teardown(test_a_watch_on_a_silent_learner, close_fixture),
-        cmocka_unit_test_teardown(test_a_client_that_never_reads, close_fixture),
-        cmocka_unit_test_teardown(test_greedy_connections, close_fixture),
-        cmocka_unit_test_teardown(test_many_large_responses_in_an_iteration, close_fixture),
-        cmocka_unit_test_teardown(test_watchers_by_http, close_fixture),
-        cmocka_unit_test_teardown(test_idle_connections_are_evicted, close_fixture),
-        cmocka_unit_test_teardown(test_busy_connections_stay, close_fixture),
-        cmocka_unit_test_teardown(test_streams_of_unauthenticated_clients, close_fixture),
-        cmocka_unit_test_teardown(test_a_greedy_user, close_fixture),
-        cmocka_unit_test_teardown(test_large_requests_of_unauthenticated_clients, close_fixture),
-        cmocka_unit_test_teardown(test_a_big_lease, close_fixture),
-        cmocka_unit_test_teardown(test_many_requests_for_a_long_value, close_fixture),
-        cmocka_unit_test_teardown(test_a_big_lease_as_json, close_fixture),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,19 +10,14 @@
  *     COSTS_CASES=100000 COSTS_SEED=7 build/debug/test/unit/test_server_costs      searches longer, with another seed
  *     COSTS_SHOW=1 …                                                              shows what was most expensive
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-#include <cmocka.h>
-
 #include "../etcd_messages.h"
 #include "../http/http2_frames.h"
 #include "../quick.h"
+#include "../unit.h"
 #include "api/etcd/etcd.h"
 #include "base/protobuf_wire.h"
 #include "base/random.h"
@@ -379,9 +374,8 @@ static void show(const struct cost *cost, struct choices choices)
     buffer_free(&requests);
 }
 
-static void no_request_keeps_others_waiting(void **state)
+TEST(no_request_keeps_others_waiting)
 {
-    (void)state;
     static struct found best[BEST_COUNT];
     struct random random;
     random_seed(&random, setting("COSTS_SEED", 1));
@@ -437,9 +431,8 @@ static size_t post_large_string(struct client_socket *socket, size_t string_byte
 }
 
 /* Together, the bodies take many loop iterations. Each comes on a new connection, which has had no work yet. */
-static void large_bodies_of_new_connections_are_not_preferred(void **state)
+TEST(large_bodies_of_new_connections_are_not_preferred)
 {
-    (void)state;
     clients_open(&fixture, 1024u * 1024 * 1024);
     post_large_string(clients_connect(&fixture), 1500000); /* uses up this iteration's budgets */
     for (uint32_t i = 0; i < 200; i++) assert_int_equal(post_large_string(clients_connect(&fixture), 60000), 0);
@@ -454,9 +447,8 @@ static void large_bodies_of_new_connections_are_not_preferred(void **state)
 
 /* Until its header is parsed, a request counts as unauthenticated, and the largest such request is dropped when memory
    is short. */
-static void a_body_is_not_buffered_while_its_head_waits(void **state)
+TEST(a_body_is_not_buffered_while_its_head_waits)
 {
-    (void)state;
     clients_open(&fixture, 1024u * 1024 * 1024);
     post_large_string(clients_connect(&fixture), 1500000);
     struct client_socket *socket = clients_connect(&fixture);
@@ -467,24 +459,12 @@ static void a_body_is_not_buffered_while_its_head_waits(void **state)
 }
 
 /* Otherwise the memory limit would evict busy clients before the connection limit evicts idle ones. */
-static void the_default_memory_suffices_for_all_idle_connections(void **state)
+TEST(the_default_memory_suffices_for_all_idle_connections)
 {
-    (void)state;
     struct server_config config;
     server_config_defaults(&config);
     struct http2_limits limits = http2_limits_default();
     struct http2 *idle = grpc_new(&limits, &(struct grpc_handler){0}, NULL, 0);
     assert_true(config.connections_max * http2_memory_bytes(idle) < config.connection_memory_max / 4 * 3);
     http2_free(idle);
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(no_request_keeps_others_waiting),
-        cmocka_unit_test(large_bodies_of_new_connections_are_not_preferred),
-        cmocka_unit_test(a_body_is_not_buffered_while_its_head_waits),
-        cmocka_unit_test(the_default_memory_suffices_for_all_idle_connections),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

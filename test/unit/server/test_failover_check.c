@@ -1,11 +1,6 @@
 /* How the server finds out whether a Go client has another endpoint (server/failover_check.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "server/failover_check.h"
 
 #define MS TIME_NS_PER_MS
@@ -22,9 +17,8 @@ static void let_call_go(struct failover_check *check, bool is_stream)
     assert_false(failover_check_poll(check, false, 2001 * MS));
 }
 
-static void two_calls_in_a_row_that_are_gone_show_another_endpoint(void **state)
+TEST(two_calls_in_a_row_that_are_gone_show_another_endpoint)
 {
-    (void)state;
     struct failover_check check = {0};
     for (int i = 0; i < 5; i++) let_call_go(&check, true);
     let_call_go(&check, false);
@@ -45,9 +39,8 @@ static void two_calls_in_a_row_that_are_gone_show_another_endpoint(void **state)
     assert_int_equal(check.verdict, FAILOVER_OTHERS);
 }
 
-static void a_client_that_always_returns_is_left_alone(void **state)
+TEST(a_client_that_always_returns_is_left_alone)
 {
-    (void)state;
     struct failover_check check = {0};
     int rejected_count = 0;
     for (; failover_check_wants_call(&check); rejected_count++) {
@@ -59,9 +52,8 @@ static void a_client_that_always_returns_is_left_alone(void **state)
     assert_int_equal(check.verdict, FAILOVER_NONE);
 }
 
-static void no_call_is_gone_while_the_link_or_the_server_stalls(void **state)
+TEST(no_call_is_gone_while_the_link_or_the_server_stalls)
 {
-    (void)state;
     struct failover_check check = {0};
     failover_check_begin(&check, original, false);
     assert_false(failover_check_poll(&check, true, 60000 * MS));
@@ -73,9 +65,8 @@ static void no_call_is_gone_while_the_link_or_the_server_stalls(void **state)
     assert_int_equal(check.gone_count, 0);
 }
 
-static void a_new_call_that_looks_the_same_is_no_repetition(void **state)
+TEST(a_new_call_that_looks_the_same_is_no_repetition)
 {
-    (void)state;
     struct failover_check check = {0};
     failover_check_begin(&check, original, false);
     assert_false(failover_check_match(&check, original));
@@ -86,15 +77,4 @@ static void a_new_call_that_looks_the_same_is_no_repetition(void **state)
     check = (struct failover_check){0};
     failover_check_begin(&check, endless, false);
     assert_true(failover_check_match(&check, endless));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(two_calls_in_a_row_that_are_gone_show_another_endpoint),
-        cmocka_unit_test(a_client_that_always_returns_is_left_alone),
-        cmocka_unit_test(no_call_is_gone_while_the_link_or_the_server_stalls),
-        cmocka_unit_test(a_new_call_that_looks_the_same_is_no_repetition),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

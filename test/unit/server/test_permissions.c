@@ -1,13 +1,9 @@
 /* A client uses a member that was partitioned, and so has missed changes to the users. The request must be authorized
    against the state at the time when it takes effect. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "test/sim/sweeps/sim_script.h"
 
 #define NODES 3u
@@ -117,9 +113,8 @@ static void write_body(const struct request *request, unsigned late, char out[st
     if (id != NULL) snprintf(out + before, 200 - (size_t)before, "\"%llu\"%s", (unsigned long long)other->id, id + 4);
 }
 
-static void an_unauthenticated_client_is_denied_once_authentication_is_enabled(void **state)
+TEST(an_unauthenticated_client_is_denied_once_authentication_is_enabled)
 {
-    (void)state;
     begin();
     manage(0, NULL, "/v3/auth/user/add", "{\"name\":\"root\",\"password\":\"secret\"}");
     manage(0, NULL, "/v3/auth/user/grant", "{\"user\":\"root\",\"role\":\"root\"}");
@@ -153,9 +148,8 @@ static bool is_for_root(const struct request *request)
 
 /* An administrator has used the member before, so the member has cached the password, but has missed the latest change
    of the role. */
-static void an_administrator_has_only_the_current_permissions(void **state)
+TEST(an_administrator_has_only_the_current_permissions)
 {
-    (void)state;
     static const char grant[] = "{\"user\":\"ann\",\"role\":\"root\"}";
     static const char revoke[] = "{\"name\":\"ann\",\"role\":\"root\"}";
     begin();
@@ -184,13 +178,4 @@ static void an_administrator_has_only_the_current_permissions(void **state)
         manage((late + 1) % NODES, "root", "/v3/auth/user/revoke", revoke);
     }
     sim_script_end(&script);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_unauthenticated_client_is_denied_once_authentication_is_enabled),
-        cmocka_unit_test(an_administrator_has_only_the_current_permissions),
-    };
-    return cmocka_run_group_tests_name("permissions", tests, NULL, NULL);
 }

@@ -1,13 +1,10 @@
 /* Files in a simulated cluster are corrupted while the nodes serve, or while a node is down. Everything is repaired,
    and nothing is lost. */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "replog/files/slots.h"
 #include "replog/log/wal_format.h"
@@ -324,9 +321,8 @@ static void corrupt_file(unsigned number, enum location location)
 
 /* The scrub finds corruption, and repairs it in place, on a leader or a follower, with or without concurrent writes. A
    later restart finds nothing. */
-static void test_found_by_the_scrub(void **state)
+TEST(test_found_by_the_scrub)
 {
-    (void)state;
     for (enum location location = 0; location < LOCATION_COUNT; location++) {
         for (unsigned variant = location % quick_step(4); variant < 4; variant += quick_step(4)) {
             begin(location * 10 + variant, 3, TIME_NS_PER_S);
@@ -361,9 +357,8 @@ static void test_found_by_the_scrub(void **state)
 }
 
 /* A single node can't get the data from another one. */
-static void test_found_by_the_scrub_alone(void **state)
+TEST(test_found_by_the_scrub_alone)
 {
-    (void)state;
     for (enum location location = 0; location < LOCATION_COUNT; location++) {
         begin(location, 1, TIME_NS_PER_S);
         write_more(600);
@@ -379,9 +374,8 @@ static void test_found_by_the_scrub_alone(void **state)
 }
 
 /* The node crashes at any operation after the corruption was found. With the help of the others, nothing is lost. */
-static void test_a_crash_while_it_is_repaired(void **state)
+TEST(test_a_crash_while_it_is_repaired)
 {
-    (void)state;
     uint64_t iteration = 0;
     for (enum location location = 0; location < LOCATION_COUNT; location++) {
         for (uint64_t at = 1; at <= (location < OLDEST_SEGMENT ? 4 : 36);
@@ -405,9 +399,8 @@ static void test_a_crash_while_it_is_repaired(void **state)
 
 /* Without a scrub, the corruption is found when a follower lags: in the entries that are read for it, or in the
    snapshot that it gets. */
-static void test_found_by_a_follower_that_lags(void **state)
+TEST(test_found_by_a_follower_that_lags)
 {
-    (void)state;
     static const enum location locations[] = {MIDDLE_SEGMENT, MIDDLE_SEGMENT_UNREADABLE, SNAPSHOT_BEGIN, SNAPSHOT_END,
                                               SNAPSHOT_UNREADABLE};
     for (size_t i = 0; i < ARRAY_COUNT(locations); i++) {
@@ -448,9 +441,8 @@ static void lose(unsigned number, const char *path, enum loss loss)
     sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
 }
 
-static void test_a_lost_raft_state(void **state)
+TEST(test_a_lost_raft_state)
 {
-    (void)state;
     snapshot_log_bytes = 64 * 1024 * 1024;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         for (unsigned number = 0; number < 3; number++) {
@@ -475,9 +467,8 @@ static void test_a_lost_raft_state(void **state)
     }
 }
 
-static void test_a_lost_raft_state_and_identity(void **state)
+TEST(test_a_lost_raft_state_and_identity)
 {
-    (void)state;
     snapshot_log_bytes = 256 * 1024;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         for (unsigned lonely = 0; lonely <= 1; lonely++) {
@@ -511,9 +502,8 @@ static void test_a_lost_raft_state_and_identity(void **state)
 
 /* No node may vote, so there is no leader, and each node logs this. When the operator confirms that no other nodes are
    left, they continue. */
-static void test_all_lost_their_raft_states(void **state)
+TEST(test_all_lost_their_raft_states)
 {
-    (void)state;
     begin(1, 3, 0);
     leader();
     write_more(200);
@@ -538,9 +528,8 @@ static void test_all_lost_their_raft_states(void **state)
 
 /* Nodes that have lost even their identities don't bootstrap a new cluster, neither with each other nor with a node
    whose disk is empty. */
-static void test_all_lost_their_identities(void **state)
+TEST(test_all_lost_their_identities)
 {
-    (void)state;
     for (int wiped = 0; wiped <= 1; wiped++) {
         begin(1, 3, 0);
         leader();
@@ -563,9 +552,8 @@ static void test_all_lost_their_identities(void **state)
     }
 }
 
-static void test_a_lost_raft_state_alone(void **state)
+TEST(test_a_lost_raft_state_alone)
 {
-    (void)state;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
         begin(loss, 1, 0);
         write_more(150);
@@ -612,9 +600,8 @@ static void finish_jobs(void *user, unsigned number)
     }
 }
 
-static void test_a_failed_node_finishes_no_snapshot(void **state)
+TEST(test_a_failed_node_finishes_no_snapshot)
 {
-    (void)state;
     static const struct sim_cluster_hooks hooks = {.logged = fail_during_snapshot, .iteration_ended = finish_jobs};
     begin(1, 1, 0);
     scene->cluster.hooks = &hooks;
@@ -623,21 +610,4 @@ static void test_a_failed_node_finishes_no_snapshot(void **state)
     assert_true(run_until(has_failed, 120 * TIME_NS_PER_S));
     assert_int_equal(count_files(0, SNAPSHOTS, "metadata"), 0);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_found_by_the_scrub),
-        cmocka_unit_test(test_found_by_the_scrub_alone),
-        cmocka_unit_test(test_a_crash_while_it_is_repaired),
-        cmocka_unit_test(test_found_by_a_follower_that_lags),
-        cmocka_unit_test(test_a_lost_raft_state),
-        cmocka_unit_test(test_a_lost_raft_state_and_identity),
-        cmocka_unit_test(test_all_lost_their_raft_states),
-        cmocka_unit_test(test_all_lost_their_identities),
-        cmocka_unit_test(test_a_lost_raft_state_alone),
-        cmocka_unit_test(test_a_failed_node_finishes_no_snapshot),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,7 @@
 /* The work budget of a loop iteration, and the order in which clients are served once it is exhausted. */
 #include "server/scheduler.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 static struct scheduler scheduler;
@@ -52,9 +48,8 @@ static uint64_t serve_next(uint64_t work)
     return result.request;
 }
 
-static void an_iteration_has_one_budget_for_all(void **state)
+TEST_WITH(an_iteration_has_one_budget_for_all, open_scheduler, close_scheduler)
 {
-    (void)state;
     assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX);
     work_for(&greedy, ITERATION_WORK_MAX / 2);
     work_add(ITERATION_WORK_MAX / 4);
@@ -72,9 +67,8 @@ static void an_iteration_has_one_budget_for_all(void **state)
 }
 
 /* A greedy client sent a hundred requests before the light client's first. The light client is still served first. */
-static void light_clients_come_first(void **state)
+TEST_WITH(light_clients_come_first, open_scheduler, close_scheduler)
 {
-    (void)state;
     work_for(&greedy, 2 * ITERATION_WORK_MAX);
     for (uint64_t i = 1; i <= 100; i++) postpone(&greedy, i);
     postpone(&light, 1001);
@@ -93,9 +87,8 @@ static void light_clients_come_first(void **state)
 }
 
 /* Busy clients make progress too, however many light clients there are. */
-static void no_client_starves(void **state)
+TEST_WITH(no_client_starves, open_scheduler, close_scheduler)
 {
-    (void)state;
     work_for(&greedy, ITERATION_WORK_MAX);
     for (uint64_t i = 1; i <= 20; i++) {
         postpone(&greedy, i);
@@ -109,9 +102,8 @@ static void no_client_starves(void **state)
 
 /* A client that reschedules itself while it is served runs in the next loop iteration. Otherwise a client that polls
    would never let the iteration end. */
-static void a_rescheduled_client_runs_in_the_next_iteration(void **state)
+TEST_WITH(a_rescheduled_client_runs_in_the_next_iteration, open_scheduler, close_scheduler)
 {
-    (void)state;
     postpone(&light, 1);
     postpone(&light, 2);
     scheduler_begin_drain(&scheduler);
@@ -129,9 +121,8 @@ static void a_rescheduled_client_runs_in_the_next_iteration(void **state)
 }
 
 /* The client's deferred outcomes are freed. */
-static void a_removed_client_leaves_the_queue(void **state)
+TEST_WITH(a_removed_client_leaves_the_queue, open_scheduler, close_scheduler)
 {
-    (void)state;
     struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
     struct kv_result result = {.request = 1, .outcome = outcome};
     scheduler_postpone(&scheduler, &greedy, &result);
@@ -144,9 +135,8 @@ static void a_removed_client_leaves_the_queue(void **state)
 }
 
 /* Three clients send JSON bodies that each take far longer than all budgets together. */
-static void an_overrun_leaves_one_step_for_each_iteration(void **state)
+TEST_WITH(an_overrun_leaves_one_step_for_each_iteration, open_scheduler, close_scheduler)
 {
-    (void)state;
     work_for(&greedy, FLOW_OVERRUN_WORK + 1);
     assert_int_equal(scheduler_budget(&scheduler, &light), 0);
     postpone(&other, 1);
@@ -163,18 +153,4 @@ static void an_overrun_leaves_one_step_for_each_iteration(void **state)
     scheduler_begin_drain(&scheduler);
     scheduler_next_iteration(&scheduler);
     assert_int_equal(scheduler_budget(&scheduler, &light), ITERATION_WORK_MAX);
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(an_iteration_has_one_budget_for_all, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(light_clients_come_first, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(no_client_starves, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(a_rescheduled_client_runs_in_the_next_iteration, open_scheduler,
-                                        close_scheduler),
-        cmocka_unit_test_setup_teardown(a_removed_client_leaves_the_queue, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(an_overrun_leaves_one_step_for_each_iteration, open_scheduler, close_scheduler),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -71,9 +71,8 @@ static void close_download(struct reading *reading)
 }
 
 /* The download is the file, padded with zeros to a multiple of 512 bytes, and then the SHA-256 of all that. */
-static void test_complete_downloads(void **state)
+TEST(test_complete_downloads)
 {
-    (void)state;
     begin(1);
     make(&node, 1, 1000);
     size_t overhead = (size_t)snapshot_store_current(node.handler)->size_bytes - 1000;
@@ -103,9 +102,8 @@ static void test_complete_downloads(void **state)
 }
 
 /* Newer snapshots are made meanwhile. An old one is deleted when its last reader closes it. */
-static void test_stays_until_the_last_reader_closes(void **state)
+TEST(test_stays_until_the_last_reader_closes)
 {
-    (void)state;
     begin(1);
     make(&node, 5, MIB);
     char old[64];
@@ -136,9 +134,8 @@ static void test_stays_until_the_last_reader_closes(void **state)
 
 /* For any corrupt byte, the download fails before the SHA-256, so the client can't mistake it for an intact
    snapshot. */
-static void test_corruption_is_found(void **state)
+TEST(test_corruption_is_found)
 {
-    (void)state;
     static const struct {
         uint64_t at;
         bool from_end;
@@ -163,9 +160,8 @@ static void test_corruption_is_found(void **state)
     }
 }
 
-static void test_limits(void **state)
+TEST(test_limits)
 {
-    (void)state;
     begin(1);
     struct reading readings[SNAPSHOT_DOWNLOADS_MAX + 1];
     assert_int_equal(open_download(&readings[0]), ERR_NOT_READY); /* there is no snapshot */
@@ -186,15 +182,4 @@ static void test_limits(void **state)
     assert_int_equal(disk_fixture_waiting(&node.disk_fixture),
                      1); /* only the read; nothing was started for the old snapshot */
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_complete_downloads),
-        cmocka_unit_test(test_stays_until_the_last_reader_closes),
-        cmocka_unit_test(test_corruption_is_found),
-        cmocka_unit_test(test_limits),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

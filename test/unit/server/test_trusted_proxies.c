@@ -6,12 +6,7 @@
 #include "clients_fixture.h"
 #include "server/trusted_proxies.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 static struct trusted_proxies proxies_of(const char *list)
 {
@@ -46,9 +41,8 @@ static void assert_clients(enum proxy_header kind, const char *const cases[][2],
     }
 }
 
-static void test_ranges(void **state)
+TEST(test_ranges)
 {
-    (void)state;
     struct trusted_proxies proxies = proxies_of("192.0.2.7, 172.16.0.0/12,2001:db8:8000::/33");
     static const char *const inside[] = {"192.0.2.7:1", "172.16.0.0:1", "172.31.255.255:1", "[2001:db8:ffff::1]:1",
                                          "[::ffff:192.0.2.7]:1"};
@@ -59,9 +53,8 @@ static void test_ranges(void **state)
     assert_false(trusted_proxies_contain(&(struct trusted_proxies){0}, "127.0.0.1:1"));
 }
 
-static void test_an_invalid_list_trusts_nobody(void **state)
+TEST(test_an_invalid_list_trusts_nobody)
 {
-    (void)state;
     static const char *const lists[] = {"",           "proxy.example", "10.0.0.1,",   "10.0.0.1:80", "10.0.0.0/33",
                                         "10.0.0.0/",  "10.0.0.0/-8",   "10.0.0.1/8",  "0.0.0.0/0",   "::/0",
                                         "fd00::/129", "10.0.0.1,x",    "10.0.0.0/264"};
@@ -79,9 +72,8 @@ static void test_an_invalid_list_trusts_nobody(void **state)
     buffer_free(&list);
 }
 
-static void test_x_forwarded_for(void **state)
+TEST(test_x_forwarded_for)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"192.0.2.1", "192.0.2.1"},
         {"6.6.6.6, 192.0.2.1", "192.0.2.1"},
@@ -102,9 +94,8 @@ static void test_x_forwarded_for(void **state)
     assert_clients(PROXY_HEADER_X_FORWARDED_FOR, cases, ARRAY_COUNT(cases));
 }
 
-static void test_forwarded(void **state)
+TEST(test_forwarded)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"for=192.0.2.60;proto=http;by=203.0.113.43", "192.0.2.60"},
         {"For=\"[2001:db8:cafe::17]:4711\"", "2001:db8:cafe::17"},
@@ -118,9 +109,8 @@ static void test_forwarded(void **state)
     assert_clients(PROXY_HEADER_FORWARDED, cases, ARRAY_COUNT(cases));
 }
 
-static void test_the_number_of_hops_is_limited(void **state)
+TEST(test_the_number_of_hops_is_limited)
 {
-    (void)state;
     struct buffer line = {0};
     buffer_append_string(&line, "192.0.2.1");
     for (unsigned proxies = 1; proxies <= FORWARDED_HOPS_MAX; proxies++) {
@@ -131,9 +121,8 @@ static void test_the_number_of_hops_is_limited(void **state)
     buffer_free(&line);
 }
 
-static void test_a_client_has_one_budget_with_and_without_the_proxy(void **state)
+TEST(test_a_client_has_one_budget_with_and_without_the_proxy)
 {
-    (void)state;
     assert_int_equal(client_of(PROXY_HEADER_X_FORWARDED_FOR, "192.0.2.1").origin, address_origin("192.0.2.1:80"));
     assert_int_equal(client_of(PROXY_HEADER_X_FORWARDED_FOR, "2001:db8::1").origin, address_origin("[2001:db8::2]:80"));
 }
@@ -193,9 +182,8 @@ static void call_by_grpc(const char *path, const char *headers, const char *mess
 }
 
 /* The budgets of leases, of requests in flight and of logins all go by the origin of the awaited request. */
-static void test_requests_streams_and_logins_count_toward_the_client(void **state)
+TEST(test_requests_streams_and_logins_count_toward_the_client)
 {
-    (void)state;
     static const char *const cases[][2] = {{"10.0.0.2:4711", "192.0.2.1:0"}, {"192.0.2.9:4711", "192.0.2.9:0"}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         open_server(cases[i][0], cases[i][1]);
@@ -212,18 +200,4 @@ static void test_requests_streams_and_logins_count_toward_the_client(void **stat
         call_by_grpc("/etcdserverpb.Auth/Authenticate", FORWARDED, "\n\3ann\22\1y", API_CHECK_PASSWORD);
         clients_close(&fixture);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ranges),
-        cmocka_unit_test(test_an_invalid_list_trusts_nobody),
-        cmocka_unit_test(test_x_forwarded_for),
-        cmocka_unit_test(test_forwarded),
-        cmocka_unit_test(test_the_number_of_hops_is_limited),
-        cmocka_unit_test(test_a_client_has_one_budget_with_and_without_the_proxy),
-        cmocka_unit_test(test_requests_streams_and_logins_count_toward_the_client),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

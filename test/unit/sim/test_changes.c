@@ -1,12 +1,9 @@
 /* Collects all changes from several stores that apply the same changes at different times. */
 #include "test/sim/checks/sim_changes.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 static void put(struct store *store, const char *key, const char *value)
 {
@@ -21,9 +18,8 @@ static void count_up(void *user, const struct sim_change *change)
     ++*(unsigned *)user;
 }
 
-static void each_change_is_collected_once_from_the_first_store(void **state)
+TEST(each_change_is_collected_once_from_the_first_store)
 {
-    (void)state;
     struct store *fast = store_new(), *slow = store_new();
     unsigned told = 0;
     struct sim_changes changes = {.made = count_up, .user = &told};
@@ -57,9 +53,8 @@ static void each_change_is_collected_once_from_the_first_store(void **state)
     store_free(slow);
 }
 
-static void what_was_compacted_unseen_is_missing(void **state)
+TEST(what_was_compacted_unseen_is_missing)
 {
-    (void)state;
     struct store *store = store_new();
     struct sim_changes changes = {0};
     put(store, "a", "1");
@@ -78,13 +73,4 @@ static void what_was_compacted_unseen_is_missing(void **state)
     assert_int_equal(changes.list[sim_changes_from(&changes, 8)].now.revision, 11);
     sim_changes_free(&changes);
     store_free(store);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_change_is_collected_once_from_the_first_store),
-        cmocka_unit_test(what_was_compacted_unseen_is_missing),
-    };
-    return cmocka_run_group_tests_name("changes", tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* The invariant checker, with fake nodes. For each rule, one case obeys it and one breaks it. */
 #include "test/sim/checks/sim_checker.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/release.h"
 #include "replog/files/raft_state.h"
@@ -173,9 +168,8 @@ static void restart(unsigned node)
     sim_checker_started(&f.checker, node - 1);
 }
 
-static void test_a_run_without_violations(void **state)
+TEST(test_a_run_without_violations)
 {
-    (void)state;
     begin();
     lead(1, 2);
     append_all(1, 2, 1);
@@ -193,9 +187,8 @@ static void test_a_run_without_violations(void **state)
     assert_true(clean());
 }
 
-static void test_one_leader_in_a_term(void **state)
+TEST(test_one_leader_in_a_term)
 {
-    (void)state;
     begin();
     lead(1, 2);
     lead(2, 3);
@@ -207,9 +200,8 @@ static void test_one_leader_in_a_term(void **state)
     assert_found("node-1 and node-2 are both leader in term 2");
 }
 
-static void test_logs_match(void **state)
+TEST(test_logs_match)
 {
-    (void)state;
     begin();
     append(1, 1, 2, 1);
     append(2, 1, 3, 2); /* a different term, so the entry may differ */
@@ -236,9 +228,8 @@ static void test_logs_match(void **state)
     assert_found("have an entry 3 of term 2");
 }
 
-static void test_a_leader_has_what_is_committed(void **state)
+TEST(test_a_leader_has_what_is_committed)
 {
-    (void)state;
     begin();
     lead(1, 2);
     append(1, 1, 2, 1);
@@ -264,9 +255,8 @@ static void test_a_leader_has_what_is_committed(void **state)
     assert_true(clean());
 }
 
-static void test_committed_entries_stay(void **state)
+TEST(test_committed_entries_stay)
 {
-    (void)state;
     begin();
     lead(1, 2);
     append_all(1, 2, 1);
@@ -293,9 +283,8 @@ static void test_committed_entries_stay(void **state)
     assert_found("node-3 committed a different entry 1");
 }
 
-static void test_what_was_in_memory_only_may_be_replaced_after_a_restart(void **state)
+TEST(test_what_was_in_memory_only_may_be_replaced_after_a_restart)
 {
-    (void)state;
     begin();
     append_all(1, 2, 1);
     append_all(2, 3, 2);
@@ -307,9 +296,8 @@ static void test_what_was_in_memory_only_may_be_replaced_after_a_restart(void **
     assert_true(clean());
 }
 
-static void test_what_is_applied_is_what_is_committed(void **state)
+TEST(test_what_is_applied_is_what_is_committed)
 {
-    (void)state;
     begin();
     append_all(1, 2, 1);
     append_all(2, 2, 2);
@@ -337,9 +325,8 @@ static void test_what_is_applied_is_what_is_committed(void **state)
     assert_found("reports that its state has diverged");
 }
 
-static void test_committed_is_durable_on_a_majority(void **state)
+TEST(test_committed_is_durable_on_a_majority)
 {
-    (void)state;
     begin();
     append(1, 1, 2, 1);
     append(2, 1, 2, 1);
@@ -374,9 +361,8 @@ static void test_committed_is_durable_on_a_majority(void **state)
     assert_found("node-1 has index 1 committed");
 }
 
-static void test_terms_and_indexes_are_monotonic(void **state)
+TEST(test_terms_and_indexes_are_monotonic)
 {
-    (void)state;
     begin();
     step_into(1, 5);
     check_node(1);
@@ -403,9 +389,8 @@ static void test_terms_and_indexes_are_monotonic(void **state)
     assert_found("node-1 voted twice in term 1");
 }
 
-static void test_restarts_keep_what_was_durable(void **state)
+TEST(test_restarts_keep_what_was_durable)
 {
-    (void)state;
     begin();
     append_all(1, 1, 1);
     append(2, 2, 1, 2);
@@ -427,9 +412,8 @@ static void test_restarts_keep_what_was_durable(void **state)
     assert_found("node-2 is recovering after a crash");
 }
 
-static void test_corruption_excuses_only_affected_entries(void **state)
+TEST(test_corruption_excuses_only_affected_entries)
 {
-    (void)state;
     for (unsigned variant = 0; variant < 4; variant++) {
         begin();
         append_all(1, 1, 1);
@@ -472,9 +456,8 @@ static void save_slots(unsigned node, raft_term newer, raft_term older, member_i
     mem_free(slot);
 }
 
-static void test_votes_are_on_the_device(void **state)
+TEST(test_votes_are_on_the_device)
 {
-    (void)state;
     /* By variant: node 2's vote is durable; it isn't; it is in only one slot; it is for another node; node 2 is in a
        later term. */
     for (unsigned variant = 0; variant < 5; variant++) {
@@ -498,9 +481,8 @@ static void test_votes_are_on_the_device(void **state)
     }
 }
 
-static void test_term_and_vote_outlive_restarts(void **state)
+TEST(test_term_and_vote_outlive_restarts)
 {
-    (void)state;
     for (unsigned variant = 0; variant < 7; variant++) {
         begin();
         f.checker.view.disk = fake_disk;
@@ -525,9 +507,8 @@ static void test_term_and_vote_outlive_restarts(void **state)
     }
 }
 
-static void test_durable_means_synced(void **state)
+TEST(test_durable_means_synced)
 {
-    (void)state;
     /* By variant: the file and its directory are synced; the file isn't; the directory isn't; the file is a spare with
        only zeros. */
     for (unsigned variant = 0; variant < 4; variant++) {
@@ -551,9 +532,8 @@ static void test_durable_means_synced(void **state)
     }
 }
 
-static void test_what_is_durable_is_replaced_or_stays(void **state)
+TEST(test_what_is_durable_is_replaced_or_stays)
 {
-    (void)state;
     /* By variant: a conflict replaces the end of the log with a shorter one; the end is only dropped. */
     for (unsigned variant = 0; variant < 2; variant++) {
         begin();
@@ -585,9 +565,8 @@ static void test_what_is_durable_is_replaced_or_stays(void **state)
     }
 }
 
-static void test_a_snapshot_refutes_a_log_over_a_crash(void **state)
+TEST(test_a_snapshot_refutes_a_log_over_a_crash)
 {
-    (void)state;
     /* By variant: the new entry at this index is committed; it isn't. */
     for (unsigned variant = 0; variant < 2; variant++) {
         begin();
@@ -608,9 +587,8 @@ static void test_a_snapshot_refutes_a_log_over_a_crash(void **state)
     }
 }
 
-static void test_a_recovered_member_has_everything_committed_before_its_restart(void **state)
+TEST(test_a_recovered_member_has_everything_committed_before_its_restart)
 {
-    (void)state;
     /* By variant: the node has all entries; it lacks one; it lacks one that was committed later; it lacks one, and
        isn't recovering after a restart. */
     for (unsigned variant = 0; variant < 4; variant++) {
@@ -645,9 +623,8 @@ static void write_file(struct sim_disk *disk, const char *path, struct bytes byt
     disk_close(&disk->disk, file);
 }
 
-static void test_the_current_snapshot_is_durable(void **state)
+TEST(test_the_current_snapshot_is_durable)
 {
-    (void)state;
     static uint8_t slots[SLOT_COUNT * SLOT_BYTES];
     /* By variant: the snapshot is durable; its directory entry isn't; the file is missing; the metadata name another
        snapshot. */
@@ -692,9 +669,8 @@ static void begin_with_witness(raft_index last_of_2)
     commit(1, 2);
 }
 
-static void test_a_witness_drops_only_what_all_data_members_had(void **state)
+TEST(test_a_witness_drops_only_what_all_data_members_had)
 {
-    (void)state;
     static const struct {
         raft_index last_of_2, base, first;
         const char *found;
@@ -729,9 +705,8 @@ static void test_a_witness_drops_only_what_all_data_members_had(void **state)
     }
 }
 
-static void test_leadership_transfers_from_and_to_a_witness(void **state)
+TEST(test_leadership_transfers_from_and_to_a_witness)
 {
-    (void)state;
     begin_with_witness(2);
     lead(3, 3);
     raft_of(3)->handed_to = 1;
@@ -743,31 +718,4 @@ static void test_leadership_transfers_from_and_to_a_witness(void **state)
     begin_with_witness(2);
     raft_of(1)->handed_to = 3;
     assert_found("node-1 transfers leadership of term 2 to a witness");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_run_without_violations),
-        cmocka_unit_test(test_one_leader_in_a_term),
-        cmocka_unit_test(test_logs_match),
-        cmocka_unit_test(test_a_leader_has_what_is_committed),
-        cmocka_unit_test(test_committed_entries_stay),
-        cmocka_unit_test(test_what_was_in_memory_only_may_be_replaced_after_a_restart),
-        cmocka_unit_test(test_what_is_applied_is_what_is_committed),
-        cmocka_unit_test(test_committed_is_durable_on_a_majority),
-        cmocka_unit_test(test_terms_and_indexes_are_monotonic),
-        cmocka_unit_test(test_restarts_keep_what_was_durable),
-        cmocka_unit_test(test_what_is_durable_is_replaced_or_stays),
-        cmocka_unit_test(test_a_snapshot_refutes_a_log_over_a_crash),
-        cmocka_unit_test(test_a_recovered_member_has_everything_committed_before_its_restart),
-        cmocka_unit_test(test_the_current_snapshot_is_durable),
-        cmocka_unit_test(test_corruption_excuses_only_affected_entries),
-        cmocka_unit_test(test_votes_are_on_the_device),
-        cmocka_unit_test(test_term_and_vote_outlive_restarts),
-        cmocka_unit_test(test_durable_means_synced),
-        cmocka_unit_test(test_a_witness_drops_only_what_all_data_members_had),
-        cmocka_unit_test(test_leadership_transfers_from_and_to_a_witness),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,10 @@
    it. */
 #include "test/sim/checks/sim_contents.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 static struct fixture {
     struct store *a, *b;
@@ -101,9 +98,8 @@ static store_revision put(uint32_t key, uint64_t value)
     return revision;
 }
 
-static void test_stores_alike(void **state)
+TEST(test_stores_alike)
 {
-    (void)state;
     begin();
     for (unsigned i = 0; i < 500; i++) {
         char value[16];
@@ -120,9 +116,8 @@ static void test_stores_alike(void **state)
     store_free(f.b);
 }
 
-static void test_stores_that_differ(void **state)
+TEST(test_stores_that_differ)
 {
-    (void)state;
     static const struct {
         const char *a[3], *b[3]; /* values of keys 1, 2, 1; "": no change; NULL: deleted */
         const char *text;
@@ -157,9 +152,8 @@ static void test_stores_that_differ(void **state)
     store_free(f.b);
 }
 
-static void test_unknown_outcomes_become_known(void **state)
+TEST(test_unknown_outcomes_become_known)
 {
-    (void)state;
     begin();
     put(1, 10);
     uint32_t happened = send(SIM_PUT, 1, 11), never = send(SIM_PUT, 1, 12), deletes[3];
@@ -183,9 +177,8 @@ static void test_unknown_outcomes_become_known(void **state)
     assert_clean();
 }
 
-static void test_acknowledged_writes_are_there(void **state)
+TEST(test_acknowledged_writes_are_there)
 {
-    (void)state;
     begin();
     put(1, 10);
     response(send(SIM_PUT, 1, 11), 3, false);
@@ -212,9 +205,8 @@ static void test_acknowledged_writes_are_there(void **state)
     assert_found("a put of value 10 has revision 2");
 }
 
-static void test_nothing_else_is_there(void **state)
+TEST(test_nothing_else_is_there)
 {
-    (void)state;
     begin();
     sim_history_respond(&f.history, send(SIM_PUT, 1, 10), SIM_REJECTED, 0);
     store_change(f.a, 1, "10");
@@ -245,9 +237,8 @@ static void test_nothing_else_is_there(void **state)
     assert_found("the store contains a delete that no client sent");
 }
 
-static void test_after_a_compaction(void **state)
+TEST(test_after_a_compaction)
 {
-    (void)state;
     for (unsigned variant = 0; variant < 5; variant++) {
         begin();
         put(1, 10);
@@ -274,9 +265,8 @@ static void test_after_a_compaction(void **state)
     }
 }
 
-static void test_which_delete_it_was_after_a_compaction(void **state)
+TEST(test_which_delete_it_was_after_a_compaction)
 {
-    (void)state;
     /* Two deletes, where the first one's change was compacted; or only one delete. */
     for (unsigned deletes = 1; deletes <= 2; deletes++) {
         begin();
@@ -301,9 +291,8 @@ static bool is_foreign(struct bytes key)
     return key.size > 0 && key.data[0] == 'x';
 }
 
-static void test_keys_of_others(void **state)
+TEST(test_keys_of_others)
 {
-    (void)state;
     struct sim_contents_reader with_others = reader;
     with_others.foreign = is_foreign;
     /* First two foreign changes in one revision, then one foreign change and one of the history. */
@@ -324,19 +313,4 @@ static void test_keys_of_others(void **state)
         store_free(f.b);
         sim_history_free(&f.history);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_stores_alike),
-        cmocka_unit_test(test_stores_that_differ),
-        cmocka_unit_test(test_unknown_outcomes_become_known),
-        cmocka_unit_test(test_acknowledged_writes_are_there),
-        cmocka_unit_test(test_nothing_else_is_there),
-        cmocka_unit_test(test_after_a_compaction),
-        cmocka_unit_test(test_which_delete_it_was_after_a_compaction),
-        cmocka_unit_test(test_keys_of_others),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

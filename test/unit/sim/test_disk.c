@@ -1,12 +1,9 @@
 /* The simulated disk: possible and impossible results of a power loss. */
 #include "test/sim/ports/sim_disk.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "test/sim/ports/sim_corruption.h"
 
@@ -57,9 +54,8 @@ static size_t read_at(const char *path, uint64_t offset, void *data, size_t size
 }
 
 /* Compares random reads and writes with a simple array. */
-static void test_reads_see_writes(void **state)
+TEST(test_reads_see_writes)
 {
-    (void)state;
     set_up(1);
     static uint8_t model[60000], data[60000];
     size_t model_size = 0;
@@ -101,9 +97,8 @@ static void test_reads_see_writes(void **state)
     tear_down();
 }
 
-static void test_what_was_synced_survives_every_loss_of_power(void **state)
+TEST(test_what_was_synced_survives_every_loss_of_power)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 200; seed++) {
         set_up(seed);
         uint8_t data[8192], back[8192];
@@ -125,9 +120,8 @@ static void test_what_was_synced_survives_every_loss_of_power(void **state)
 
 /* After a power loss, each unsynced sector independently has its old content, its new content or an intermediate
    version, or is torn. All cases occur. */
-static void test_unsynced_sectors_are_kept_lost_older_or_torn(void **state)
+TEST(test_unsynced_sectors_are_kept_lost_older_or_torn)
 {
-    (void)state;
     unsigned old_count = 0, middle_count = 0, new_count = 0, cut_count = 0, mixed = 0;
     for (uint64_t seed = 1; seed <= 400; seed++) {
         set_up(seed);
@@ -169,9 +163,8 @@ static void test_unsynced_sectors_are_kept_lost_older_or_torn(void **state)
     assert_true(old_count > 100 && middle_count > 50 && new_count > 100 && cut_count > 5 && mixed > 50);
 }
 
-static void test_a_new_file_may_vanish_until_its_directory_is_synced(void **state)
+TEST(test_a_new_file_may_vanish_until_its_directory_is_synced)
 {
-    (void)state;
     unsigned there = 0, gone = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         set_up(seed);
@@ -194,9 +187,8 @@ static void test_a_new_file_may_vanish_until_its_directory_is_synced(void **stat
 }
 
 /* A rename over an existing file leaves one of the two files, complete. */
-static void test_a_rename_happens_or_not(void **state)
+TEST(test_a_rename_happens_or_not)
 {
-    (void)state;
     unsigned old_count = 0, new_count = 0, leftovers = 0;
     for (uint64_t seed = 1; seed <= 200; seed++) {
         set_up(seed);
@@ -226,9 +218,8 @@ static void test_a_rename_happens_or_not(void **state)
     assert_true(old_count > 10 && new_count > 110 && leftovers > 5);
 }
 
-static void test_a_removed_file_may_come_back(void **state)
+TEST(test_a_removed_file_may_come_back)
 {
-    (void)state;
     unsigned back = 0, gone = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         set_up(seed);
@@ -247,9 +238,8 @@ static void test_a_removed_file_may_come_back(void **state)
     assert_true(back > 10 && gone > 10);
 }
 
-static void test_a_killed_process_leaves_the_cache(void **state)
+TEST(test_a_killed_process_leaves_the_cache)
 {
-    (void)state;
     unsigned lost_later = 0;
     for (uint64_t seed = 1; seed <= 50; seed++) {
         set_up(seed);
@@ -275,9 +265,8 @@ static void test_a_killed_process_leaves_the_cache(void **state)
 
 /* After a failed sync, the cache differs from the device. A later sync doesn't fix this. Uncached reads show the
    real contents. */
-static void test_a_failed_sync_forgets(void **state)
+TEST(test_a_failed_sync_forgets)
 {
-    (void)state;
     unsigned lies = 0;
     uint8_t *page = mem_alloc_aligned(DISK_ALIGNMENT, DISK_ALIGNMENT);
     for (uint64_t seed = 1; seed <= 50; seed++) {
@@ -310,9 +299,8 @@ static void test_a_failed_sync_forgets(void **state)
 }
 
 /* So `cp`, which reads through the cache, sees the same log as the recovery after a failed sync. */
-static void test_an_uncached_read_drops_a_failed_uncached_write(void **state)
+TEST(test_an_uncached_read_drops_a_failed_uncached_write)
 {
-    (void)state;
     unsigned forgetful = 0;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         set_up(seed);
@@ -339,9 +327,8 @@ static void test_an_uncached_read_drops_a_failed_uncached_write(void **state)
 
 /* An uncached write drops the cached page. After a partial write, the rest of the page therefore holds no older
    cached data. */
-static void test_an_uncached_write_drops_what_was_forgotten(void **state)
+TEST(test_an_uncached_write_drops_what_was_forgotten)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 50; seed++) {
         set_up(seed);
         _Alignas(DISK_ALIGNMENT) static uint8_t data[SIM_PAGE_BYTES];
@@ -388,9 +375,8 @@ static void crashed(void *user, unsigned node)
     crashes++;
 }
 
-static void test_power_fails_at_a_counted_operation(void **state)
+TEST(test_power_fails_at_a_counted_operation)
 {
-    (void)state;
     unsigned kept = 0;
     for (uint64_t at = 1; at <= 6; at++) {
         for (uint64_t seed = 1; seed <= 40; seed++) {
@@ -421,9 +407,8 @@ static void test_power_fails_at_a_counted_operation(void **state)
     assert_int_equal(kept, 80);
 }
 
-static void test_a_full_disk(void **state)
+TEST(test_a_full_disk)
 {
-    (void)state;
     set_up(1);
     disk.capacity_bytes = 3 * SIM_PAGE_BYTES;
     uint8_t data[SIM_PAGE_BYTES] = {1};
@@ -453,9 +438,8 @@ static void visit(void *user, const char *name)
     if (strcmp(name, "a") == 0) assert_int_equal(disk_remove(&disk.disk, "/data/log/b"), ERR_OK);
 }
 
-static void test_lists_in_order_and_errors(void **state)
+TEST(test_lists_in_order_and_errors)
 {
-    (void)state;
     set_up(1);
     struct disk_file *file;
     assert_int_equal(disk_open(&disk.disk, "/data/log/none", DISK_READ, &file), ERR_NO_FILE);
@@ -497,9 +481,8 @@ static void job_done(struct disk_job *job)
     done_order[dones++] = ((struct test_job *)job)->number;
 }
 
-static void test_urgent_jobs_go_first_in_order(void **state)
+TEST(test_urgent_jobs_go_first_in_order)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 50; seed++) {
         set_up(seed);
         struct sim_disk_queue queue;
@@ -523,9 +506,8 @@ static void test_urgent_jobs_go_first_in_order(void **state)
     }
 }
 
-static void test_dropped_jobs_never_complete(void **state)
+TEST(test_dropped_jobs_never_complete)
 {
-    (void)state;
     unsigned ran_unheard = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         set_up(seed);
@@ -590,9 +572,8 @@ static void overwrite(uint64_t sector, uint8_t byte, bool sync)
     disk_close(&disk.disk, file);
 }
 
-static void test_corruption_shows_past_the_cache_and_after_a_loss_of_power(void **state)
+TEST(test_corruption_shows_past_the_cache_and_after_a_loss_of_power)
 {
-    (void)state;
     for (unsigned cached = 0; cached <= 1; cached++) {
         set_up(1);
         make_durable_file();
@@ -611,9 +592,8 @@ static void test_corruption_shows_past_the_cache_and_after_a_loss_of_power(void 
 }
 
 /* A later write replaces the corruption once it is synced. A write to a neighboring sector doesn't. */
-static void test_a_synced_write_replaces_corruption(void **state)
+TEST(test_a_synced_write_replaces_corruption)
 {
-    (void)state;
     for (unsigned cached = 0; cached <= 1; cached++) {
         set_up(1);
         make_durable_file();
@@ -629,9 +609,8 @@ static void test_a_synced_write_replaces_corruption(void **state)
 }
 
 /* The corruption is below a write that wasn't synced yet. A power loss may reveal it. */
-static void test_corruption_under_an_unsynced_write(void **state)
+TEST(test_corruption_under_an_unsynced_write)
 {
-    (void)state;
     unsigned corrupt = 0, written = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         set_up(seed);
@@ -649,9 +628,8 @@ static void test_corruption_under_an_unsynced_write(void **state)
     assert_true(corrupt > 20 && written > 20);
 }
 
-static void test_a_lost_write_leaves_what_was_there(void **state)
+TEST(test_a_lost_write_leaves_what_was_there)
 {
-    (void)state;
     set_up(1);
     make_durable_file();
     overwrite(3, 'n', false);
@@ -670,9 +648,8 @@ static void test_a_lost_write_leaves_what_was_there(void **state)
     tear_down();
 }
 
-static void test_an_unreadable_sector_fails_reads_until_it_is_written(void **state)
+TEST(test_an_unreadable_sector_fails_reads_until_it_is_written)
 {
-    (void)state;
     set_up(1);
     make_durable_file();
     uint8_t data[SIM_PAGE_BYTES];
@@ -713,9 +690,8 @@ static void hook_syncing(void *user, unsigned node, const char *path)
     hooked_syncs++;
 }
 
-static void test_hooks(void **state)
+TEST(test_hooks)
 {
-    (void)state;
     static const struct sim_disk_hooks hooks = {.reading = hook_reading, .syncing = hook_syncing};
     set_up(1);
     disk.hooks = &hooks;
@@ -731,9 +707,8 @@ static void test_hooks(void **state)
 }
 
 /* Each read-only operation can be made to fail once, and then changes nothing. */
-static void test_each_read_only_operation_can_fail(void **state)
+TEST(test_each_read_only_operation_can_fail)
 {
-    (void)state;
     set_up(1);
     make_durable_file();
     struct disk_file *file = open_file(CORRUPT, DISK_READ), *other;
@@ -774,9 +749,8 @@ static void test_each_read_only_operation_can_fail(void **state)
 }
 
 /* A write past the end of a file on a full disk writes only the part that fits. */
-static void test_a_full_disk_takes_the_part_within_the_file(void **state)
+TEST(test_a_full_disk_takes_the_part_within_the_file)
 {
-    (void)state;
     set_up(1);
     make_durable_file();
     disk.capacity_bytes = sim_disk_used_bytes(&disk);
@@ -795,9 +769,8 @@ static void test_a_full_disk_takes_the_part_within_the_file(void **state)
     tear_down();
 }
 
-static void test_a_wiped_disk_is_empty(void **state)
+TEST(test_a_wiped_disk_is_empty)
 {
-    (void)state;
     set_up(1);
     make_durable_file();
     sim_disk_kill(&disk);
@@ -811,35 +784,4 @@ static void test_a_wiped_disk_is_empty(void **state)
     make_durable_file();
     assert_int_equal(see(0, 0), 'o');
     tear_down();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_reads_see_writes),
-        cmocka_unit_test(test_what_was_synced_survives_every_loss_of_power),
-        cmocka_unit_test(test_unsynced_sectors_are_kept_lost_older_or_torn),
-        cmocka_unit_test(test_a_new_file_may_vanish_until_its_directory_is_synced),
-        cmocka_unit_test(test_a_rename_happens_or_not),
-        cmocka_unit_test(test_a_removed_file_may_come_back),
-        cmocka_unit_test(test_a_killed_process_leaves_the_cache),
-        cmocka_unit_test(test_a_failed_sync_forgets),
-        cmocka_unit_test(test_an_uncached_read_drops_a_failed_uncached_write),
-        cmocka_unit_test(test_an_uncached_write_drops_what_was_forgotten),
-        cmocka_unit_test(test_power_fails_at_a_counted_operation),
-        cmocka_unit_test(test_a_full_disk),
-        cmocka_unit_test(test_lists_in_order_and_errors),
-        cmocka_unit_test(test_urgent_jobs_go_first_in_order),
-        cmocka_unit_test(test_dropped_jobs_never_complete),
-        cmocka_unit_test(test_corruption_shows_past_the_cache_and_after_a_loss_of_power),
-        cmocka_unit_test(test_a_synced_write_replaces_corruption),
-        cmocka_unit_test(test_corruption_under_an_unsynced_write),
-        cmocka_unit_test(test_a_lost_write_leaves_what_was_there),
-        cmocka_unit_test(test_an_unreadable_sector_fails_reads_until_it_is_written),
-        cmocka_unit_test(test_hooks),
-        cmocka_unit_test(test_each_read_only_operation_can_fail),
-        cmocka_unit_test(test_a_full_disk_takes_the_part_within_the_file),
-        cmocka_unit_test(test_a_wiped_disk_is_empty),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

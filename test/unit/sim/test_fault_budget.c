@@ -2,13 +2,10 @@
    has recovered. */
 #include "test/sim/faults/sim_fault_budget.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
@@ -85,9 +82,8 @@ static void restart(unsigned node, bool power_loss)
     assert_int_equal(cluster.nodes[node].state, SIM_NODE_UP);
 }
 
-static void test_there_is_no_corruption_before_bootstrap(void **state)
+TEST(test_there_is_no_corruption_before_bootstrap)
 {
-    (void)state;
     set_up(1, 3);
     for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++) {
         assert_false(sim_budget_corrupt(&budget, 0, (enum sim_corruption)kind));
@@ -101,9 +97,8 @@ static void test_there_is_no_corruption_before_bootstrap(void **state)
 }
 
 /* The limit is one suspect of three members, two of five, and none of one or two. */
-static void test_a_minority_may_be_suspect(void **state)
+TEST(test_a_minority_may_be_suspect)
 {
-    (void)state;
     for (unsigned count = 1; count <= 5; count++) {
         set_up(count, count);
         run_for(5 * TIME_NS_PER_S);
@@ -116,9 +111,8 @@ static void test_a_minority_may_be_suspect(void **state)
 }
 
 /* A corrupt node reports ready before it has read the corrupt data, and before the end of its recovery is durable. */
-static void test_readiness_is_trusted_only_after_a_wipe(void **state)
+TEST(test_readiness_is_trusted_only_after_a_wipe)
 {
-    (void)state;
     set_up(3, 3);
     run_for(5 * TIME_NS_PER_S);
     assert_false(corrupt_state_is_rejected(0));
@@ -136,9 +130,8 @@ static void test_readiness_is_trusted_only_after_a_wipe(void **state)
 
 /* A member is suspect until it has restarted, recovered, and then written something. After that, another member may be
    corrupted. */
-static void test_a_member_becomes_healthy(void **state)
+TEST(test_a_member_becomes_healthy)
 {
-    (void)state;
     set_up(3, 3);
     run_for(5 * TIME_NS_PER_S);
     assert_int_equal(sim_budget_remaining(&budget), 1);
@@ -154,9 +147,8 @@ static void test_a_member_becomes_healthy(void **state)
     tear_down();
 }
 
-static void test_disks_are_wiped_one_at_a_time(void **state)
+TEST(test_disks_are_wiped_one_at_a_time)
 {
-    (void)state;
     set_up(4, 5);
     run_for(5 * TIME_NS_PER_S);
     assert_true(sim_budget_wipe(&budget, 0, TIME_NS_PER_S));
@@ -201,9 +193,8 @@ static void inspect_segment(void *user, const char *path)
 
 /* However many sectors are zeroed, the last batch stays. Otherwise the member would think that the entries were never
    written. */
-static void test_zeroed_sectors_leave_evidence(void **state)
+TEST(test_zeroed_sectors_leave_evidence)
 {
-    (void)state;
     uint64_t zeroed = 0;
     for (uint64_t seed = 1; seed <= 10; seed += quick_step(4)) {
         set_up(seed, 3);
@@ -230,9 +221,8 @@ static void test_zeroed_sectors_leave_evidence(void **state)
 
 /* Only one slot of the raft state may be corrupted. The corruption must not leave an older save than the one that
    others rely on. */
-static void test_one_slot_of_the_raft_state_is_always_good(void **state)
+TEST(test_one_slot_of_the_raft_state_is_always_good)
 {
-    (void)state;
     set_up(6, 3);
     run_for(3 * TIME_NS_PER_S);
     struct sim_disk *disk = &cluster.nodes[0].disk;
@@ -250,9 +240,8 @@ static void test_one_slot_of_the_raft_state_is_always_good(void **state)
 }
 
 /* Each kind of corruption has an effect, and the cluster recovers from it. */
-static void test_every_kind_is_survived(void **state)
+TEST(test_every_kind_is_survived)
 {
-    (void)state;
     for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++) {
         set_up(100 + kind, 3);
         run_for(3 * TIME_NS_PER_S);
@@ -271,9 +260,8 @@ static void test_every_kind_is_survived(void **state)
 }
 
 /* All copies are corrupt. No node serves wrong data, and each node that doesn't take part logs the reason. */
-static void test_an_all_corrupt_cluster_names_the_corrupt_files(void **state)
+TEST(test_an_all_corrupt_cluster_names_the_corrupt_files)
 {
-    (void)state;
     unsigned halted = 0;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         set_up(seed, seed % 2 == 0 ? 3 : 1);
@@ -293,9 +281,8 @@ static void test_an_all_corrupt_cluster_names_the_corrupt_files(void **state)
 
 /* A node with an empty disk has no corrupt file to report. The node logs the members that it waits for, because they
    have lost their knowledge of the cluster. */
-static void test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members(void **state)
+TEST(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members)
 {
-    (void)state;
     unsigned waiting = 0;
     for (uint64_t seed = 1; seed <= 20; seed += quick_step(3)) {
         set_up(seed, 3);
@@ -326,27 +313,8 @@ static uint64_t trace_of(uint64_t seed)
     return hash;
 }
 
-static void test_corruption_follows_from_the_seed(void **state)
+TEST(test_corruption_follows_from_the_seed)
 {
-    (void)state;
     assert_true(trace_of(7) == trace_of(7));
     assert_true(trace_of(7) != trace_of(8));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_there_is_no_corruption_before_bootstrap),
-        cmocka_unit_test(test_a_minority_may_be_suspect),
-        cmocka_unit_test(test_readiness_is_trusted_only_after_a_wipe),
-        cmocka_unit_test(test_a_member_becomes_healthy),
-        cmocka_unit_test(test_disks_are_wiped_one_at_a_time),
-        cmocka_unit_test(test_zeroed_sectors_leave_evidence),
-        cmocka_unit_test(test_one_slot_of_the_raft_state_is_always_good),
-        cmocka_unit_test(test_every_kind_is_survived),
-        cmocka_unit_test(test_an_all_corrupt_cluster_names_the_corrupt_files),
-        cmocka_unit_test(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members),
-        cmocka_unit_test(test_corruption_follows_from_the_seed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

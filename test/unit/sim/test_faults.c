@@ -1,11 +1,9 @@
 /* The table of faults, and lists of faults in the form that a user writes. */
 #include "test/sim/faults/sim_faults.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 static sim_fault_set parsed(const char *text)
 {
@@ -20,9 +18,8 @@ static sim_fault_set one(enum sim_fault fault)
     return (sim_fault_set)1 << fault;
 }
 
-static void test_names_are_unique_and_each_is_found(void **state)
+TEST(test_names_are_unique_and_each_is_found)
 {
-    (void)state;
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         const char *name = sim_fault_name((enum sim_fault)i);
         assert_true(strlen(sim_fault_text((enum sim_fault)i)) > 0 && strpbrk(name, ", ") == NULL && name[0] != '-');
@@ -30,9 +27,8 @@ static void test_names_are_unique_and_each_is_found(void **state)
     }
 }
 
-static void test_groups_divide_the_table(void **state)
+TEST(test_groups_divide_the_table)
 {
-    (void)state;
     sim_fault_set seen = 0;
     for (unsigned i = 0; i < SIM_FAULT_GROUP_COUNT; i++) {
         sim_fault_set set = parsed(sim_fault_group_name((enum sim_fault_group)i));
@@ -42,9 +38,8 @@ static void test_groups_divide_the_table(void **state)
     assert_true(seen == SIM_FAULTS_ALL && parsed("all") == SIM_FAULTS_ALL && parsed("none") == 0);
 }
 
-static void test_lists_add_and_take_away(void **state)
+TEST(test_lists_add_and_take_away)
 {
-    (void)state;
     assert_true(parsed("kill,power") == (one(SIM_FAULT_KILL_ONE) | one(SIM_FAULT_POWER_ONE)));
     assert_true(parsed("-kill") == (SIM_FAULTS_ALL & ~one(SIM_FAULT_KILL_ONE)));
     assert_true(parsed("all,-disk,disk-full") ==
@@ -52,9 +47,8 @@ static void test_lists_add_and_take_away(void **state)
     assert_true(parsed("crashes,-kill-all") == (sim_fault_group_set(SIM_FAULTS_CRASHES) & ~one(SIM_FAULT_KILL_ALL)));
 }
 
-static void test_an_unknown_word_is_named(void **state)
+TEST(test_an_unknown_word_is_named)
 {
-    (void)state;
     static const struct {
         const char *text, *word;
     } cases[] = {{"kill,quake", "quake"}, {"-quake,kill", "-quake"}, {"", ""}, {"kill,", ""}, {"killer", "killer"}};
@@ -65,15 +59,4 @@ static void test_an_unknown_word_is_named(void **state)
         assert_string_equal(unknown, cases[i].word);
         assert_true(set == 77);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names_are_unique_and_each_is_found),
-        cmocka_unit_test(test_groups_divide_the_table),
-        cmocka_unit_test(test_lists_add_and_take_away),
-        cmocka_unit_test(test_an_unknown_word_is_named),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

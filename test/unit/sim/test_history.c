@@ -1,13 +1,9 @@
 /* The linearizability checker, with histories that are known to be valid or invalid. */
 #include "test/sim/checks/sim_history.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -60,9 +56,8 @@ static bool right(void)
     return !verdict.violated;
 }
 
-static void test_one_after_the_other(void **state)
+TEST(test_one_after_the_other)
 {
-    (void)state;
     assert_true(right());
     got(send_get(0), 0);
     wrote(send_put(0, 7), 2);
@@ -91,9 +86,8 @@ static void test_one_after_the_other(void **state)
     assert_false(right());
 }
 
-static void test_at_the_same_time(void **state)
+TEST(test_at_the_same_time)
 {
-    (void)state;
     /* A get that overlaps with a put may return its value or not. But later gets can't lose the value again. */
     for (unsigned first = 0; first < 2; first++) {
         for (unsigned second = 0; second < 2; second++) {
@@ -114,9 +108,8 @@ static void test_at_the_same_time(void **state)
     }
 }
 
-static void test_unknown_outcomes(void **state)
+TEST(test_unknown_outcomes)
 {
-    (void)state;
     send_put(0, 7); /* may be applied late, or never */
     got(send_get(1), 0);
     wrote(send_put(1, 8), 2);
@@ -146,9 +139,8 @@ static void test_unknown_outcomes(void **state)
     assert_true(right());
 }
 
-static void test_rejected_operations_have_no_effect(void **state)
+TEST(test_rejected_operations_have_no_effect)
 {
-    (void)state;
     rejected(send_put(0, 7));
     got(send_get(1), 0);
     assert_true(right());
@@ -157,9 +149,8 @@ static void test_rejected_operations_have_no_effect(void **state)
     assert_false(right());
 }
 
-static void test_revisions_over_all_keys(void **state)
+TEST(test_revisions_over_all_keys)
 {
-    (void)state;
     uint32_t a = sim_history_send(&history, SIM_PUT, 0, 1, 7, 0), b = sim_history_send(&history, SIM_PUT, 0, 2, 8, 0);
     wrote(a, 5);
     wrote(b, 5); /* the same revision for two writes */
@@ -184,9 +175,8 @@ static void got_all(uint32_t operation, uint64_t value, store_revision mod, stor
     response->version = version;
 }
 
-static void test_revisions_reported_by_gets(void **state)
+TEST(test_revisions_reported_by_gets)
 {
-    (void)state;
     static const struct {
         store_revision mod, create;
         int64_t version;
@@ -239,9 +229,8 @@ static void test_revisions_reported_by_gets(void **state)
 }
 
 /* If every write has a known revision, all keys form one history. */
-static void test_a_known_order(void **state)
+TEST(test_a_known_order)
 {
-    (void)state;
     for (unsigned variant = 0; variant < 7; variant++) {
         /* Two overlapping puts, the one of key 2 first, then a get of key 1, then one of key 2. */
         uint32_t a = sim_history_send(&history, SIM_PUT, 0, 1, 7, 0),
@@ -279,9 +268,8 @@ static uint32_t send_conditional(uint32_t client, uint64_t value, store_revision
     return put;
 }
 
-static void test_conditional_puts(void **state)
+TEST(test_conditional_puts)
 {
-    (void)state;
     /* Sequential operations, with and without a known order. */
     for (unsigned order_known = 0; order_known < 2; order_known++) {
         wrote(send_conditional(0, 7, 0), 2);
@@ -324,9 +312,8 @@ static void got_at(uint32_t operation, uint64_t value, store_revision revision)
     response->revision = revision;
 }
 
-static void test_which_state_gets_saw(void **state)
+TEST(test_which_state_gets_saw)
 {
-    (void)state;
     static const struct {
         uint64_t value;
         store_revision revision;
@@ -345,9 +332,8 @@ static void test_which_state_gets_saw(void **state)
 
 /* Clients use a correct register at the same time. In half of the runs, one response is then changed to an impossible
    value. */
-static void test_random_histories(void **state)
+TEST(test_random_histories)
 {
-    (void)state;
     unsigned wrong_found = 0, wrong_made = 0, undecided = 0;
     for (uint64_t seed = 1; seed <= 400; seed++) {
         struct random random;
@@ -429,16 +415,4 @@ static void test_random_histories(void **state)
     assert_true(wrong_made > 100);
     assert_int_equal(wrong_found + undecided, wrong_made);
     assert_true(undecided <= 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_after_the_other),     cmocka_unit_test(test_at_the_same_time),
-        cmocka_unit_test(test_unknown_outcomes),        cmocka_unit_test(test_rejected_operations_have_no_effect),
-        cmocka_unit_test(test_revisions_over_all_keys), cmocka_unit_test(test_revisions_reported_by_gets),
-        cmocka_unit_test(test_a_known_order),           cmocka_unit_test(test_random_histories),
-        cmocka_unit_test(test_conditional_puts),        cmocka_unit_test(test_which_state_gets_saw),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

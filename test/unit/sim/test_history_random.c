@@ -4,13 +4,9 @@
  */
 #include "test/sim/checks/sim_history.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "history_generator.h"
 
 enum { OPERATIONS_MAX = 8 };
@@ -166,9 +162,8 @@ static struct counts compare(const struct history_generator *generator, uint64_t
     return counts;
 }
 
-static void test_one_key(void **state)
+TEST(test_one_key)
 {
-    (void)state;
     unsigned right = 0, wrong = 0;
     for (unsigned variant = 0; variant < 16; variant++) {
         struct history_generator generator = {
@@ -189,9 +184,8 @@ static void test_one_key(void **state)
     print_message("one key: %u right, %u wrong\n", right, wrong);
 }
 
-static void test_more_keys(void **state)
+TEST(test_more_keys)
 {
-    (void)state;
     unsigned right = 0, wrong = 0;
     for (unsigned variant = 0; variant < 12; variant++) {
         struct history_generator generator = {
@@ -213,9 +207,8 @@ static void test_more_keys(void **state)
 }
 
 /* Large histories without a mistake are always valid, and never too hard to decide. */
-static void test_large_histories(void **state)
+TEST(test_large_histories)
 {
-    (void)state;
     unsigned wrong = 0;
     for (uint64_t seed = 1; seed <= 200; seed++) {
         struct history_generator generator = {
@@ -240,14 +233,4 @@ static void test_large_histories(void **state)
         sim_history_free(&history);
     }
     assert_true(wrong > 30);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_key),
-        cmocka_unit_test(test_more_keys),
-        cmocka_unit_test(test_large_histories),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

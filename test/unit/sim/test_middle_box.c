@@ -2,12 +2,9 @@
    say. */
 #include "test/sim/faults/sim_middle_box.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 #define FRAMES 200u
@@ -69,9 +66,8 @@ static size_t terms(uint64_t *list, size_t limit)
     return count;
 }
 
-static void test_without_rules_all_passes_in_order(void **state)
+TEST(test_without_rules_all_passes_in_order)
 {
-    (void)state;
     set_up(1);
     struct sim_box_rules rules = {0};
     uint64_t list[FRAMES];
@@ -82,9 +78,8 @@ static void test_without_rules_all_passes_in_order(void **state)
     tear_down();
 }
 
-static void test_dropped_frames_are_missing_and_the_others_in_order(void **state)
+TEST(test_dropped_frames_are_missing_and_the_others_in_order)
 {
-    (void)state;
     set_up(2);
     struct sim_box_rules rules = {.drop = 300};
     uint64_t list[FRAMES];
@@ -96,9 +91,8 @@ static void test_dropped_frames_are_missing_and_the_others_in_order(void **state
     tear_down();
 }
 
-static void test_rules_for_some_frames_spare_the_others(void **state)
+TEST(test_rules_for_some_frames_spare_the_others)
 {
-    (void)state;
     static const enum sim_box_frames kinds[] = {SIM_BOX_WITH_PAYLOAD, SIM_BOX_WITHOUT_PAYLOAD, SIM_BOX_APPENDS};
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         set_up(5);
@@ -120,9 +114,8 @@ static void test_rules_for_some_frames_spare_the_others(void **state)
     }
 }
 
-static void test_duplicates_come_at_once_or_later(void **state)
+TEST(test_duplicates_come_at_once_or_later)
 {
-    (void)state;
     set_up(3);
     struct sim_box_rules rules = {.duplicate = 500, .hold_max = 1000};
     uint64_t list[2 * FRAMES];
@@ -140,9 +133,8 @@ static void test_duplicates_come_at_once_or_later(void **state)
     tear_down();
 }
 
-static void test_held_frames_come_when_they_are_due(void **state)
+TEST(test_held_frames_come_when_they_are_due)
 {
-    (void)state;
     set_up(4);
     struct sim_box_rules rules = {.hold = 500, .hold_min = 400, .hold_max = 1000};
     uint64_t list[FRAMES];
@@ -161,9 +153,8 @@ static void test_held_frames_come_when_they_are_due(void **state)
     tear_down();
 }
 
-static void test_swapped_frames_change_places_and_none_is_lost(void **state)
+TEST(test_swapped_frames_change_places_and_none_is_lost)
 {
-    (void)state;
     set_up(5);
     struct sim_box_rules rules = {.swap = 300};
     uint64_t list[FRAMES];
@@ -181,9 +172,8 @@ static void test_swapped_frames_change_places_and_none_is_lost(void **state)
     tear_down();
 }
 
-static void test_authenticate_passes_with_a_rewritten_version(void **state)
+TEST(test_authenticate_passes_with_a_rewritten_version)
 {
-    (void)state;
     set_up(6);
     struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
                                         .authenticate = {.version_min = 1, .version_max = 1, .proofs[0].key = {{9}}}};
@@ -206,9 +196,8 @@ static void test_authenticate_passes_with_a_rewritten_version(void **state)
     tear_down();
 }
 
-static void test_what_is_no_frame_passes_as_it_is(void **state)
+TEST(test_what_is_no_frame_passes_as_it_is)
 {
-    (void)state;
     set_up(7);
     struct sim_box_rules rules = {.drop = 1000};
     static const char text[] = "GET / HTTP/1.1 and so on, long enough to be looked at";
@@ -216,19 +205,4 @@ static void test_what_is_no_frame_passes_as_it_is(void **state)
     assert_int_equal(out.size, sizeof text);
     assert_memory_equal(out.data, text, sizeof text);
     tear_down();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_without_rules_all_passes_in_order),
-        cmocka_unit_test(test_dropped_frames_are_missing_and_the_others_in_order),
-        cmocka_unit_test(test_rules_for_some_frames_spare_the_others),
-        cmocka_unit_test(test_duplicates_come_at_once_or_later),
-        cmocka_unit_test(test_held_frames_come_when_they_are_due),
-        cmocka_unit_test(test_swapped_frames_change_places_and_none_is_lost),
-        cmocka_unit_test(test_authenticate_passes_with_a_rewritten_version),
-        cmocka_unit_test(test_what_is_no_frame_passes_as_it_is),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

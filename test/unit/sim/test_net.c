@@ -2,12 +2,9 @@
    reset them. */
 #include "test/sim/ports/sim_net.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 #define A 0u
@@ -135,9 +132,8 @@ static void assert_got(const struct end *end, const char *text)
     if (end->got.size > 0) assert_memory_equal(end->got.data, text, end->got.size);
 }
 
-static void test_bytes_arrive_in_order_in_pieces(void **state)
+TEST(test_bytes_arrive_in_order_in_pieces)
 {
-    (void)state;
     unsigned pieces = 0;
     size_t size = 3 * SIM_NET_WINDOW_BYTES + 17;
     uint8_t *data = mem_alloc(size);
@@ -173,9 +169,8 @@ static void test_bytes_arrive_in_order_in_pieces(void **state)
     mem_free(data);
 }
 
-static void test_back_pressure_reaches_the_sender(void **state)
+TEST(test_back_pressure_reaches_the_sender)
 {
-    (void)state;
     set_up(3);
     connect_client();
     run_for(TIME_NS_PER_S);
@@ -197,9 +192,8 @@ static void test_back_pressure_reaches_the_sender(void **state)
     tear_down();
 }
 
-static void test_close_delivers_what_was_written_and_abort_need_not(void **state)
+TEST(test_close_delivers_what_was_written_and_abort_need_not)
 {
-    (void)state;
     unsigned delivered = 0;
     for (uint64_t seed = 1; seed <= 60; seed++) {
         set_up(seed);
@@ -227,9 +221,8 @@ static void test_close_delivers_what_was_written_and_abort_need_not(void **state
     assert_true(delivered > 3 && delivered < 27);
 }
 
-static void test_closing_within_a_callback(void **state)
+TEST(test_closing_within_a_callback)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) {
         set_up(seed);
         connect_client();
@@ -246,9 +239,8 @@ static void test_closing_within_a_callback(void **state)
     }
 }
 
-static void test_failed_connections(void **state)
+TEST(test_failed_connections)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         static const char *hosts[] = {"b", "nowhere", "c"};
         for (unsigned i = 0; i < 3; i++) {
@@ -289,9 +281,8 @@ static void test_failed_connections(void **state)
     }
 }
 
-static void test_ports(void **state)
+TEST(test_ports)
 {
-    (void)state;
     struct net_listener *other;
     set_up(1);
     assert_int_equal(net_listener_port(nets[B], listener), 7000);
@@ -305,9 +296,8 @@ static void test_ports(void **state)
     tear_down();
 }
 
-static void test_a_partition_holds_bytes_back(void **state)
+TEST(test_a_partition_holds_bytes_back)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         set_up(seed);
         connect_client();
@@ -335,9 +325,8 @@ static void test_a_partition_holds_bytes_back(void **state)
     }
 }
 
-static void test_a_clogged_link_is_late(void **state)
+TEST(test_a_clogged_link_is_late)
 {
-    (void)state;
     set_up(1);
     connect_client();
     run_for(TIME_NS_PER_S);
@@ -353,9 +342,8 @@ static void test_a_clogged_link_is_late(void **state)
     tear_down();
 }
 
-static void test_a_killed_process_ends_its_streams(void **state)
+TEST(test_a_killed_process_ends_its_streams)
 {
-    (void)state;
     unsigned resets = 0;
     for (uint64_t seed = 1; seed <= 60; seed++) {
         set_up(seed);
@@ -386,9 +374,8 @@ static void test_a_killed_process_ends_its_streams(void **state)
     assert_true(resets > 10 && resets < 50);
 }
 
-static void test_a_machine_without_power_is_silent(void **state)
+TEST(test_a_machine_without_power_is_silent)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 30; seed++) {
         set_up(seed);
         connect_client();
@@ -409,9 +396,8 @@ static void test_a_machine_without_power_is_silent(void **state)
     }
 }
 
-static void test_a_reset_reaches_both(void **state)
+TEST(test_a_reset_reaches_both)
 {
-    (void)state;
     set_up(1);
     connect_client();
     run_for(TIME_NS_PER_S);
@@ -423,9 +409,8 @@ static void test_a_reset_reaches_both(void **state)
     tear_down();
 }
 
-static void test_a_half_open_connection_is_silent_and_a_new_one_works(void **state)
+TEST(test_a_half_open_connection_is_silent_and_a_new_one_works)
 {
-    (void)state;
     set_up(1);
     connect_client();
     run_for(TIME_NS_PER_S);
@@ -451,9 +436,8 @@ static void test_a_half_open_connection_is_silent_and_a_new_one_works(void **sta
     tear_down();
 }
 
-static void test_a_connect_hangs_until_the_link_heals(void **state)
+TEST(test_a_connect_hangs_until_the_link_heals)
 {
-    (void)state;
     set_up(1);
     sim_net_hang(&network, A, B, 3600 * TIME_NS_PER_S);
     connect_client();
@@ -474,9 +458,8 @@ static void test_a_connect_hangs_until_the_link_heals(void **state)
     tear_down();
 }
 
-static void test_a_slow_reader_makes_the_sender_queue(void **state)
+TEST(test_a_slow_reader_makes_the_sender_queue)
 {
-    (void)state;
     set_up(1);
     connect_client();
     run_for(TIME_NS_PER_S);
@@ -510,9 +493,8 @@ static size_t authenticates_in(struct bytes bytes, uint32_t version_max)
 
 /* Only streams to the peer port go through the box, and only while it exists. When links are healed, the box releases
    everything that it holds. */
-static void test_only_peer_streams_pass_the_middle_box(void **state)
+TEST(test_only_peer_streams_pass_the_middle_box)
 {
-    (void)state;
     struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
                                         .authenticate = {.version_min = 1, .version_max = 1, .proofs[0].key = {{7}}}};
     for (unsigned way = 0; way < 4; way++) {
@@ -541,9 +523,8 @@ static void test_only_peer_streams_pass_the_middle_box(void **state)
     }
 }
 
-static void test_a_host_offers_another_version(void **state)
+TEST(test_a_host_offers_another_version)
 {
-    (void)state;
     struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
                                         .authenticate = {.version_min = 1, .version_max = 1, .proofs[0].key = {{7}}}};
     set_up(1);
@@ -561,9 +542,8 @@ static void test_a_host_offers_another_version(void **state)
     tear_down();
 }
 
-static void test_each_connection_has_its_own_exporter(void **state)
+TEST(test_each_connection_has_its_own_exporter)
 {
-    (void)state;
     uint8_t dialed[2][NET_EXPORTER_BYTES], accepted[NET_EXPORTER_BYTES];
     set_up(1);
     for (unsigned i = 0; i < 2; i++) {
@@ -576,28 +556,4 @@ static void test_each_connection_has_its_own_exporter(void **state)
     }
     assert_memory_not_equal(dialed[0], dialed[1], NET_EXPORTER_BYTES);
     tear_down();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bytes_arrive_in_order_in_pieces),
-        cmocka_unit_test(test_back_pressure_reaches_the_sender),
-        cmocka_unit_test(test_close_delivers_what_was_written_and_abort_need_not),
-        cmocka_unit_test(test_closing_within_a_callback),
-        cmocka_unit_test(test_failed_connections),
-        cmocka_unit_test(test_ports),
-        cmocka_unit_test(test_each_connection_has_its_own_exporter),
-        cmocka_unit_test(test_a_partition_holds_bytes_back),
-        cmocka_unit_test(test_a_clogged_link_is_late),
-        cmocka_unit_test(test_a_killed_process_ends_its_streams),
-        cmocka_unit_test(test_a_machine_without_power_is_silent),
-        cmocka_unit_test(test_a_reset_reaches_both),
-        cmocka_unit_test(test_a_half_open_connection_is_silent_and_a_new_one_works),
-        cmocka_unit_test(test_a_connect_hangs_until_the_link_heals),
-        cmocka_unit_test(test_a_slow_reader_makes_the_sender_queue),
-        cmocka_unit_test(test_only_peer_streams_pass_the_middle_box),
-        cmocka_unit_test(test_a_host_offers_another_version),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

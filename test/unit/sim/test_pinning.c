@@ -1,12 +1,9 @@
 /* Pinning keys must not deadlock. In each case, members lose their keys or miss the others' new ones, under each way of
    admission. The cluster must serve again: by itself, or after the operator has done what a node advises. */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "replog/files/slots.h"
 #include "test/sim/clients/sim_join_tokens.h"
 #include "test/sim/faults/sim_attacker.h"
@@ -235,9 +232,8 @@ static void wipe_initial_members(void)
     }
 }
 
-static void test_a_wiped_initial_member_gets_back_in(void **state)
+TEST(test_a_wiped_initial_member_gets_back_in)
 {
-    (void)state;
     run_everywhere(wipe_initial_members);
 }
 
@@ -252,9 +248,8 @@ static void lose_two_raft_states(void)
     expect_service();
 }
 
-static void test_a_majority_that_lost_its_raft_state_gets_back_in(void **state)
+TEST(test_a_majority_that_lost_its_raft_state_gets_back_in)
 {
-    (void)state;
     run_everywhere(lose_two_raft_states);
 }
 
@@ -269,9 +264,8 @@ static void wipe_one_and_lose_another(void)
     expect_service();
 }
 
-static void test_a_wiped_member_is_forced_to_complete_the_quorum(void **state)
+TEST(test_a_wiped_member_is_forced_to_complete_the_quorum)
 {
-    (void)state;
     run_everywhere(wipe_one_and_lose_another);
 }
 
@@ -295,9 +289,8 @@ static void replace_all_others(void)
     assert_int_equal(cluster->nodes[away].has_token, admission != SECRET);
 }
 
-static void test_a_member_that_was_away_while_all_others_were_replaced_gets_back_in(void **state)
+TEST(test_a_member_that_was_away_while_all_others_were_replaced_gets_back_in)
 {
-    (void)state;
     run_everywhere(replace_all_others);
 }
 
@@ -311,20 +304,7 @@ static void wipe_the_only_node_with_a_secret(void)
     expect_service();
 }
 
-static void test_a_wiped_member_whose_secret_nobody_shares_asks_for_a_token(void **state)
+TEST(test_a_wiped_member_whose_secret_nobody_shares_asks_for_a_token)
 {
-    (void)state;
     run_everywhere(wipe_the_only_node_with_a_secret);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_wiped_initial_member_gets_back_in),
-        cmocka_unit_test(test_a_majority_that_lost_its_raft_state_gets_back_in),
-        cmocka_unit_test(test_a_wiped_member_is_forced_to_complete_the_quorum),
-        cmocka_unit_test(test_a_member_that_was_away_while_all_others_were_replaced_gets_back_in),
-        cmocka_unit_test(test_a_wiped_member_whose_secret_nobody_shares_asks_for_a_token),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,10 @@
  * The flags of `./dev sim`: their effects, combinations that are rejected, and a seed's replay line, which must read
  * back as the same options.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdio.h>
 
+#include "../unit.h"
 #include "base/types.h"
 #include "test/sim/program/sim_options.h"
 
@@ -39,9 +34,8 @@ static void release(struct reading *reading)
     buffer_free(&reading->help);
 }
 
-static void defaults_draw_everything(void **state)
+TEST(defaults_draw_everything)
 {
-    (void)state;
     struct reading reading;
     read_line(&reading, "");
     const struct sim_options *options = &reading.options;
@@ -58,9 +52,8 @@ static void defaults_draw_everything(void **state)
     release(&reading);
 }
 
-static void flags_set_options(void **state)
+TEST(flags_set_options)
 {
-    (void)state;
     struct reading reading;
     read_line(&reading, "--first=7 --seeds 20 --seconds-mean=10 --nodes=5 --load 0 --writes=9 --faults=disk,-disk-full "
                         "--jobs=3 --twice --keep-going --trace-limit=2KiB --json --quiet --defaults --seed-timeout=4");
@@ -83,9 +76,8 @@ static void flags_set_options(void **state)
     release(&reading);
 }
 
-static void one_seed(void **state)
+TEST(one_seed)
 {
-    (void)state;
     struct reading reading;
     read_line(&reading, "--seed=18446744073709551 --trace");
     assert_int_equal(reading.outcome, OPTIONS_OK);
@@ -100,9 +92,8 @@ static void one_seed(void **state)
     release(&reading);
 }
 
-static void invalid_flags_are_reported(void **state)
+TEST(invalid_flags_are_reported)
 {
-    (void)state;
     static const struct {
         const char *line, *problem;
     } cases[] = {
@@ -131,9 +122,8 @@ static void invalid_flags_are_reported(void **state)
     }
 }
 
-static void help_lists_all_faults(void **state)
+TEST(help_lists_all_faults)
 {
-    (void)state;
     struct reading reading;
     read_line(&reading, "--help");
     assert_int_equal(reading.outcome, OPTIONS_HELP);
@@ -144,9 +134,8 @@ static void help_lists_all_faults(void **state)
 }
 
 /* The line that a failure prints repeats the same run. */
-static void a_replay_reads_back(void **state)
+TEST(a_replay_reads_back)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     for (unsigned i = 0; i < 500; i++) {
@@ -179,17 +168,4 @@ static void a_replay_reads_back(void **state)
         release(&reading);
         buffer_free(&line);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(defaults_draw_everything),
-        cmocka_unit_test(flags_set_options),
-        cmocka_unit_test(one_seed),
-        cmocka_unit_test(invalid_flags_are_reported),
-        cmocka_unit_test(help_lists_all_faults),
-        cmocka_unit_test(a_replay_reads_back),
-    };
-    return cmocka_run_group_tests_name("sim_options", tests, NULL, NULL);
 }

@@ -1,12 +1,9 @@
 /* The ring of trace lines, the nodes that a text names, and the lines that are shown after a failure. */
 #include "test/sim/sim_trace.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 static void add_lines(struct sim_trace *trace, unsigned first, unsigned count)
@@ -18,9 +15,8 @@ static void add_lines(struct sim_trace *trace, unsigned first, unsigned count)
     }
 }
 
-static void test_the_ring_keeps_the_newest_whole_lines(void **state)
+TEST(test_the_ring_keeps_the_newest_whole_lines)
 {
-    (void)state;
     for (size_t capacity = 20; capacity < 80; capacity++) {
         struct sim_trace_ring *ring = mem_alloc(sizeof *ring + capacity);
         sim_trace_ring_init(ring, sizeof *ring + capacity);
@@ -49,9 +45,8 @@ static void test_the_ring_keeps_the_newest_whole_lines(void **state)
     }
 }
 
-static void test_a_file_gets_no_more_than_its_limit(void **state)
+TEST(test_a_file_gets_no_more_than_its_limit)
 {
-    (void)state;
     char *text = NULL;
     size_t size = 0;
     struct sim_trace trace = {.out = open_memstream(&text, &size), .limit_bytes = 25};
@@ -72,9 +67,8 @@ static void assert_fact(const struct sim_facts *facts, unsigned i, enum sim_fact
     assert_int_equal(facts->facts[i].high, high);
 }
 
-static void test_facts(void **state)
+TEST(test_facts)
 {
-    (void)state;
     struct sim_facts facts;
     sim_facts_of(bytes_of_string("node-3 has index 41 of term=7 committed; entries 5..19, key 6 at revision 12"),
                  &facts);
@@ -99,9 +93,8 @@ static bool has(const struct buffer *lines, const char *text)
     return memmem(lines->data, lines->size, text, strlen(text)) != NULL;
 }
 
-static void test_what_matters_is_kept(void **state)
+TEST(test_what_matters_is_kept)
 {
-    (void)state;
     struct buffer lines = {0}, out = {0};
     buffer_append_string(&lines, "   0.000001 node-2        <- node-1 append entries 7..7\n");
     for (unsigned i = 0; i < 5000; i++) {
@@ -127,9 +120,8 @@ static void test_what_matters_is_kept(void **state)
     buffer_free(&lines);
 }
 
-static void test_a_narrowed_trace_has_a_limit_and_keeps_its_order(void **state)
+TEST(test_a_narrowed_trace_has_a_limit_and_keeps_its_order)
 {
-    (void)state;
     struct buffer lines = {0}, out = {0};
     for (unsigned i = 0; i < 3000; i++) {
         buffer_append_format(&lines, "   1.%06u node-1    decision about index %u\n", i, i % 3);
@@ -148,16 +140,4 @@ static void test_a_narrowed_trace_has_a_limit_and_keeps_its_order(void **state)
     assert_int_equal(count, SIM_NARROW_LINES);
     buffer_free(&out);
     buffer_free(&lines);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_ring_keeps_the_newest_whole_lines),
-        cmocka_unit_test(test_a_file_gets_no_more_than_its_limit),
-        cmocka_unit_test(test_facts),
-        cmocka_unit_test(test_what_matters_is_kept),
-        cmocka_unit_test(test_a_narrowed_trace_has_a_limit_and_keeps_its_order),
-    };
-    return cmocka_run_group_tests_name("trace", tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Simulated time: the order of events, cancelling, pauses, and the same trace for the same seed. */
 #include "test/sim/ports/sim_loop.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
+#include "../unit.h"
 
 #define EVENT_COUNT 500
 
@@ -31,9 +28,8 @@ static void prepare(unsigned process)
     }
 }
 
-static void test_events_run_in_order_of_time_then_of_scheduling(void **state)
+TEST(test_events_run_in_order_of_time_then_of_scheduling)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct sim_world world;
         struct random random;
@@ -74,9 +70,8 @@ static void test_events_run_in_order_of_time_then_of_scheduling(void **state)
     }
 }
 
-static void test_a_paused_node_gets_no_events_while_others_continue(void **state)
+TEST(test_a_paused_node_gets_no_events_while_others_continue)
 {
-    (void)state;
     struct sim_world world;
     sim_world_init(&world, 1);
     prepare(2);
@@ -112,9 +107,8 @@ static void iteration_ended(void *user)
 
 static const struct loop_handler handler = {.timer = timer_fired, .iteration_end = iteration_ended};
 
-static void test_a_timer_fires_once_by_the_nodes_own_clock(void **state)
+TEST(test_a_timer_fires_once_by_the_nodes_own_clock)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 50; seed++) {
         struct sim_world world;
         struct sim_loop loop;
@@ -157,17 +151,15 @@ static uint64_t trace_of(uint64_t seed, time_ns shift)
     return hash;
 }
 
-static void test_the_trace_hash_tells_runs_apart(void **state)
+TEST(test_the_trace_hash_tells_runs_apart)
 {
-    (void)state;
     assert_true(trace_of(7, 0) == trace_of(7, 0));
     assert_true(trace_of(7, 0) != trace_of(8, 0));
     assert_true(trace_of(7, 0) != trace_of(7, 1));
 }
 
-static void test_parts_draw_from_generators_of_their_own(void **state)
+TEST(test_parts_draw_from_generators_of_their_own)
 {
-    (void)state;
     struct sim_world world;
     struct random a, b, c, d;
     sim_world_init(&world, 1);
@@ -180,16 +172,4 @@ static void test_parts_draw_from_generators_of_their_own(void **state)
     assert_true(value != random_u64(&c));
     assert_true(value != random_u64(&d));
     sim_world_free(&world);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_events_run_in_order_of_time_then_of_scheduling),
-        cmocka_unit_test(test_a_paused_node_gets_no_events_while_others_continue),
-        cmocka_unit_test(test_a_timer_fires_once_by_the_nodes_own_clock),
-        cmocka_unit_test(test_the_trace_hash_tells_runs_apart),
-        cmocka_unit_test(test_parts_draw_from_generators_of_their_own),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

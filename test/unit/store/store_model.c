@@ -1,11 +1,8 @@
 #include "store_model.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "test/unit/store/store_invariants.h"
 

@@ -1,11 +1,8 @@
 #include "store/key_index.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -134,9 +131,8 @@ static void check_contents(const struct index *index, struct store_record **reco
     assert_int_equal(index_count_below(index, bytes_of(above_all, sizeof above_all)), live);
 }
 
-static void keys_come_and_go_in_any_order(void **state)
+TEST(keys_come_and_go_in_any_order)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 1);
     bool *is_in = mem_alloc(RECORDS);
@@ -176,9 +172,8 @@ static void keys_come_and_go_in_any_order(void **state)
 }
 
 /* Inserts and removes runs of neighboring keys, so that whole subtrees fill and empty while others stay. */
-static void subtrees_fill_and_empty(void **state)
+TEST(subtrees_fill_and_empty)
 {
-    (void)state;
     struct random random;
     random_seed(&random, 2);
     struct store_record **records = records_new(LONG_PREFIX);
@@ -217,9 +212,8 @@ static void subtrees_fill_and_empty(void **state)
     records_free(records);
 }
 
-static void appended_keys_leave_leaves_nearly_full(void **state)
+TEST(appended_keys_leave_leaves_nearly_full)
 {
-    (void)state;
     bool *is_in = mem_alloc_zero(RECORDS);
     for (enum kind kind = RANDOM_BYTES; kind < KINDS; kind++) {
         struct store_record **records = records_new(kind);
@@ -245,9 +239,8 @@ static void appended_keys_leave_leaves_nearly_full(void **state)
     mem_free(is_in);
 }
 
-static void replacing_changes_what_is_live(void **state)
+TEST(replacing_changes_what_is_live)
 {
-    (void)state;
     struct store_record **records = records_new(NUMBERS);
     struct index index;
     index_init(&index);
@@ -278,9 +271,8 @@ static void replacing_changes_what_is_live(void **state)
 }
 
 /* Long keys that differ only in their last byte, and a key of the maximum length. */
-static void long_keys_are_told_apart(void **state)
+TEST(long_keys_are_told_apart)
 {
-    (void)state;
     enum { COUNT = 400 };
     static struct store_record *records[COUNT];
     uint8_t *key = mem_alloc_zero(STORE_KEY_BYTES_MAX);
@@ -306,16 +298,4 @@ static void long_keys_are_told_apart(void **state)
     index_free(&index);
     mem_free(longest);
     mem_free(key);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_come_and_go_in_any_order),
-        cmocka_unit_test(subtrees_fill_and_empty),
-        cmocka_unit_test(appended_keys_leave_leaves_nearly_full),
-        cmocka_unit_test(replacing_changes_what_is_live),
-        cmocka_unit_test(long_keys_are_told_apart),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 #include "store/prefix_usage.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/work.h"
 
 static void put_bytes(struct store *store, struct bytes key, size_t value_bytes)
@@ -74,9 +69,8 @@ static void assert_scan(const struct store *store, const char *prefix, const cha
     assert_largest(&scan, expected);
 }
 
-static void prefixes_keys_and_their_history(void **state)
+TEST(prefixes_keys_and_their_history)
 {
-    (void)state;
     struct store *store = store_new();
     assert_scan(store, "", "/", "");
     put(store, "a", 9);
@@ -98,9 +92,8 @@ static void prefixes_keys_and_their_history(void **state)
     store_free(store);
 }
 
-static void many_prefixes_take_many_steps_and_little_memory(void **state)
+TEST(many_prefixes_take_many_steps_and_little_memory)
 {
-    (void)state;
     struct store *store = store_new();
     char key[32];
     for (unsigned i = 0; i < 60000; i++) {
@@ -119,9 +112,8 @@ static void many_prefixes_take_many_steps_and_little_memory(void **state)
     store_free(store);
 }
 
-static void one_key_with_many_versions_takes_many_steps(void **state)
+TEST(one_key_with_many_versions_takes_many_steps)
 {
-    (void)state;
     struct store *store = store_new();
     for (unsigned i = 0; i < 50000; i++) put(store, "hot", 7);
     put(store, "last", 6);
@@ -144,9 +136,8 @@ static void one_key_with_many_versions_takes_many_steps(void **state)
     store_free(store);
 }
 
-static void long_names_shorten_the_list_at_its_end(void **state)
+TEST(long_names_shorten_the_list_at_its_end)
 {
-    (void)state;
     static uint8_t key[STORE_KEY_BYTES_MAX];
     struct store *store = store_new();
     for (key[0] = 1; key[0] <= 20; key[0]++) put_bytes(store, bytes_of(key, sizeof key), key[0]);
@@ -158,15 +149,4 @@ static void long_names_shorten_the_list_at_its_end(void **state)
     for (uint32_t i = 0; i < scan.largest_count; i++) assert_int_equal(scan.largest[i].name.data[0], 20 - i);
     usage_scan_free(&scan);
     store_free(store);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(prefixes_keys_and_their_history),
-        cmocka_unit_test(many_prefixes_take_many_steps_and_little_memory),
-        cmocka_unit_test(one_key_with_many_versions_takes_many_steps),
-        cmocka_unit_test(long_names_shorten_the_list_at_its_end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,11 @@
  */
 #include "store/range_evaluation.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "../txn_maker.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "store_model.h"
 #include "test/unit/store/store_invariants.h"
@@ -74,9 +71,8 @@ static const char *run_query(const struct store *store, struct range_request req
 
 /* A range end of one zero byte means all following keys. If the key is also a zero byte, the range has all keys. A
    range whose key isn't below its end is empty. */
-static void spans_are_written_as_etcd_does(void **state)
+TEST(spans_are_written_as_etcd_does)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(QUERY(store, .key = TEXT("b")), "b of 1");
     assert_string_equal(QUERY(store, .key = TEXT("d")), " of 0");
@@ -107,9 +103,8 @@ static void spans_are_written_as_etcd_does(void **state)
 
 /* The compacted revision can still be read, but no older or future one. As in etcd, an empty range also checks its
    revision. */
-static void revisions_that_can_be_read(void **state)
+TEST(revisions_that_can_be_read)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(QUERY(store, ALL, .revision = 2), "c of 1");
     assert_string_equal(QUERY(store, ALL, .revision = 1), " of 0");
@@ -134,9 +129,8 @@ static void revisions_that_can_be_read(void **state)
 }
 
 /* The count ignores the limit and the filters. `more` is set only if the limit truncated the result. */
-static void the_limit_and_the_count(void **state)
+TEST(the_limit_and_the_count)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(QUERY(store, ALL, .limit = 2), "ab of 3, more");
     assert_string_equal(QUERY(store, ALL, .limit = 3), "abc of 3");
@@ -162,9 +156,8 @@ static void the_limit_and_the_count(void **state)
 }
 
 /* If a sort target other than the key is given without an order, the order is ascending. */
-static void sorting(void **state)
+TEST(sorting)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(QUERY(store, ALL, .order = RANGE_DESCENDING), "cba of 3");
     assert_string_equal(QUERY(store, ALL, .order = RANGE_ASCENDING), "abc of 3");
@@ -184,9 +177,8 @@ static void sorting(void **state)
 
 /* etcd 3.7 does the same: without an explicit order, it first takes limit + 1 keys, and then sorts only these. With
    filters by revision, it sorts everything. */
-static void a_limit_cuts_before_an_order_that_is_only_implied(void **state)
+TEST(a_limit_cuts_before_an_order_that_is_only_implied)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .limit = 1), "b of 3, more");
     assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .limit = 1, .mod_min = 1), "c of 3, more");
@@ -197,9 +189,8 @@ static void a_limit_cuts_before_an_order_that_is_only_implied(void **state)
     store_free(store);
 }
 
-static void which_queries_a_cursor_can_serve(void **state)
+TEST(which_queries_a_cursor_can_serve)
 {
-    (void)state;
     for (unsigned order = 0; order < 3; order++) {
         for (unsigned target = 0; target < 5; target++) {
             struct range_request request = {ALL, .order = (enum range_order)order, .target = (enum range_target)target};
@@ -216,9 +207,8 @@ static void which_queries_a_cursor_can_serve(void **state)
 }
 
 /* A range at the current revision sees the open transaction's changes. A range at the previous revision doesn't. */
-static void an_open_transactions_changes_are_seen_now_and_not_before(void **state)
+TEST(an_open_transactions_changes_are_seen_now_and_not_before)
 {
-    (void)state;
     struct store *store = small_store();
     store_begin(store);
     put(store, "x", "");
@@ -238,9 +228,8 @@ static void an_open_transactions_changes_are_seen_now_and_not_before(void **stat
 }
 
 /* The range needs more than one step of the scan, for every kind of query. */
-static void ranges_longer_than_a_step(void **state)
+TEST(ranges_longer_than_a_step)
 {
-    (void)state;
     struct store *store = store_new();
     store_begin(store);
     for (int i = 0; i < 3000; i++) {
@@ -272,9 +261,8 @@ static void ranges_longer_than_a_step(void **state)
 }
 
 /* A range that is too large to collect is rejected before the scan, or soon after its start. */
-static void ranges_too_large_to_collect(void **state)
+TEST(ranges_too_large_to_collect)
 {
-    (void)state;
     struct store *store = store_new();
     store_begin(store);
     for (int i = 0; i < 3000; i++) {
@@ -312,9 +300,8 @@ static void ranges_too_large_to_collect(void **state)
 
 /* Long values that differ only at their end. The sort is aborted, or exceeds the budget of a step by at most one
    comparison. */
-static void sorting_costs_what_is_compared(void **state)
+TEST(sorting_costs_what_is_compared)
 {
-    (void)state;
     enum { KEYS = 100, VALUE_BYTES = 100000 };
     struct store *store = store_new();
     static char value[VALUE_BYTES + 1], key[16];
@@ -350,9 +337,8 @@ static void sorting_costs_what_is_compared(void **state)
 }
 
 /* A scan of one revision, with as many changes and compactions between its steps as possible. */
-static void a_scan_sees_one_revision(void **state)
+TEST(a_scan_sees_one_revision)
 {
-    (void)state;
     enum { KEYS = 5000 };
     for (int kind = 0; kind < 3; kind++) {
         struct store *store = store_new();
@@ -563,9 +549,8 @@ static void make_single_key_query(const struct model *model, struct random *rand
     if (random_chance(random, 700)) request->create_max = (int64_t)random_below(random, (uint64_t)model->revision + 2);
 }
 
-static void random_queries(void **state)
+TEST(random_queries)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 8; seed++) {
         struct random random;
         random_seed(&random, seed);
@@ -603,23 +588,4 @@ static void random_queries(void **state)
         store_free(store);
         model_free(&model);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(spans_are_written_as_etcd_does),
-        cmocka_unit_test(revisions_that_can_be_read),
-        cmocka_unit_test(the_limit_and_the_count),
-        cmocka_unit_test(sorting),
-        cmocka_unit_test(a_limit_cuts_before_an_order_that_is_only_implied),
-        cmocka_unit_test(which_queries_a_cursor_can_serve),
-        cmocka_unit_test(an_open_transactions_changes_are_seen_now_and_not_before),
-        cmocka_unit_test(ranges_longer_than_a_step),
-        cmocka_unit_test(ranges_too_large_to_collect),
-        cmocka_unit_test(sorting_costs_what_is_compared),
-        cmocka_unit_test(a_scan_sees_one_revision),
-        cmocka_unit_test(random_queries),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,13 @@
 #include "store/store.h"
 #include "store/store_snapshot.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/work.h"
 #include "store/store_leases.h"
@@ -67,9 +64,8 @@ static uint64_t record_bytes(const char *key, const char *value)
 
 /* ---- changes and reads ---- */
 
-static void a_fresh_store_is_empty_at_revision_one(void **state)
+TEST(a_fresh_store_is_empty_at_revision_one)
 {
-    (void)state;
     struct store *store = store_new();
     const struct store_record *record;
     assert_int_equal(store_current_revision(store), 1);
@@ -90,9 +86,8 @@ static void a_fresh_store_is_empty_at_revision_one(void **state)
     store_free(NULL);
 }
 
-static void only_a_change_makes_a_revision(void **state)
+TEST(only_a_change_makes_a_revision)
 {
-    (void)state;
     struct store *store = store_new();
     store_begin(store);
     assert_int_equal(store_end(store), 1);
@@ -109,9 +104,8 @@ static void only_a_change_makes_a_revision(void **state)
     store_free(store);
 }
 
-static void a_record_has_its_create_revision_and_version(void **state)
+TEST(a_record_has_its_create_revision_and_version)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "other", "");
     const struct store_record *record;
@@ -163,9 +157,8 @@ static void a_record_has_its_create_revision_and_version(void **state)
     store_free(store);
 }
 
-static void keys_and_values_may_have_any_length_in_the_limits(void **state)
+TEST(keys_and_values_may_have_any_length_in_the_limits)
 {
-    (void)state;
     struct store *store = store_new();
     uint8_t *longest = mem_alloc_zero(STORE_KEY_BYTES_MAX);
     uint8_t *value = mem_alloc_zero(3u << 20);
@@ -190,9 +183,8 @@ static void keys_and_values_may_have_any_length_in_the_limits(void **state)
 }
 
 /* A transaction may copy a key's value to the same key, or use the key bytes of a record. */
-static void a_put_may_take_its_bytes_from_the_store(void **state)
+TEST(a_put_may_take_its_bytes_from_the_store)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "k", "value");
     const struct store_record *record;
@@ -205,9 +197,8 @@ static void a_put_may_take_its_bytes_from_the_store(void **state)
     store_free(store);
 }
 
-static void ranges_follow_unsigned_key_order(void **state)
+TEST(ranges_follow_unsigned_key_order)
 {
-    (void)state;
     struct store *store = store_new();
     static const char *const keys[] = {"a", "a\x01", "aa", "b", "b\x7f", "b\x80", "b\xff", "c"};
     store_begin(store);
@@ -269,9 +260,8 @@ static struct store *store_with_numbers(int count)
     return store;
 }
 
-static void counts_are_right_across_many_leaves(void **state)
+TEST(counts_are_right_across_many_leaves)
 {
-    (void)state;
     struct store *store = store_with_numbers(20000);
     assert_int_equal(store_count(store, TEXT("005000"), TEXT("015000")), 10000);
     store_begin(store);
@@ -290,9 +280,8 @@ static void counts_are_right_across_many_leaves(void **state)
     store_free(store);
 }
 
-static void deleted_long_keys_are_copied_only_when_they_are_read(void **state)
+TEST(deleted_long_keys_are_copied_only_when_they_are_read)
 {
-    (void)state;
     enum { KEYS = 2000, KEY_BYTES = 4000 };
     char key[KEY_BYTES + 1];
     struct store *store = store_new();
@@ -314,9 +303,8 @@ static void deleted_long_keys_are_copied_only_when_they_are_read(void **state)
 
 /* ---- cursors ---- */
 
-static void a_cursor_visits_a_bounded_number_of_keys(void **state)
+TEST(a_cursor_visits_a_bounded_number_of_keys)
 {
-    (void)state;
     struct store *store = store_with_numbers(100);
     store_begin(store);
     store_delete_range(store, TEXT("000010"), TEXT("000050"));
@@ -337,9 +325,8 @@ static void a_cursor_visits_a_bounded_number_of_keys(void **state)
 }
 
 /* A cursor at the current revision doesn't visit each deleted key. Its limit counts only live keys. */
-static void a_current_cursor_skips_deleted_keys(void **state)
+TEST(a_current_cursor_skips_deleted_keys)
 {
-    (void)state;
     struct store *store = store_with_numbers(10000);
     store_begin(store);
     store_delete_range(store, TEXT("000010"), TEXT("009990"));
@@ -366,9 +353,8 @@ static void a_current_cursor_skips_deleted_keys(void **state)
     store_free(store);
 }
 
-static void a_cursor_resumes_by_key(void **state)
+TEST(a_cursor_resumes_by_key)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "a", "1");
     put(store, "c", "1");
@@ -407,9 +393,8 @@ static void a_cursor_resumes_by_key(void **state)
 
 /* ---- history and compaction ---- */
 
-static void a_history_scan_resumes_after_changes_and_compaction(void **state)
+TEST(a_history_scan_resumes_after_changes_and_compaction)
 {
-    (void)state;
     struct store *store = store_new();
     for (int i = 0; i < 600; i++) put(store, "k", i % 2 ? "odd" : "even"); /* these are revisions 2 to 601 */
     const struct store_record *records[100];
@@ -443,9 +428,8 @@ static void a_history_scan_resumes_after_changes_and_compaction(void **state)
     store_free(store);
 }
 
-static void compaction_is_seen_at_once(void **state)
+TEST(compaction_is_seen_at_once)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "a", "1");   /* 2 */
     put(store, "a", "2");   /* 3 */
@@ -475,9 +459,8 @@ static void compaction_is_seen_at_once(void **state)
     store_free(store);
 }
 
-static void history_bytes_follow_their_definition(void **state)
+TEST(history_bytes_follow_their_definition)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "a", "12345"); /* 2 */
     assert_int_equal(store_history_bytes(store), 0);
@@ -500,9 +483,8 @@ static void history_bytes_follow_their_definition(void **state)
 }
 
 /* Compacts to each revision in turn, over several blocks of history. Memory is freed from time to time. */
-static void history_bytes_are_right_at_each_compaction(void **state)
+TEST(history_bytes_are_right_at_each_compaction)
 {
-    (void)state;
     enum { CHANGES = 1500 };
     for (int stride = 1; stride <= 700; stride = stride * 3 + 1) {
         struct store *store = store_new();
@@ -542,9 +524,8 @@ static void history_bytes_are_right_at_each_compaction(void **state)
 }
 
 /* The history moves through many blocks, while only the last few are kept. */
-static void a_rolling_history_stays_small(void **state)
+TEST(a_rolling_history_stays_small)
 {
-    (void)state;
     struct store *store = store_new();
     for (int i = 0; i < 20000; i++) {
         store_revision revision = put(store, "k", "v");
@@ -564,9 +545,8 @@ static void a_rolling_history_stays_small(void **state)
 
 /* Some versions are next to a skip index entry, some are between two, and finally there are no such entries. The same
    holds after loading. */
-static void old_versions_of_a_busy_key_are_found(void **state)
+TEST(old_versions_of_a_busy_key_are_found)
 {
-    (void)state;
     enum { CHANGES = 20000 };
     struct store *store = store_new_seeded(9);
     for (int i = 0; i < CHANGES; i++) {
@@ -609,9 +589,8 @@ static void old_versions_of_a_busy_key_are_found(void **state)
     }
 }
 
-static void compaction_gives_memory_back(void **state)
+TEST(compaction_gives_memory_back)
 {
-    (void)state;
     struct store *store = store_with_numbers(5000);
     uint64_t before = store_logical_bytes(store);
     for (int round = 0; round < 3; round++) {
@@ -650,9 +629,8 @@ static void compaction_gives_memory_back(void **state)
     store_free(store);
 }
 
-static void pins_hold_compaction_up(void **state)
+TEST(pins_hold_compaction_up)
 {
-    (void)state;
     struct store *store = store_new();
     for (char digit = '2'; digit <= '9'; digit++) put(store, "k", (char[]){digit, 0}); /* revisions 2 to 9 */
     uint32_t at5 = store_pin(store, 5);
@@ -693,9 +671,8 @@ static void pins_hold_compaction_up(void **state)
 
 /* A tombstone's key leaves the index, unless there is a newer version. Then the tombstone stays until that version is
    compacted. */
-static void tombstones_are_freed_in_order(void **state)
+TEST(tombstones_are_freed_in_order)
 {
-    (void)state;
     struct store *store = store_new();
     uint64_t empty = store_logical_bytes(store);
     put(store, "a", "1");   /* 2 */
@@ -718,9 +695,8 @@ static void tombstones_are_freed_in_order(void **state)
     store_free(store);
 }
 
-static void a_held_record_outlives_compaction_and_store(void **state)
+TEST(a_held_record_outlives_compaction_and_store)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "k", "1");
     put(store, "k", "2");
@@ -804,9 +780,8 @@ static void second_unpin(struct store *store)
     store_unpin(store, pin);
 }
 
-static void misuse_aborts_the_process(void **state)
+TEST(misuse_aborts_the_process)
 {
-    (void)state;
     static void (*const misuses[])(struct store *) = {
         empty_key,    too_long_key,         second_begin,   end_without_begin,   put_outside,       delete_outside,
         second_unpin, delete_range_outside, compact_inside, compact_step_inside, pin_of_the_future, pin_of_the_past,
@@ -864,9 +839,8 @@ static store_revision delete_between(struct store *store, uint32_t from, uint32_
     return store_end(store);
 }
 
-static void many_keys_are_deleted_without_visiting_each(void **state)
+TEST(many_keys_are_deleted_without_visiting_each)
 {
-    (void)state;
     struct store *store = store_of_many(0);
     uint64_t begun = work_done();
     store_revision deleted_at = delete_between(store, 100, MANY - 100, MANY - 200);
@@ -913,9 +887,8 @@ static void many_keys_are_deleted_without_visiting_each(void **state)
 
 /* After a large deletion, nothing has read the deleted keys when the next operation comes: another deletion, a
    compaction, or freeing the store. */
-static void operations_directly_after_a_bulk_deletion(void **state)
+TEST(operations_directly_after_a_bulk_deletion)
 {
-    (void)state;
     for (int next = 0; next < 4; next++) {
         struct store *store = store_of_many(next == 3 ? 3 : 0);
         store_revision first = delete_between(store, 1000, 9000, 8000);
@@ -943,9 +916,8 @@ static void operations_directly_after_a_bulk_deletion(void **state)
 }
 
 /* A step is bounded even within one key's versions, and store_free can take over after any step. */
-static void a_store_is_freed_in_steps(void **state)
+TEST(a_store_is_freed_in_steps)
 {
-    (void)state;
     unsigned steps_max = 0;
     for (bool freed = false; !freed; steps_max++) {
         struct store *store = store_new();
@@ -959,36 +931,4 @@ static void a_store_is_freed_in_steps(void **state)
         if (!freed) store_free(store);
     }
     assert_true(steps_max > (300 + 300 + 1000) / 100);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_fresh_store_is_empty_at_revision_one),
-        cmocka_unit_test(only_a_change_makes_a_revision),
-        cmocka_unit_test(a_record_has_its_create_revision_and_version),
-        cmocka_unit_test(keys_and_values_may_have_any_length_in_the_limits),
-        cmocka_unit_test(a_put_may_take_its_bytes_from_the_store),
-        cmocka_unit_test(ranges_follow_unsigned_key_order),
-        cmocka_unit_test(counts_are_right_across_many_leaves),
-        cmocka_unit_test(deleted_long_keys_are_copied_only_when_they_are_read),
-        cmocka_unit_test(a_cursor_visits_a_bounded_number_of_keys),
-        cmocka_unit_test(a_current_cursor_skips_deleted_keys),
-        cmocka_unit_test(a_cursor_resumes_by_key),
-        cmocka_unit_test(a_history_scan_resumes_after_changes_and_compaction),
-        cmocka_unit_test(compaction_is_seen_at_once),
-        cmocka_unit_test(history_bytes_follow_their_definition),
-        cmocka_unit_test(history_bytes_are_right_at_each_compaction),
-        cmocka_unit_test(a_rolling_history_stays_small),
-        cmocka_unit_test(old_versions_of_a_busy_key_are_found),
-        cmocka_unit_test(compaction_gives_memory_back),
-        cmocka_unit_test(pins_hold_compaction_up),
-        cmocka_unit_test(tombstones_are_freed_in_order),
-        cmocka_unit_test(a_held_record_outlives_compaction_and_store),
-        cmocka_unit_test(many_keys_are_deleted_without_visiting_each),
-        cmocka_unit_test(operations_directly_after_a_bulk_deletion),
-        cmocka_unit_test(a_store_is_freed_in_steps),
-        cmocka_unit_test(misuse_aborts_the_process),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

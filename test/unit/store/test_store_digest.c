@@ -1,12 +1,7 @@
 /* The digest of live keys: the data that it includes, and the data that it must not include. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "store/store.h"
 #include "store/store_leases.h"
@@ -40,9 +35,8 @@ static void assert_flips_count(struct store *store, uint8_t *data, size_t size, 
 }
 
 /* The digest includes every bit of a key's newest version. */
-static void each_bit_counts(void **state)
+TEST(each_bit_counts)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "a", "1", 0);
     put(store, "b", "", 0);
@@ -78,9 +72,8 @@ static void each_bit_counts(void **state)
 }
 
 /* The digest includes the replicated fields of a key's lease, but not the lessor's. */
-static void its_lease_counts(void **state)
+TEST(its_lease_counts)
 {
-    (void)state;
     struct store *store = store_new();
     assert_int_equal(store_lease_grant(store, 7, 60), ERR_OK);
     put(store, "a", "1", 7);
@@ -101,9 +94,8 @@ static void its_lease_counts(void **state)
 }
 
 /* A step ends with the last key that it may read, or with the key that reaches the byte limit. */
-static void slices(void **state)
+TEST(slices)
 {
-    (void)state;
     struct store *store = store_new();
     struct buffer next_key = {0};
     assert_true(store_digest(store, &next_key, 1, 1) == 0);
@@ -193,9 +185,8 @@ static void cover(const struct model *model, const struct store *const *stores, 
 
 /* Members have the same digests whether they free compacted records now, later or never, and also after loading a
    snapshot. */
-static void when_memory_is_freed_makes_no_difference(void **state)
+TEST(when_memory_is_freed_makes_no_difference)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 8; seed++) {
         struct random random;
         random_seed(&random, seed);
@@ -227,9 +218,8 @@ static void when_memory_is_freed_makes_no_difference(void **state)
 }
 
 /* Live keys that are far apart, with whole subtrees of only deleted keys between them. */
-static void across_deleted_keys(void **state)
+TEST(across_deleted_keys)
 {
-    (void)state;
     enum { KEYS = 40000, STEP = 9973 };
     struct store *store = store_new();
     char key[16];
@@ -258,16 +248,4 @@ static void across_deleted_keys(void **state)
     assert_true(digest_all(store) == whole);
     buffer_free(&next_key);
     store_free(store);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_bit_counts),
-        cmocka_unit_test(its_lease_counts),
-        cmocka_unit_test(slices),
-        cmocka_unit_test(when_memory_is_freed_makes_no_difference),
-        cmocka_unit_test(across_deleted_keys),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

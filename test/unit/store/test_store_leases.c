@@ -4,12 +4,9 @@
  */
 #include "store/store_leases.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -62,9 +59,8 @@ static const char *keys_of(const struct store *store, uint64_t id)
 
 /* ---- granting ---- */
 
-static void a_lease_is_granted_once(void **state)
+TEST(a_lease_is_granted_once)
 {
-    (void)state;
     struct store *store = store_new();
     assert_null(store_lease_find(store, 7));
     assert_int_equal(store_lease_count(store), 0);
@@ -83,9 +79,8 @@ static void a_lease_is_granted_once(void **state)
     store_free(store);
 }
 
-static void many_leases_are_found_whichever_go(void **state)
+TEST(many_leases_are_found_whichever_go)
 {
-    (void)state;
     struct store *store = store_new();
     for (uint64_t id = 1; id <= 3000; id++) grant(store, id * 64);
     store_verify(store);
@@ -105,9 +100,8 @@ static void many_leases_are_found_whichever_go(void **state)
     store_free(store);
 }
 
-static void a_checkpoint_is_kept_and_one_of_no_lease_is_nothing(void **state)
+TEST(a_checkpoint_is_kept_and_one_of_no_lease_is_nothing)
 {
-    (void)state;
     struct store *store = store_new();
     store_lease_checkpoint(store, 1, 5);
     assert_int_equal(store_lease_count(store), 0);
@@ -122,9 +116,8 @@ static void a_checkpoint_is_kept_and_one_of_no_lease_is_nothing(void **state)
 
 /* ---- keys ---- */
 
-static void a_put_attaches_and_detaches(void **state)
+TEST(a_put_attaches_and_detaches)
 {
-    (void)state;
     struct store *store = store_new();
     grant(store, 1);
     grant(store, 2);
@@ -151,9 +144,8 @@ static void a_put_attaches_and_detaches(void **state)
     store_free(store);
 }
 
-static void several_changes_in_one_transaction(void **state)
+TEST(several_changes_in_one_transaction)
 {
-    (void)state;
     struct store *store = store_new();
     grant(store, 1);
     grant(store, 2);
@@ -172,9 +164,8 @@ static void several_changes_in_one_transaction(void **state)
 
 /* The set of keys grows from an array to a hash set, through every size. Then it shrinks to nothing, which closes many
    gaps. */
-static void a_set_grows_and_closes_its_gaps(void **state)
+TEST(a_set_grows_and_closes_its_gaps)
 {
-    (void)state;
     enum { KEYS = 700 };
     struct store *store = store_new();
     struct random random;
@@ -211,9 +202,8 @@ static void a_set_grows_and_closes_its_gaps(void **state)
     store_free(store);
 }
 
-static void the_memory_of_sets_is_counted(void **state)
+TEST(the_memory_of_sets_is_counted)
 {
-    (void)state;
     struct store *with = store_new(), *without = store_new();
     grant(with, 1);
     grant(without, 1);
@@ -238,9 +228,8 @@ static void the_memory_of_sets_is_counted(void **state)
 }
 
 /* The store accepts such a key. A later lease with this ID doesn't get the key. */
-static void a_key_with_an_unknown_lease_is_not_attached(void **state)
+TEST(a_key_with_an_unknown_lease_is_not_attached)
 {
-    (void)state;
     struct store *store = store_new();
     for (int i = 0; i < 20; i++) {
         char key[KEY_TEXT_BYTES];
@@ -272,9 +261,8 @@ static void a_key_with_an_unknown_lease_is_not_attached(void **state)
 /* ---- revoking ---- */
 
 /* etcd does the same. */
-static void revoking_deletes_all_keys_in_one_revision_and_in_order(void **state)
+TEST(revoking_deletes_all_keys_in_one_revision_and_in_order)
 {
-    (void)state;
     for (uint32_t count = 1; count <= 1000; count = count * 3 + 1) {
         struct store *store = store_new();
         struct random random;
@@ -320,9 +308,8 @@ static void revoking_deletes_all_keys_in_one_revision_and_in_order(void **state)
 }
 
 /* As in etcd, a revoke without keys makes no new revision. */
-static void revoking_what_has_no_key_leaves_the_revision(void **state)
+TEST(revoking_what_has_no_key_leaves_the_revision)
 {
-    (void)state;
     struct store *store = store_new();
     uint64_t deleted = 99;
     assert_int_equal(store_lease_revoke(store, 1, &deleted), ERR_LEASE_NOT_FOUND);
@@ -343,9 +330,8 @@ static void revoking_what_has_no_key_leaves_the_revision(void **state)
     store_free(store);
 }
 
-static void a_revoked_keys_past_stays_readable(void **state)
+TEST(a_revoked_keys_past_stays_readable)
 {
-    (void)state;
     struct store *store = store_new();
     grant(store, 1);
     store_revision first = put(store, "a", "one", 1);
@@ -386,9 +372,8 @@ static struct store *load(struct bytes leases, struct store *keys)
     return loaded;
 }
 
-static void a_snapshot_restores_leases_and_their_keys(void **state)
+TEST(a_snapshot_restores_leases_and_their_keys)
 {
-    (void)state;
     struct store *store = store_new();
     assert_int_equal(store_lease_grant(store, UINT64_MAX, INT64_MAX), ERR_OK);
     grant(store, 1);
@@ -422,9 +407,8 @@ static void a_snapshot_restores_leases_and_their_keys(void **state)
     store_free(store);
 }
 
-static void a_bad_snapshot_of_leases_is_rejected(void **state)
+TEST(a_bad_snapshot_of_leases_is_rejected)
 {
-    (void)state;
     struct store *store = store_new();
     grant(store, 1);
     grant(store, 2);
@@ -464,9 +448,8 @@ static struct bytes key_of_one_crc(uint32_t number, uint8_t key[8])
     return bytes_of(key, 8);
 }
 
-static void chosen_keys_dont_collide(void **state)
+TEST(chosen_keys_dont_collide)
 {
-    (void)state;
     struct store *store = store_new();
     grant(store, 1);
     uint8_t key[8];
@@ -492,9 +475,8 @@ static uint64_t unmix(uint64_t value)
     return value ^ value >> 30 ^ value >> 60;
 }
 
-static void chosen_ids_dont_collide(void **state)
+TEST(chosen_ids_dont_collide)
 {
-    (void)state;
     struct store *store = store_new_seeded(1);
     for (uint64_t number = 1; number <= 2000; number++) {
         assert_true(random_mix(unmix(number << 32)) == number << 32);
@@ -504,9 +486,8 @@ static void chosen_ids_dont_collide(void **state)
     store_free(store);
 }
 
-static void nothing_depends_on_the_seed(void **state)
+TEST(nothing_depends_on_the_seed)
 {
-    (void)state;
     struct buffer leases[2] = {{.data = NULL}, {.data = NULL}};
     for (uint64_t seed = 0; seed < 2; seed++) {
         struct store *store = store_new_seeded(seed);
@@ -523,9 +504,8 @@ static void nothing_depends_on_the_seed(void **state)
 
 /* ---- very many keys ---- */
 
-static void a_lease_with_many_keys_is_revoked_in_parts(void **state)
+TEST(a_lease_with_many_keys_is_revoked_in_parts)
 {
-    (void)state;
     enum { KEYS = 2 * LEASE_REVOKED_KEYS_MAX + 10 };
     struct store *store = store_new();
     grant(store, 1);
@@ -697,9 +677,8 @@ static void check_loaded(struct store *store, const struct model_state *model)
     buffer_free(&leases);
 }
 
-static void random_runs(void **state)
+TEST(random_runs)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct random random;
         random_seed(&random, seed);
@@ -721,29 +700,4 @@ static void random_runs(void **state)
         check(store, &model);
         store_free(store);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_lease_is_granted_once),
-        cmocka_unit_test(many_leases_are_found_whichever_go),
-        cmocka_unit_test(a_checkpoint_is_kept_and_one_of_no_lease_is_nothing),
-        cmocka_unit_test(a_put_attaches_and_detaches),
-        cmocka_unit_test(several_changes_in_one_transaction),
-        cmocka_unit_test(a_set_grows_and_closes_its_gaps),
-        cmocka_unit_test(the_memory_of_sets_is_counted),
-        cmocka_unit_test(a_key_with_an_unknown_lease_is_not_attached),
-        cmocka_unit_test(revoking_deletes_all_keys_in_one_revision_and_in_order),
-        cmocka_unit_test(revoking_what_has_no_key_leaves_the_revision),
-        cmocka_unit_test(a_revoked_keys_past_stays_readable),
-        cmocka_unit_test(a_snapshot_restores_leases_and_their_keys),
-        cmocka_unit_test(a_bad_snapshot_of_leases_is_rejected),
-        cmocka_unit_test(chosen_keys_dont_collide),
-        cmocka_unit_test(chosen_ids_dont_collide),
-        cmocka_unit_test(nothing_depends_on_the_seed),
-        cmocka_unit_test(a_lease_with_many_keys_is_revoked_in_parts),
-        cmocka_unit_test(random_runs),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,8 @@
  */
 #include "store/store.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
 #include "../quick.h"
+#include "../unit.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"
 #include "test/unit/store/store_invariants.h"
@@ -220,31 +216,18 @@ static void run_seed(uint64_t seed, uint32_t key_count, unsigned steps)
     model_free(&run.model);
 }
 
-static void a_few_keys_with_long_histories(void **state)
+TEST(a_few_keys_with_long_histories)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 25; seed++) run_seed(seed, 1 + (uint32_t)seed % 9, 600);
 }
 
-static void many_keys(void **state)
+TEST(many_keys)
 {
-    (void)state;
     for (uint64_t seed = 100; seed < 104; seed += quick_step(2)) run_seed(seed, 150, 2000);
 }
 
 /* Some records are freed together with their whole leaf of the index. */
-static void several_leaves(void **state)
+TEST(several_leaves)
 {
-    (void)state;
     for (uint64_t seed = 200; seed < 204; seed += quick_step(2)) run_seed(seed, 500, 800);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_few_keys_with_long_histories),
-        cmocka_unit_test(many_keys),
-        cmocka_unit_test(several_leaves),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

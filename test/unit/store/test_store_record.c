@@ -1,13 +1,9 @@
 /* A record returns exactly the fields that it was created with, whatever its internal format. */
 #include "store/store_record.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 
 static struct store_record *record_of(const struct store_record_numbers *numbers)
@@ -31,9 +27,8 @@ static void assert_fields(const struct store_record_numbers *numbers, uint32_t n
     store_record_unref(record);
 }
 
-static void returns_the_fields_it_was_created_with(void **state)
+TEST(returns_the_fields_it_was_created_with)
 {
-    (void)state;
     static const struct {
         store_revision create_revision, mod_revision;
         int64_t version;
@@ -64,9 +59,8 @@ static void returns_the_fields_it_was_created_with(void **state)
     }
 }
 
-static void holds_the_longest_key(void **state)
+TEST(holds_the_longest_key)
 {
-    (void)state;
     uint8_t *name = mem_alloc_zero(STORE_KEY_BYTES_MAX);
     struct store_record *record =
         store_record_alloc(bytes_of(name, STORE_KEY_BYTES_MAX), bytes_of(NULL, 0),
@@ -76,9 +70,8 @@ static void holds_the_longest_key(void **state)
     mem_free(name);
 }
 
-static void leads_to_the_version_before(void **state)
+TEST(leads_to_the_version_before)
 {
-    (void)state;
     struct store_record *first = record_of(&(struct store_record_numbers){2, 2, 1, 0, 0});
     struct store_record *second = record_of(&(struct store_record_numbers){2, 3, 2, 0, 0});
     store_record_set_previous(second, first);
@@ -92,24 +85,12 @@ static void leads_to_the_version_before(void **state)
 
 /* If a record's reference count saturates, the record is never freed. Otherwise it could be freed while still in
    use. */
-static void the_reference_count_saturates(void **state)
+TEST(the_reference_count_saturates)
 {
-    (void)state;
     const uint32_t most = (1u << 23) - 1;
     struct store_record *record = record_of(&(struct store_record_numbers){2, 2, 1, 0, 0});
     for (uint32_t i = 1; i < most + 10; i++) store_record_ref(record);
     for (uint32_t i = 0; i < most + 10; i++) store_record_unref(record);
     assert_int_equal(record->refs, most);
     mem_free(record);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(returns_the_fields_it_was_created_with),
-        cmocka_unit_test(holds_the_longest_key),
-        cmocka_unit_test(leads_to_the_version_before),
-        cmocka_unit_test(the_reference_count_saturates),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

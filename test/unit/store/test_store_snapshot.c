@@ -1,11 +1,8 @@
 #include "store/store_snapshot.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "test/unit/store/store_invariants.h"
@@ -78,9 +75,8 @@ static struct store *sample_store(void)
     return store;
 }
 
-static void a_jump_follows_the_clock_unless_the_store_is_ahead(void **state)
+TEST(a_jump_follows_the_clock_unless_the_store_is_ahead)
 {
-    (void)state;
     const time_ns ten_seconds_into_2020 = 1577836810 * TIME_NS_PER_S;
     struct store *store = sample_store();
     assert_true(store_jump(store, ten_seconds_into_2020, 5));
@@ -93,9 +89,8 @@ static void a_jump_follows_the_clock_unless_the_store_is_ahead(void **state)
     store_free(store);
 }
 
-static void a_store_that_has_jumped_can_be_saved_and_loaded(void **state)
+TEST(a_store_that_has_jumped_can_be_saved_and_loaded)
 {
-    (void)state;
     struct store *store = sample_store();
     store_begin(store);
     store_put(store, bytes_of("\0\0\0\0\0", 5), TEXT("in the way"), 0, NULL);
@@ -119,9 +114,8 @@ static void a_store_that_has_jumped_can_be_saved_and_loaded(void **state)
     buffer_free(&after);
 }
 
-static void an_empty_store_has_an_empty_snapshot(void **state)
+TEST(an_empty_store_has_an_empty_snapshot)
 {
-    (void)state;
     struct store *store = store_new();
     struct buffer out = snapshot_of(store, 100);
     assert_int_equal(out.size, 0);
@@ -153,9 +147,8 @@ static void an_empty_store_has_an_empty_snapshot(void **state)
     assert_int_equal(try_load(bytes_of(NULL, 0), 2, 0, NULL), ERR_CORRUPT_FILE);
 }
 
-static void the_format_is_as_the_header_says(void **state)
+TEST(the_format_is_as_the_header_says)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "k", "ab", 7);
     put(store, "k", "c", 8);
@@ -184,9 +177,8 @@ static void the_format_is_as_the_header_says(void **state)
     store_free(store);
 }
 
-static void a_snapshot_does_not_depend_on_chunk_or_step_sizes(void **state)
+TEST(a_snapshot_does_not_depend_on_chunk_or_step_sizes)
 {
-    (void)state;
     struct store *store = sample_store();
     struct buffer expected = snapshot_of(store, 10000);
     for (int step = 0; step < 5; step++) {
@@ -211,9 +203,8 @@ static void a_snapshot_does_not_depend_on_chunk_or_step_sizes(void **state)
 
 /* Each chunk is loaded separately, including those that begin between a key's versions. The store is changed and
    compacted meanwhile. */
-static void a_long_chain_spans_several_chunks(void **state)
+TEST(a_long_chain_spans_several_chunks)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "a", "before", 0);
     for (int i = 0; i < 1000; i++) put(store, "m", i % 2 ? "odd" : "even", 0);
@@ -255,9 +246,8 @@ static void a_long_chain_spans_several_chunks(void **state)
     store_free(store);
 }
 
-static void giving_up_early_unpins(void **state)
+TEST(giving_up_early_unpins)
 {
-    (void)state;
     struct store *store = sample_store();
     struct store_snapshot_writer writer;
     store_snapshot_begin(store, &writer);
@@ -283,9 +273,8 @@ static void giving_up_early_unpins(void **state)
 
 /* ---- corruption ---- */
 
-static void a_truncated_snapshot_is_rejected(void **state)
+TEST(a_truncated_snapshot_is_rejected)
 {
-    (void)state;
     struct store *store = sample_store();
     struct buffer out = snapshot_of(store, 1000);
     unsigned rejected = 0;
@@ -302,9 +291,8 @@ static void a_truncated_snapshot_is_rejected(void **state)
     store_free(store);
 }
 
-static void a_flipped_bit_is_rejected_or_makes_a_sound_store(void **state)
+TEST(a_flipped_bit_is_rejected_or_makes_a_sound_store)
 {
-    (void)state;
     struct store *store = sample_store();
     struct buffer out = snapshot_of(store, 1000);
     unsigned rejected = 0;
@@ -327,9 +315,8 @@ static void a_flipped_bit_is_rejected_or_makes_a_sound_store(void **state)
     store_free(store);
 }
 
-static void items_swapped_doubled_or_left_out_are_rejected(void **state)
+TEST(items_swapped_doubled_or_left_out_are_rejected)
 {
-    (void)state;
     struct store *store = sample_store();
     struct buffer items[32];
     size_t count = 0;
@@ -389,9 +376,8 @@ static void append_item(struct buffer *out, const struct item *item)
     if (!is_tombstone) buffer_append_byte(out, 'v');
 }
 
-static void only_what_a_store_can_hold_is_accepted(void **state)
+TEST(only_what_a_store_can_hold_is_accepted)
 {
-    (void)state;
     static const struct {
         const char *what;
         enum error error;
@@ -477,9 +463,8 @@ static void only_what_a_store_can_hold_is_accepted(void **state)
     }
 }
 
-static void lying_flags_and_lengths_are_rejected(void **state)
+TEST(lying_flags_and_lengths_are_rejected)
 {
-    (void)state;
     struct buffer good = {.data = NULL};
     append_item(&good, &(struct item){"key", 2, 2, 1, 0});
     assert_int_equal(try_load(buffer_bytes(&good), 2, 0, NULL), ERR_OK);
@@ -521,9 +506,8 @@ static void lying_flags_and_lengths_are_rejected(void **state)
     }
 }
 
-static void a_loader_that_failed_stays_failed(void **state)
+TEST(a_loader_that_failed_stays_failed)
 {
-    (void)state;
     struct buffer good = {.data = NULL};
     append_item(&good, &(struct item){"a", 2, 2, 1, 0});
     struct store *store = store_new();
@@ -538,9 +522,8 @@ static void a_loader_that_failed_stays_failed(void **state)
 
 /* Enough keys for a tree with several levels. Revisions and keys are in different orders. The loaded store accepts
    changes. */
-static void a_large_snapshot_loads_and_accepts_changes(void **state)
+TEST(a_large_snapshot_loads_and_accepts_changes)
 {
-    (void)state;
     enum { KEYS = 20000 };
     struct store *store = store_new();
     for (uint64_t i = 0; i < KEYS * 2; i++) {
@@ -580,25 +563,4 @@ static void a_large_snapshot_loads_and_accepts_changes(void **state)
     buffer_free(&out);
     store_free(store);
     store_free(loaded);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_jump_follows_the_clock_unless_the_store_is_ahead),
-        cmocka_unit_test(a_store_that_has_jumped_can_be_saved_and_loaded),
-        cmocka_unit_test(an_empty_store_has_an_empty_snapshot),
-        cmocka_unit_test(the_format_is_as_the_header_says),
-        cmocka_unit_test(a_snapshot_does_not_depend_on_chunk_or_step_sizes),
-        cmocka_unit_test(a_long_chain_spans_several_chunks),
-        cmocka_unit_test(giving_up_early_unpins),
-        cmocka_unit_test(a_truncated_snapshot_is_rejected),
-        cmocka_unit_test(a_flipped_bit_is_rejected_or_makes_a_sound_store),
-        cmocka_unit_test(items_swapped_doubled_or_left_out_are_rejected),
-        cmocka_unit_test(only_what_a_store_can_hold_is_accepted),
-        cmocka_unit_test(lying_flags_and_lengths_are_rejected),
-        cmocka_unit_test(a_loader_that_failed_stays_failed),
-        cmocka_unit_test(a_large_snapshot_loads_and_accepts_changes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,11 +2,9 @@
    rejected before they are proposed, or by all members alike when they are applied. */
 #include "store/txn_evaluation.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "../unit.h"
 
 #define TEXT(text) bytes_of_string(text)
 #define ZERO bytes_of("\0", 1)
@@ -39,9 +37,8 @@ static struct store *store_of_many_keys(size_t value_bytes)
     return store;
 }
 
-static void key_visits_of_compares_are_limited(void **state)
+TEST(key_visits_of_compares_are_limited)
 {
-    (void)state;
     struct store *store = store_of_many_keys(1);
     struct txn_compare all = {
         .key = ZERO, .range_end = ZERO, .target = COMPARE_VERSION, .result = COMPARE_GREATER, .number = 0};
@@ -73,9 +70,8 @@ static void key_visits_of_compares_are_limited(void **state)
 
 /* A long operand is compared with many values, which may be just as long. All members count the same cost, which
    depends on the stored data and not on the actual comparisons. */
-static void long_values_count_for_more(void **state)
+TEST(long_values_count_for_more)
 {
-    (void)state;
     struct store *store = store_of_many_keys(10000);
     static uint8_t operand[TXN_BYTES_PER_VISIT * 100];
     memset(operand, 'w', sizeof operand);
@@ -102,9 +98,8 @@ static void long_values_count_for_more(void **state)
 
 /* Ranges that are sorted by long and similar values. Such ranges are rejected before they are proposed, and never read
    more than they may. */
-static void sorted_values_count_for_what_is_compared(void **state)
+TEST(sorted_values_count_for_what_is_compared)
 {
-    (void)state;
     struct store *store = store_of_many_keys(10000);
     struct txn_op op = GET_ALL(.target = RANGE_BY_VALUE, .order = RANGE_ASCENDING, .limit = 1, .keys_only = true);
     struct txn txn = {.success = &op, .success_count = 1};
@@ -123,9 +118,8 @@ static void sorted_values_count_for_what_is_compared(void **state)
     store_free(store);
 }
 
-static void response_size_is_limited(void **state)
+TEST(response_size_is_limited)
 {
-    (void)state;
     struct store *store = store_of_many_keys(10000); /* 10 MB */
     struct txn once = DO(GET_ALL()), twice = DO(GET_ALL(), GET_ALL());
     struct txn either = {.success = once.success, .success_count = 1, .failure = once.success, .failure_count = 1};
@@ -147,9 +141,8 @@ static void response_size_is_limited(void **state)
 
 /* Ranges find the keys that the same transaction puts. Such a key doesn't exist before, but the response has its full
    size. */
-static void put_keys_count_toward_the_response(void **state)
+TEST(put_keys_count_toward_the_response)
 {
-    (void)state;
     struct store *store = store_new();
     struct buffer value = {.data = NULL};
     buffer_reserve(&value, 1000000);
@@ -183,9 +176,8 @@ static void put_keys_count_toward_the_response(void **state)
 
 /* Other clients may have added keys between the check and the apply. The transaction is applied on all members, but its
    response is dropped. */
-static void an_oversized_response_is_dropped(void **state)
+TEST(an_oversized_response_is_dropped)
 {
-    (void)state;
     struct store *store = store_of_many_keys(10000), *other = store_of_many_keys(10000);
     struct txn txn = DO(
         GET_ALL(), (struct txn_op){.kind = TXN_PUT, .put = {.key = TEXT("k"), .value = TEXT("v")}}, GET_ALL(),
@@ -213,9 +205,8 @@ static void an_oversized_response_is_dropped(void **state)
     store_free(other);
 }
 
-static void a_kept_value_counts_and_is_copied_as_stored(void **state)
+TEST(a_kept_value_counts_and_is_copied_as_stored)
 {
-    (void)state;
     enum { VALUE_BYTES = 50000 };
     struct store *store = store_of_many_keys(VALUE_BYTES);
     struct txn_op keep = {.kind = TXN_PUT, .put = {.key = TEXT("0007"), .keep_value = true}};
@@ -234,9 +225,8 @@ static void a_kept_value_counts_and_is_copied_as_stored(void **state)
     store_free(store);
 }
 
-static void long_keys_count_in_compares(void **state)
+TEST(long_keys_count_in_compares)
 {
-    (void)state;
     static uint8_t key[60000];
     memset(key, 'k', sizeof key);
     struct store *store = store_of_many_keys(1);
@@ -251,19 +241,4 @@ static void long_keys_count_in_compares(void **state)
     compare.range_end = TEXT("l");
     assert_true(txn_stored_bytes(store, &txn) < 1000);
     store_free(store);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(key_visits_of_compares_are_limited),
-        cmocka_unit_test(long_values_count_for_more),
-        cmocka_unit_test(sorted_values_count_for_what_is_compared),
-        cmocka_unit_test(response_size_is_limited),
-        cmocka_unit_test(put_keys_count_toward_the_response),
-        cmocka_unit_test(an_oversized_response_is_dropped),
-        cmocka_unit_test(a_kept_value_counts_and_is_copied_as_stored),
-        cmocka_unit_test(long_keys_count_in_compares),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

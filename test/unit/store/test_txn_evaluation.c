@@ -4,13 +4,10 @@
  */
 #include "store/txn_evaluation.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "../txn_maker.h"
+#include "../unit.h"
 #include "base/mem.h"
 #include "store/store.h"
 #include "store/store_leases.h"
@@ -95,9 +92,8 @@ static struct store *small_store(void)
     return store;
 }
 
-static void a_transaction_is_one_revision(void **state)
+TEST(a_transaction_is_one_revision)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(
         apply(store, DO(PUT("z", "1"), DELETE("a"), PUT("b", "2"), NESTED(DO(PUT("y", "3"))), PUT("x", "4"))),
@@ -114,9 +110,8 @@ static void a_transaction_is_one_revision(void **state)
     store_free(store);
 }
 
-static void what_changes_nothing_makes_no_revision(void **state)
+TEST(what_changes_nothing_makes_no_revision)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(apply(store, (struct txn){.compares = NULL}), "yes@4[ ]");
     assert_string_equal(
@@ -134,9 +129,8 @@ static void what_changes_nothing_makes_no_revision(void **state)
     store_free(store);
 }
 
-static void a_range_sees_what_was_done_before_it(void **state)
+TEST(a_range_sees_what_was_done_before_it)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(apply(store, DO(GET("a"), PUT("a", "new"), GET("a"), DELETE("b"), GET_ALL(),
                                         NESTED(DO(GET("a"), PUT("d", "4"))), GET_ALL(.limit = 2),
@@ -147,9 +141,8 @@ static void a_range_sees_what_was_done_before_it(void **state)
     store_free(store);
 }
 
-static void compares_use_the_state_before(void **state)
+TEST(compares_use_the_state_before)
 {
-    (void)state;
     struct store *store = small_store();
     struct txn_compare is_one = {.target = COMPARE_VALUE, .key = TEXT("a"), .value = TEXT("1")};
     struct txn inner = {.compares = &is_one,
@@ -165,9 +158,8 @@ static void compares_use_the_state_before(void **state)
     store_free(store);
 }
 
-static void a_missing_key_compares_as_zeros_and_has_no_value(void **state)
+TEST(a_missing_key_compares_as_zeros_and_has_no_value)
 {
-    (void)state;
     struct store *store = small_store();
     static const enum compare_target numbers[] = {COMPARE_VERSION, COMPARE_CREATE, COMPARE_MOD, COMPARE_LEASE};
     static const struct bytes ends[] = {
@@ -202,9 +194,8 @@ static void a_missing_key_compares_as_zeros_and_has_no_value(void **state)
     store_free(store);
 }
 
-static void a_range_compare_needs_every_key(void **state)
+TEST(a_range_compare_needs_every_key)
 {
-    (void)state;
     struct store *store = small_store();
     struct txn_compare compare = {
         .target = COMPARE_MOD, .result = COMPARE_GREATER, .key = TEXT("a"), .number = 1, .range_end = TEXT("d")};
@@ -234,9 +225,8 @@ static void a_range_compare_needs_every_key(void **state)
     store_free(store);
 }
 
-static void every_compare_of_one_key(void **state)
+TEST(every_compare_of_one_key)
 {
-    (void)state;
     struct store *store = small_store();
     apply(store, DO(PUT("b", "5", .lease = 7))); /* version 2, created at 3, changed at 5 */
     static const struct {
@@ -270,9 +260,8 @@ static void every_compare_of_one_key(void **state)
     store_free(store);
 }
 
-static void branches_may_name_the_same_key_and_deletes_overlap(void **state)
+TEST(branches_may_name_the_same_key_and_deletes_overlap)
 {
-    (void)state;
     struct store *store = small_store();
     struct txn txn = {
         .success = OPS(PUT("a", "yes")), .success_count = 1, .failure = OPS(PUT("a", "no")), .failure_count = 1};
@@ -292,9 +281,8 @@ static uint64_t digest_of(const struct store *store)
 }
 
 /* Each failing check comes last, after operations that would change much, at the top level and nested. */
-static void a_check_that_fails_changes_nothing(void **state)
+TEST(a_check_that_fails_changes_nothing)
 {
-    (void)state;
     struct store *store = small_store();
     assert_int_equal(store_compact(store, 3), ERR_OK);
     uint64_t digest = digest_of(store), history = store_history_bytes(store);
@@ -338,9 +326,8 @@ static void a_check_that_fails_changes_nothing(void **state)
 }
 
 /* Before the first compaction, -1 still means now, as in a real etcd. */
-static void a_negative_revision_is_long_gone(void **state)
+TEST(a_negative_revision_is_long_gone)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(apply(store, DO(GET("c", .revision = -1))), "yes@4[ get@4(c=3 of 1) ]");
     assert_string_equal(apply(store, DO(GET("c", .revision = -2))), error_code(ERR_COMPACTED));
@@ -352,9 +339,8 @@ static void a_negative_revision_is_long_gone(void **state)
     store_free(store);
 }
 
-static void keys_only(void **state)
+TEST(keys_only)
 {
-    (void)state;
     struct store *store = small_store();
     assert_string_equal(
         apply(store, DO(GET("b", .keys_only = true), GET("b", .keys_only = true, .target = RANGE_BY_VALUE),
@@ -363,9 +349,8 @@ static void keys_only(void **state)
     store_free(store);
 }
 
-static void what_a_put_keeps(void **state)
+TEST(what_a_put_keeps)
 {
-    (void)state;
     struct store *store = small_store();
     const struct store_record *record;
     store_lease_grant(store, 8, 60);
@@ -398,9 +383,8 @@ static void what_a_put_keeps(void **state)
     store_free(store);
 }
 
-static void a_put_without_a_lease_detaches(void **state)
+TEST(a_put_without_a_lease_detaches)
 {
-    (void)state;
     struct store *store = small_store();
     assert_int_equal(store_lease_find(store, 7)->key_count, 1);
     apply(store, DO(PUT("a", "1", .lease = 7)));
@@ -415,9 +399,8 @@ static void a_put_without_a_lease_detaches(void **state)
     store_free(store);
 }
 
-static void previous_versions_come_in_key_order(void **state)
+TEST(previous_versions_come_in_key_order)
 {
-    (void)state;
     struct store *store = store_new();
     apply(store, DO(PUT("d", "1"), PUT("b", "2"), PUT("e", "3"), PUT("a", "4"), PUT("c", "5")));
     assert_string_equal(
@@ -427,9 +410,8 @@ static void previous_versions_come_in_key_order(void **state)
     store_free(store);
 }
 
-static void as_deep_as_the_format_allows(void **state)
+TEST(as_deep_as_the_format_allows)
 {
-    (void)state;
     struct store *store = small_store();
     struct txn_compare is_one = {.target = COMPARE_VALUE, .key = TEXT("a"), .value = TEXT("1")};
     static struct txn_op levels[TXN_DEPTH_MAX][2];
@@ -460,9 +442,8 @@ static void as_deep_as_the_format_allows(void **state)
     store_free(store);
 }
 
-static void which_transactions_only_read(void **state)
+TEST(which_transactions_only_read)
 {
-    (void)state;
     struct txn reads = DO(GET("a"), NESTED(DO(GET_ALL())));
     struct txn empty = {.compares = NULL};
     struct txn puts = {.failure = OPS(PUT("a", "")), .failure_count = 1};
@@ -868,9 +849,8 @@ static void random_compaction(struct run *run)
     run->world.compacted_revision = revision;
 }
 
-static void random_transactions(void **state)
+TEST(random_transactions)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
         struct run run = {
             .store = store_new(), .silent = store_new(), .world = {.revision = 1}, .kept = {.kind = TXN_NESTED}};
@@ -905,28 +885,4 @@ static void random_transactions(void **state)
         arena_free(&run.kept_arena);
         arena_free(&run.arena);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_transaction_is_one_revision),
-        cmocka_unit_test(what_changes_nothing_makes_no_revision),
-        cmocka_unit_test(a_range_sees_what_was_done_before_it),
-        cmocka_unit_test(compares_use_the_state_before),
-        cmocka_unit_test(a_missing_key_compares_as_zeros_and_has_no_value),
-        cmocka_unit_test(a_range_compare_needs_every_key),
-        cmocka_unit_test(every_compare_of_one_key),
-        cmocka_unit_test(branches_may_name_the_same_key_and_deletes_overlap),
-        cmocka_unit_test(a_check_that_fails_changes_nothing),
-        cmocka_unit_test(a_negative_revision_is_long_gone),
-        cmocka_unit_test(keys_only),
-        cmocka_unit_test(what_a_put_keeps),
-        cmocka_unit_test(a_put_without_a_lease_detaches),
-        cmocka_unit_test(previous_versions_come_in_key_order),
-        cmocka_unit_test(as_deep_as_the_format_allows),
-        cmocka_unit_test(which_transactions_only_read),
-        cmocka_unit_test(random_transactions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

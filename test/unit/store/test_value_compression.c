@@ -1,11 +1,8 @@
 #include "store/value_compression.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/random.h"
 #include "base/work.h"
 #include "store/store_snapshot.h"
@@ -106,9 +103,8 @@ static void put_pods(struct store *store, unsigned pods, unsigned versions)
     }
 }
 
-static void similar_values_are_kept_once(void **state)
+TEST(similar_values_are_kept_once)
 {
-    (void)state;
     struct store *store = store_new(), *plain = uncompressed_store();
     uint64_t begun = work_done();
     put_pods(store, 100, 3);
@@ -132,9 +128,8 @@ static void put_pod(struct store *store, unsigned pod, struct bytes value)
     put(store, key, value);
 }
 
-static void keys_that_change_alike_share_their_next_base(void **state)
+TEST(keys_that_change_alike_share_their_next_base)
 {
-    (void)state;
     struct store *store = store_new();
     for (unsigned pod = 0; pod < 20; pod++) put_pod(store, pod, object(1, pod, OBJECT_BYTES));
 
@@ -154,9 +149,8 @@ static void keys_that_change_alike_share_their_next_base(void **state)
     store_free(store);
 }
 
-static void a_base_that_fits_roughly_is_replaced_once_it_is_amortized(void **state)
+TEST(a_base_that_fits_roughly_is_replaced_once_it_is_amortized)
 {
-    (void)state;
     static uint8_t value[OBJECT_BYTES];
     struct store *store = store_new();
     put_pod(store, 0, object(1, 0, OBJECT_BYTES));
@@ -170,9 +164,8 @@ static void a_base_that_fits_roughly_is_replaced_once_it_is_amortized(void **sta
     store_free(store);
 }
 
-static void small_random_and_huge_values_stay_as_they_are(void **state)
+TEST(small_random_and_huge_values_stay_as_they_are)
 {
-    (void)state;
     static uint8_t noise[OBJECT_BYTES], zeros[VALUE_COMPRESSED_MAX + 1];
     for (size_t i = 0; i < sizeof noise; i++) noise[i] = (uint8_t)random_mix(i);
     struct store *store = store_new();
@@ -189,9 +182,8 @@ static void small_random_and_huge_values_stay_as_they_are(void **state)
     store_free(store);
 }
 
-static void a_base_is_not_shared_across_parent_prefixes(void **state)
+TEST(a_base_is_not_shared_across_parent_prefixes)
 {
-    (void)state;
     const char *keys[] = {"/a/secret", "/a/secret/below", "/a0", "/b/guess", "alice", "bob"};
     struct store *store = store_new(), *loaded = store_new();
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) put(store, keys[i], object(1, 1, OBJECT_BYTES));
@@ -209,9 +201,8 @@ static void a_base_is_not_shared_across_parent_prefixes(void **state)
     store_free(loaded);
 }
 
-static void a_base_lives_as_long_as_a_record_uses_it(void **state)
+TEST(a_base_lives_as_long_as_a_record_uses_it)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "/pods/a", object(1, 1, OBJECT_BYTES));
     put(store, "/pods/a", object(1, 2, OBJECT_BYTES));
@@ -227,9 +218,8 @@ static void a_base_lives_as_long_as_a_record_uses_it(void **state)
     store_record_unref(held);
 }
 
-static void a_small_value_does_not_retain_a_large_base(void **state)
+TEST(a_small_value_does_not_retain_a_large_base)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "/a", object(1, 1, OBJECT_BYTES));
     put(store, "/a", object(1, 1, OBJECT_BYTES / 3));
@@ -242,9 +232,8 @@ static int sign(int order)
     return (order > 0) - (order < 0);
 }
 
-static void values_compare_as_their_bytes_do(void **state)
+TEST(values_compare_as_their_bytes_do)
 {
-    (void)state;
     const size_t sizes[] = {0, 255, 256, 257, 1023, 1024, 1025, 4095, 4096, 4097, 6000};
     struct store *store = store_new(), *plain = uncompressed_store();
     char keys[2 * ARRAY_COUNT(sizes)][16];
@@ -278,9 +267,8 @@ static void values_compare_as_their_bytes_do(void **state)
     store_free(plain);
 }
 
-static void members_with_any_setting_load_each_others_snapshots(void **state)
+TEST(members_with_any_setting_load_each_others_snapshots)
 {
-    (void)state;
     struct store *store = store_new(), *plain = uncompressed_store(), *again = store_new();
     put_pods(store, 100, 3);
 
@@ -296,9 +284,8 @@ static void members_with_any_setting_load_each_others_snapshots(void **state)
     store_free(again);
 }
 
-static void restarts_do_not_multiply_bases(void **state)
+TEST(restarts_do_not_multiply_bases)
 {
-    (void)state;
     struct store *store = store_new();
     put_pods(store, 100, 2);
     uint64_t saved_bytes = store_logical_bytes(store) - store_memory_bytes(store);
@@ -312,9 +299,8 @@ static void restarts_do_not_multiply_bases(void **state)
     store_free(store);
 }
 
-static void a_chunk_may_have_more_bases_than_slots(void **state)
+TEST(a_chunk_may_have_more_bases_than_slots)
 {
-    (void)state;
     struct store *store = store_new(), *loaded = store_new();
     for (unsigned version = 0; version < 3 * SNAPSHOT_BASE_SLOTS; version++) {
         put(store, "/pods/a", object(version, 0, VALUE_COMPRESSED_MIN));
@@ -351,9 +337,8 @@ static bool value_is_valid(struct compressed_value value, unsigned copies)
     return is_valid;
 }
 
-static void a_hostile_block_is_an_error(void **state)
+TEST(a_hostile_block_is_an_error)
 {
-    (void)state;
     struct store *store = store_new();
     put(store, "/a", object(1, 1, OBJECT_BYTES));
     put(store, "/a", object(1, 2, OBJECT_BYTES));
@@ -381,9 +366,8 @@ static void a_hostile_block_is_an_error(void **state)
 }
 
 /* `restore` copies items from chunk to chunk. This input keeps all slots in use, and replaces only the last one. */
-static void copying_items_does_not_enlarge_a_chunk(void **state)
+TEST(copying_items_does_not_enlarge_a_chunk)
 {
-    (void)state;
     static const uint8_t base[2 * SNAPSHOT_BASE_SLOTS + 1000];
     struct buffer input = {0}, output = {0};
     struct snapshot_written_bases input_bases = {0}, output_bases = {0};
@@ -410,9 +394,8 @@ static void copying_items_does_not_enlarge_a_chunk(void **state)
     buffer_free(&output);
 }
 
-static void the_writer_stays_within_the_readers_limit(void **state)
+TEST(the_writer_stays_within_the_readers_limit)
 {
-    (void)state;
     static uint8_t zeros[VALUE_COMPRESSED_MAX];
     struct store *store = store_new(), *loaded = store_new();
     for (int i = 0; i < 6; i++) put(store, "/a", bytes_of(zeros, sizeof zeros));
@@ -423,9 +406,8 @@ static void the_writer_stays_within_the_readers_limit(void **state)
 }
 
 /* A snapshot is loaded without decompressing it, and reading a block that LZ4 rejects would abort the process. */
-static void a_well_formed_block_decompresses(void **state)
+TEST(a_well_formed_block_decompresses)
 {
-    (void)state;
     static uint8_t out[2 * OBJECT_BYTES];
     struct value_compressor compressor = {0};
     struct value_base *base = value_base_new(object(1, 0, VALUE_COMPRESSED_MIN));
@@ -455,26 +437,4 @@ static void a_well_formed_block_decompresses(void **state)
     buffer_free(&block);
     value_base_unref(base);
     value_compressor_free(&compressor);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(similar_values_are_kept_once),
-        cmocka_unit_test(keys_that_change_alike_share_their_next_base),
-        cmocka_unit_test(a_base_that_fits_roughly_is_replaced_once_it_is_amortized),
-        cmocka_unit_test(small_random_and_huge_values_stay_as_they_are),
-        cmocka_unit_test(a_base_is_not_shared_across_parent_prefixes),
-        cmocka_unit_test(a_base_lives_as_long_as_a_record_uses_it),
-        cmocka_unit_test(a_small_value_does_not_retain_a_large_base),
-        cmocka_unit_test(values_compare_as_their_bytes_do),
-        cmocka_unit_test(members_with_any_setting_load_each_others_snapshots),
-        cmocka_unit_test(restarts_do_not_multiply_bases),
-        cmocka_unit_test(a_chunk_may_have_more_bases_than_slots),
-        cmocka_unit_test(a_hostile_block_is_an_error),
-        cmocka_unit_test(a_well_formed_block_decompresses),
-        cmocka_unit_test(copying_items_does_not_enlarge_a_chunk),
-        cmocka_unit_test(the_writer_stays_within_the_readers_limit),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

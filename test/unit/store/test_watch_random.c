@@ -7,11 +7,7 @@
 #include "store/watch_cursor.h"
 #include "store/watch_registry.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"
@@ -519,9 +515,8 @@ static uint64_t run_seed(uint64_t seed, uint64_t hub_seed, uint32_t key_count, u
     return trace;
 }
 
-static void watchers_receive_exactly_the_matching_events(void **state)
+TEST(watchers_receive_exactly_the_matching_events)
 {
-    (void)state;
     struct totals totals = {.events = 0};
     for (uint64_t seed = 1; seed <= 200; seed++) run_seed(seed, seed, 2 + (uint32_t)seed % 40, 0, 700, &totals);
     /* The runs must have covered all cases. */
@@ -532,17 +527,15 @@ static void watchers_receive_exactly_the_matching_events(void **state)
     assert_true(totals.replaced > 300 && totals.interrupted > 1000);
 }
 
-static void long_histories_are_caught_up_in_steps(void **state)
+TEST(long_histories_are_caught_up_in_steps)
 {
-    (void)state;
     struct totals totals = {.events = 0};
     for (uint64_t seed = 1000; seed < 1006; seed++) run_seed(seed, seed, 30, 1000, 200, &totals);
     assert_true(totals.events > 20000 && totals.of_many_revisions > 1000);
 }
 
-static void nothing_depends_on_hashes(void **state)
+TEST(nothing_depends_on_hashes)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct totals totals = {.events = 0};
         uint64_t trace = run_seed(seed, 1, 60, 0, 1500, &totals);
@@ -550,14 +543,4 @@ static void nothing_depends_on_hashes(void **state)
             assert_true(run_seed(seed, hub_seed, 60, 0, 1500, &totals) == trace);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(watchers_receive_exactly_the_matching_events),
-        cmocka_unit_test(long_histories_are_caught_up_in_steps),
-        cmocka_unit_test(nothing_depends_on_hashes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

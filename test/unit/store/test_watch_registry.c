@@ -1,12 +1,9 @@
 #include "store/watch_cursor.h"
 #include "store/watch_registry.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/work.h"
 #include "store/store_snapshot.h"
@@ -124,9 +121,8 @@ static void expect_nothing(void)
 
 /* ---- events for each watcher ---- */
 
-static void a_watcher_gets_the_changes_of_an_iteration_in_one_delivery(void **state)
+TEST_WITH(a_watcher_gets_the_changes_of_an_iteration_in_one_delivery, begin, end)
 {
-    (void)state;
     put("a", "0");
     struct watcher *watcher = watch_of(&owner, TEXT("a"), TEXT(""), 0, WATCH_PREVIOUS);
     watch_iteration_begin(registry);
@@ -142,9 +138,8 @@ static void a_watcher_gets_the_changes_of_an_iteration_in_one_delivery(void **st
     watch_remove(registry, watcher);
 }
 
-static void keys_ranges_and_their_ends(void **state)
+TEST_WITH(keys_ranges_and_their_ends, begin, end)
 {
-    (void)state;
     struct watcher *byte_zero = watch_of(&owner, TEXT(""), TEXT(""), 0, 0);
     struct watcher *from_b = watch_of(&owner, TEXT("b"), TO_LAST, 0, 0);
     struct watcher *a_to_b = watch_of(&owner, TEXT("a"), TEXT("b"), 0, 0);
@@ -179,9 +174,8 @@ static void keys_ranges_and_their_ends(void **state)
     assert_int_equal(owner.watcher_count, 0);
 }
 
-static void filters_leave_out(void **state)
+TEST_WITH(filters_leave_out, begin, end)
 {
-    (void)state;
     struct watcher *puts = watch_of(&owner, TEXT("a"), TEXT("b"), 0, WATCH_NO_DELETE);
     struct watcher *deletes = watch_of(&owner, TEXT("a"), TEXT("b"), 0, WATCH_NO_PUT);
     struct watcher *neither = watch_of(&owner, TEXT("a"), TEXT("b"), 0, WATCH_NO_PUT | WATCH_NO_DELETE);
@@ -198,9 +192,8 @@ static void filters_leave_out(void **state)
     watch_remove(registry, neither);
 }
 
-static void watchers_of_the_same_share_their_events(void **state)
+TEST_WITH(watchers_of_the_same_share_their_events, begin, end)
 {
-    (void)state;
     struct watcher *first = watch_of(&owner, TEXT("a"), TEXT("b"), 0, 0);
     struct watcher *with_previous = watch_of(&owner, TEXT("a"), TEXT("b"), 0, WATCH_PREVIOUS);
     struct watcher *second = watch_of(&other, TEXT("a"), TEXT("b"), 0, 0);
@@ -231,9 +224,8 @@ static void watchers_of_the_same_share_their_events(void **state)
 
 /* ---- starting in the past and in the future ---- */
 
-static void cursors_merge_when_they_meet(void **state)
+TEST_WITH(cursors_merge_when_they_meet, begin, end)
 {
-    (void)state;
     for (int i = 0; i < 6; i++) put("a", "x");
     struct watcher *early = watch_of(&owner, TEXT("a"), TEXT(""), 2, 0);
     struct watcher *late = watch_of(&other, TEXT("a"), TEXT(""), 5, 0);
@@ -264,9 +256,8 @@ static void cursors_merge_when_they_meet(void **state)
     watch_remove(registry, live);
 }
 
-static void the_compacted_revision_itself_can_be_watched(void **state)
+TEST_WITH(the_compacted_revision_itself_can_be_watched, begin, end)
 {
-    (void)state;
     put("a", "1");
     put("b", "1");
     store_begin(store); /* this is revision 4 */
@@ -297,9 +288,8 @@ static void the_compacted_revision_itself_can_be_watched(void **state)
     }
 }
 
-static void it_can_be_watched_after_a_snapshot(void **state)
+TEST_WITH(it_can_be_watched_after_a_snapshot, begin, end)
 {
-    (void)state;
     put("a", "1");
     delete_key("a");
     put("b", "1");
@@ -329,9 +319,8 @@ static void it_can_be_watched_after_a_snapshot(void **state)
     store_verify(store);
 }
 
-static void one_that_starts_ahead_waits(void **state)
+TEST_WITH(one_that_starts_ahead_waits, begin, end)
 {
-    (void)state;
     struct watcher *at5 = watch_all(5);
     struct watcher *at4 = watch_all(4);
     struct watcher *now = watch_all(0);
@@ -354,9 +343,8 @@ static void one_that_starts_ahead_waits(void **state)
     watch_remove(registry, now);
 }
 
-static void no_live_event_is_lost_to_a_compaction(void **state)
+TEST_WITH(no_live_event_is_lost_to_a_compaction, begin, end)
 {
-    (void)state;
     put("a", "1");
     struct watcher *watcher = watch_all(0);
     struct watcher *ahead = watch_all(5);
@@ -382,9 +370,8 @@ static void no_live_event_is_lost_to_a_compaction(void **state)
 
 /* ---- back-pressure ---- */
 
-static void a_paused_owner_gets_it_later(void **state)
+TEST_WITH(a_paused_owner_gets_it_later, begin, end)
 {
-    (void)state;
     struct watcher *slow = watch_all(0);
     struct watcher *quick = watch_of(&other, TEXT(""), TO_LAST, 0, WATCH_PREVIOUS);
     put("a", "1");
@@ -429,9 +416,8 @@ static void a_paused_owner_gets_it_later(void **state)
     watch_remove(registry, quick);
 }
 
-static void a_pause_counts_at_once(void **state)
+TEST_WITH(a_pause_counts_at_once, begin, end)
 {
-    (void)state;
     struct watcher *first = watch_all(0);
     struct watcher *second = watch_all(0);
     put("a", "1");
@@ -449,9 +435,8 @@ static void a_pause_counts_at_once(void **state)
     watch_remove(registry, second);
 }
 
-static void an_interrupted_iteration_resumes(void **state)
+TEST_WITH(an_interrupted_iteration_resumes, begin, end)
 {
-    (void)state;
     for (int i = 0; i < 300; i++) put("a", "x");
     struct watcher *watcher = watch_of(&owner, TEXT("a"), TEXT(""), 2, 0);
     watch_iteration_begin(registry);
@@ -484,9 +469,8 @@ static void an_interrupted_iteration_resumes(void **state)
     watch_remove(registry, watcher);
 }
 
-static void watchers_are_removed_during_an_iteration(void **state)
+TEST_WITH(watchers_are_removed_during_an_iteration, begin, end)
 {
-    (void)state;
     struct watcher *watchers[4];
     for (size_t i = 0; i < 4; i++) watchers[i] = watch_all(0);
     put("a", "1");
@@ -510,9 +494,8 @@ static void watchers_are_removed_during_an_iteration(void **state)
 
 /* ---- another store ---- */
 
-static void an_older_store_brings_nothing_again(void **state)
+TEST_WITH(an_older_store_brings_nothing_again, begin, end)
 {
-    (void)state;
     struct watcher *watcher = watch_all(0);
     struct watcher *ahead = watch_all(9);
     for (int i = 2; i <= 5; i++) put("a", "x");
@@ -541,9 +524,8 @@ static void an_older_store_brings_nothing_again(void **state)
     watch_remove(registry, ahead);
 }
 
-static void a_store_without_the_history_cancels(void **state)
+TEST_WITH(a_store_without_the_history_cancels, begin, end)
 {
-    (void)state;
     put("a", "1");
     struct watcher *live = watch_all(0);
     struct watcher *ahead = watch_all(5);
@@ -562,9 +544,8 @@ static void a_store_without_the_history_cancels(void **state)
     watch_remove(registry, ahead);
 }
 
-static void a_jump_cancels_even_those_that_are_ahead(void **state)
+TEST_WITH(a_jump_cancels_even_those_that_are_ahead, begin, end)
 {
-    (void)state;
     put("a", "1");
     struct watcher *live = watch_all(0);
     struct watcher *ahead = watch_all(5);
@@ -585,9 +566,8 @@ static void a_jump_cancels_even_those_that_are_ahead(void **state)
 
 /* ---- limits ---- */
 
-static void a_batch_is_limited_but_never_splits_a_revision(void **state)
+TEST_WITH(a_batch_is_limited_but_never_splits_a_revision, begin, end)
 {
-    (void)state;
     struct watcher *watcher = watch_all(0);
     struct watch_delivery delivery;
     for (uint32_t i = 0; i < WATCH_BATCH_EVENTS_MAX + 1; i++) put("a", "x");
@@ -633,9 +613,8 @@ static void a_batch_is_limited_but_never_splits_a_revision(void **state)
     watch_remove(registry, watcher);
 }
 
-static void lagging_watchers_share_a_budget(void **state)
+TEST_WITH(lagging_watchers_share_a_budget, begin, end)
 {
-    (void)state;
     enum { RECORDS = 20000 };
     for (uint32_t i = 0; i < RECORDS; i++) put(i % 2 ? "a" : "b", "x");
     struct watcher *a = watch_of(&owner, TEXT("a"), TEXT(""), 2, 0);
@@ -667,9 +646,8 @@ static void lagging_watchers_share_a_budget(void **state)
     watch_remove(registry, b);
 }
 
-static void lagging_watchers_share_one_cursor(void **state)
+TEST_WITH(lagging_watchers_share_one_cursor, begin, end)
 {
-    (void)state;
     enum { RECORDS = 3000, WATCHERS = 1000 };
     static struct watcher *watchers[WATCHERS];
     for (uint32_t i = 0; i < RECORDS; i++) put("a", "x");
@@ -692,9 +670,8 @@ static void lagging_watchers_share_one_cursor(void **state)
     for (uint32_t i = 0; i < WATCHERS; i++) watch_remove(registry, watchers[i]);
 }
 
-static void a_watcher_takes_less_than_300_bytes(void **state)
+TEST_WITH(a_watcher_takes_less_than_300_bytes, begin, end)
 {
-    (void)state;
     enum { WATCHERS = 100000 };
     struct watcher **watchers = mem_alloc(WATCHERS * sizeof(struct watcher *));
     uint64_t empty = watch_memory_bytes(registry);
@@ -769,9 +746,8 @@ static void take_all(const struct watcher *watcher, uint32_t from)
     }
 }
 
-static void many_events_span_iterations_and_come_in_pieces(void **state)
+TEST_WITH(many_events_span_iterations_and_come_in_pieces, begin, end)
 {
-    (void)state;
     /* Watchers that are live, that are behind, and that catch up while the others get their events. */
     struct watcher *live = watch_all(0), *other_live = watch_of(&other, TEXT("k"), TO_LAST, 0, 0);
     put("a", "1");
@@ -809,9 +785,8 @@ static void many_events_span_iterations_and_come_in_pieces(void **state)
 }
 
 /* The history is compacted while it is read for a watcher. */
-static void what_is_being_gathered_is_held(void **state)
+TEST_WITH(what_is_being_gathered_is_held, begin, end)
 {
-    (void)state;
     change_many();
     put("a", "1");
     struct watcher *behind = watch_of(&owner, TEXT("k"), TO_LAST, 2, WATCH_PREVIOUS);
@@ -825,9 +800,8 @@ static void what_is_being_gathered_is_held(void **state)
 }
 
 /* The only watcher of these events is removed while they are gathered, and while they are delivered. */
-static void a_watcher_is_removed_amid_many_events(void **state)
+TEST_WITH(a_watcher_is_removed_amid_many_events, begin, end)
 {
-    (void)state;
     struct watch_delivery delivery;
     for (int pieces = 0; pieces < 3; pieces++) {
         struct watcher *watcher = watch_all(0);
@@ -844,9 +818,8 @@ static void a_watcher_is_removed_amid_many_events(void **state)
 }
 
 /* The store keeps the changes that are being gathered, even if the last watcher leaves. */
-static void all_go_while_it_is_gathered(void **state)
+TEST_WITH(all_go_while_it_is_gathered, begin, end)
 {
-    (void)state;
     struct watcher *live = watch_all(0), *ahead = watch_all(1000);
     change_many();
     put("a", "2");
@@ -866,9 +839,8 @@ static void all_go_while_it_is_gathered(void **state)
 }
 
 /* The store is replaced while watchers have some events of a large change. All events come again from the new store. */
-static void a_store_is_replaced_amid_many_events(void **state)
+TEST_WITH(a_store_is_replaced_amid_many_events, begin, end)
 {
-    (void)state;
     for (int pieces = 0; pieces < 3; pieces++) {
         struct watcher *live = watch_all(0);
         change_many();
@@ -909,9 +881,8 @@ static void a_store_is_replaced_amid_many_events(void **state)
 
 /* Each watcher has its own range, and wants every second change of a huge revision. Half of them are catching up, from
    different revisions. */
-static void overlapping_ranges_take_no_memory_per_match(void **state)
+TEST_WITH(overlapping_ranges_take_no_memory_per_match, begin, end)
 {
-    (void)state;
     enum { KEYS = 20000, WATCHERS = 200 };
     char key[16];
     store_begin(store);
@@ -959,39 +930,4 @@ static void overlapping_ranges_take_no_memory_per_match(void **state)
         assert_int_equal(received[i], KEYS / 2);
         watch_remove(registry, watchers[i]);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_watcher_gets_the_changes_of_an_iteration_in_one_delivery),
-        TEST(keys_ranges_and_their_ends),
-        TEST(filters_leave_out),
-        TEST(watchers_of_the_same_share_their_events),
-        TEST(cursors_merge_when_they_meet),
-        TEST(the_compacted_revision_itself_can_be_watched),
-        TEST(it_can_be_watched_after_a_snapshot),
-        TEST(one_that_starts_ahead_waits),
-        TEST(no_live_event_is_lost_to_a_compaction),
-        TEST(a_paused_owner_gets_it_later),
-        TEST(a_pause_counts_at_once),
-        TEST(an_interrupted_iteration_resumes),
-        TEST(watchers_are_removed_during_an_iteration),
-        TEST(an_older_store_brings_nothing_again),
-        TEST(a_store_without_the_history_cancels),
-        TEST(a_jump_cancels_even_those_that_are_ahead),
-        TEST(a_batch_is_limited_but_never_splits_a_revision),
-        TEST(lagging_watchers_share_a_budget),
-        TEST(lagging_watchers_share_one_cursor),
-        TEST(many_events_span_iterations_and_come_in_pieces),
-        TEST(what_is_being_gathered_is_held),
-        TEST(a_watcher_is_removed_amid_many_events),
-        TEST(all_go_while_it_is_gathered),
-        TEST(a_store_is_replaced_amid_many_events),
-        TEST(overlapping_ranges_take_no_memory_per_match),
-        TEST(a_watcher_takes_less_than_300_bytes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

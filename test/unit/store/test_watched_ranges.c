@@ -3,11 +3,7 @@
  */
 #include "store/watched_ranges.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
+#include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -78,9 +74,8 @@ static void change(struct watch_index *index, struct naive *naive, struct random
     naive->target = watch_index_acquire(index, key, end, naive->classes);
 }
 
-static void the_index_agrees_with_a_linear_search(void **state)
+TEST(the_index_agrees_with_a_linear_search)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
         struct random random;
         random_seed(&random, seed);
@@ -105,9 +100,8 @@ static void the_index_agrees_with_a_linear_search(void **state)
 }
 
 /* The tree stays flat for any order of insertion. Otherwise this test would overflow the stack, or take very long. */
-static void prefixes_in_order(void **state)
+TEST(prefixes_in_order)
 {
-    (void)state;
     enum { COUNT = 100000 };
     static struct watch_target *targets[COUNT];
     struct watch_index index;
@@ -136,13 +130,4 @@ static void prefixes_in_order(void **state)
     }
     mem_free(matches.targets);
     watch_index_free(&index);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_index_agrees_with_a_linear_search),
-        cmocka_unit_test(prefixes_in_order),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -353,6 +353,8 @@ static rule_set check_message(const struct member *member, const struct peer_mes
 {
     const struct log_disk *disk = &member->disk;
     if (message->type == PEER_PREVOTE || (message->type == PEER_PREVOTE_REPLY && !message->rejected)) return 0;
+    if (message->unsaved)
+        return message->type == PEER_APPEND_REPLY || message->type == PEER_READ ? 0 : RULE(DURABLE_VOTE);
     if (message->term != disk->term) return message->term > disk->term ? RULE(DURABLE_VOTE) : 0;
     if (message->rejected) return 0;
     if (message->type == PEER_VOTE) return disk->vote == member->id ? 0 : RULE(DURABLE_VOTE);

@@ -43,8 +43,7 @@
 static bool monitor_exchanges_with(const struct replog *replog, member_id id)
 {
     const struct configuration *members = raft_members(replog->raft);
-    return raft_committed_members(replog->raft)->release >= SLOW_MEMBERS_RELEASE &&
-           configuration_is_voter(members, replog->config.raft.self) && configuration_is_voter(members, id);
+    return configuration_is_voter(members, replog->config.raft.self) && configuration_is_voter(members, id);
 }
 
 static struct member_health *monitor_member(struct replog *replog, member_id id)

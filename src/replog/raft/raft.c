@@ -119,7 +119,7 @@ static void raft_on_state_saved(struct raft *raft, uint64_t number, struct raft_
     raft_state_saved(raft, number, effects);
     if (was_durable || !raft_state_durable(raft)) return;
     /* The acknowledgments so far were `unsaved`, and haven't counted. */
-    raft->ack_due |= raft->leader != 0 && raft_committed_members(raft)->release >= SLOW_MEMBERS_RELEASE;
+    raft->ack_due |= raft->leader != 0;
     election_on_state_saved(raft, effects);
 }
 

@@ -115,9 +115,6 @@
 #include "replog/entry/entry.h"
 #include "replog/raft/peer_message.h"
 
-/* The first release (configuration.release) that knows `unsaved` messages, PEER_PING and PEER_HEALTH. */
-#define SLOW_MEMBERS_RELEASE 6u
-
 enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
 struct raft_config {

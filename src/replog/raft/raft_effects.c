@@ -89,8 +89,7 @@ void raft_send(struct raft *raft, struct peer_message *message, struct raft_effe
 
 void raft_send_to_leader(struct raft *raft, struct peer_message *message, struct raft_effects *effects)
 {
-    message->unsaved =
-        !raft_state_durable(raft) && !raft->recovering && raft_committed_members(raft)->release >= SLOW_MEMBERS_RELEASE;
+    message->unsaved = !raft_state_durable(raft) && !raft->recovering;
     if (message->unsaved) {
         raft_effects_add_message(effects, message);
     } else {

@@ -354,7 +354,7 @@ struct peer_message raft_message_to(const struct raft *raft, enum peer_message_t
 /* Sends the message once the current term and vote are durable (durability rule 1 in raft.h). Takes ownership of its
    entries. */
 void raft_send(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
-/* Like raft_send, for a follower's reply or read request. It doesn't wait for a save, if the leader allows that. */
+/* Like raft_send, for a follower's reply or read request. It waits for a save only while this member recovers. */
 void raft_send_to_leader(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
 /* Drops this member's vote replies to `peer` that are still waiting for the vote to be saved. Called when the peer
    reconnects with a new incarnation number. If its disk was wiped or rolled back, it may campaign again in the same

@@ -14,6 +14,8 @@
 #define QUICK_TRIES_MAX 10u
 /* The waits of an election double with each term from the third that has no leader, this many times at most. */
 #define BACKOFF_DOUBLINGS_MAX 4u
+/* However long a save has stalled, the next campaign follows it within this many election timeouts, before backoff. */
+#define SAVE_WAIT_TIMEOUTS_MAX 10
 
 /* Returns true during the wait after startup in which this member neither votes nor campaigns
    (raft_config.listen_time). */
@@ -35,11 +37,21 @@ void election_start_timer(struct raft *raft)
     raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 5 * QUICK_RETRY);
 }
 
+static time_ns with_backoff(const struct raft *raft, time_ns wait)
+{
+    uint32_t doublings = raft->leaderless_terms > 2 ? MIN(raft->leaderless_terms - 2, BACKOFF_DOUBLINGS_MAX) : 0;
+    return wait << doublings;
+}
+
+time_ns election_wait_max(const struct raft *raft)
+{
+    return with_backoff(raft, SAVE_WAIT_TIMEOUTS_MAX * MAX(raft->config.election_timeout, QUICK_RETRY));
+}
+
 /* Sets the election timer to a random time from `low` to `high` from now, or later after failed elections. */
 static void set_timer_with_backoff(struct raft *raft, time_ns low, time_ns high)
 {
-    uint32_t doublings = raft->leaderless_terms > 2 ? MIN(raft->leaderless_terms - 2, BACKOFF_DOUBLINGS_MAX) : 0;
-    raft->election_deadline = raft->now + (raft_random_time(raft, low, high) << doublings);
+    raft->election_deadline = raft->now + with_backoff(raft, raft_random_time(raft, low, high));
 }
 
 static void reset_retry_timer(struct raft *raft)
@@ -197,6 +209,11 @@ void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
     /* A candidate expects the voters' saves to take as long as its own. Otherwise two candidates would grant each other
        pre-votes, and begin the next term before any vote can arrive. */
     raft->election_deadline += raft->is_vote_open ? 2 * paused : paused;
+
+    /* But a stall of a minute says nothing about the next minute, in which a lost request would leave no leader. */
+    time_ns wait_max = election_wait_max(raft);
+    if (raft->election_deadline > raft->now + wait_max)
+        raft->election_deadline = raft->now + raft_random_time(raft, wait_max * 3 / 4, wait_max);
     election_tally_votes(raft, effects);
 }
 

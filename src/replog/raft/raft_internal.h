@@ -500,6 +500,8 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 /* ---- election.c ---- */
 /* Starts the first election timer after startup. */
 void election_start_timer(struct raft *raft);
+/* Returns the longest time for which the election timer may be set now. */
+time_ns election_wait_max(const struct raft *raft);
 void election_tick(struct raft *raft, struct raft_effects *effects);
 void election_campaign(struct raft *raft, bool transfer, struct raft_effects *effects);
 /* Returns true while this member saves its vote in an election that has no winner yet. Its timer doesn't run then. */

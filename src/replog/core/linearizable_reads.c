@@ -4,7 +4,7 @@
  * served once this member has applied that index.
  *
  * Reads that arrive while a barrier is in flight wait for the next one, which begins when that one ends, or after
- * BARRIER_INTERVAL_MAX. A barrier holds for all reads that arrived before it began, so it also stands in for earlier
+ * BARRIER_INTERVAL. A barrier holds for all reads that arrived before it began, so it also stands in for earlier
  * ones. If it fails, these reads are queued again. Without a leader, reads wait until one is elected.
  */
 #include "replog/core/replog_internal.h"
@@ -104,16 +104,22 @@ static void fail_leadership_checks(struct replog *replog, struct replog_effects 
 }
 
 /* A follower's barrier takes up to three round trips. On a slow link, waiting for the previous one would double that. */
-#define BARRIER_INTERVAL_MAX (10 * TIME_NS_PER_MS)
+#define BARRIER_INTERVAL (10 * TIME_NS_PER_MS)
+/* Raft keeps each barrier until it ends, and a leader that commits nothing ends none. So the interval doubles after this
+   many, which leaves 124 in flight after an hour. A fixed limit would stop all reads if that many were lost. */
+#define BARRIERS_PER_DOUBLING 8u
 
-static bool next_barrier_must_wait(const struct replog *replog)
+static time_ns next_barrier_at(const struct replog *replog)
 {
-    return replog->in_round.count > 0 && replog->current.now < replog->next_barrier_at;
+    uint64_t in_flight = replog->read_rounds - replog->ended_barrier;
+    CHECK(in_flight < 37 * BARRIERS_PER_DOUBLING); /* more would take centuries */
+    time_ns interval = BARRIER_INTERVAL << in_flight / BARRIERS_PER_DOUBLING;
+    return replog->barrier_began_at + (in_flight > 0 ? interval : 0);
 }
 
 void reads_flush(struct replog *replog, struct replog_effects *effects)
 {
-    if (replog->queued.count == 0 || next_barrier_must_wait(replog)) return;
+    if (replog->queued.count == 0 || replog->current.now < next_barrier_at(replog)) return;
     if (raft_status(replog->raft).leader == 0) {
         fail_leadership_checks(replog, effects);
         return;
@@ -126,13 +132,14 @@ void reads_flush(struct replog *replog, struct replog_effects *effects)
         reader_list_push(&replog->in_round, replog->queued.items[i]);
     }
     replog->queued.count = 0;
-    replog->next_barrier_at = replog->current.now + BARRIER_INTERVAL_MAX;
+    replog->barrier_began_at = replog->current.now;
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_READ, .context = barrier}, effects);
 }
 
 static void reads_end_barrier(struct replog *replog, struct raft_read_result result, struct replog_effects *effects)
 {
     struct reader_list *in_round = &replog->in_round;
+    replog->ended_barrier = MAX(replog->ended_barrier, result.context);
     uint32_t done = 0;
     while (done < in_round->count && in_round->items[done].barrier <= result.context) {
         struct pending_reader reader = in_round->items[done++];
@@ -220,8 +227,8 @@ void reads_stop(struct replog *replog, enum error error, struct replog_effects *
 
 time_ns reads_deadline(const struct replog *replog)
 {
-    if (replog->queued.count > 0 && next_barrier_must_wait(replog))
-        return MIN(replog->next_barrier_at, replog->readers_deadline);
+    if (replog->queued.count > 0 && replog->current.now < next_barrier_at(replog))
+        return MIN(next_barrier_at(replog), replog->readers_deadline);
     bool any = replog->queued.count + replog->in_round.count + replog->waiting.count > 0;
     return any ? replog->readers_deadline : TIME_NS_NEVER;
 }

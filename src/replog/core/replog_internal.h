@@ -225,7 +225,8 @@ struct replog {
     struct reader_list in_round; /* reads that wait for the result of a RAFT_READ, ordered by `barrier` */
     struct reader_list waiting;  /* reads that wait until their index is applied, in order */
     time_ns readers_deadline;    /* no later than the first deadline of all three lists, or TIME_NS_NEVER */
-    time_ns next_barrier_at;     /* from then on, queued reads no longer wait for those in `in_round` */
+    time_ns barrier_began_at;    /* of the last one, whose context is read_rounds */
+    uint64_t ended_barrier;      /* the highest context of a barrier that has ended */
     struct shares read_shares;   /* the reads in all three lists, by owner */
 
     /* The pending REPLOG_MOVE_LEADER. */

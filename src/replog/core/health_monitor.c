@@ -25,7 +25,8 @@
 #define SETTLING_TIME (6 * HEALTH_PEAK_PERIOD)
 /* A member counts as slow, and sheds clients, for this long after the last evidence. */
 #define RECOVERY_TIME (10 * TIME_NS_PER_S)
-/* A snapshot shares the disk with the log. While one is written, only a write that takes this long counts. */
+/* A snapshot shares the disk with the log. While one is written, only a write that takes this long counts
+   against this member. Each counts as a reference for the others, or the first to finish its snapshot would be slow. */
 #define HANGING_TIME (2 * TIME_NS_PER_S)
 /* The least time between two changes of leader that this member takes part in. It doubles if they keep coming. */
 #define HANDOVER_PAUSE (4 * TIME_NS_PER_S)
@@ -61,7 +62,8 @@ void monitor_measure_disk(struct replog *replog)
 {
     time_ns age = monitor_write_age(replog);
     bool is_shared = replog->snapshot_active || replog->log_bytes_at_begin > 0 || replog->loading;
-    health_window_add(&replog->health.disk, replog->current.now, is_shared && age < HANGING_TIME ? 0 : age);
+    health_window_add(&replog->health.disk, replog->current.now, age);
+    health_window_add(&replog->health.unshared_disk, replog->current.now, is_shared && age < HANGING_TIME ? 0 : age);
 }
 
 /* Returns how long the peer's next echo is overdue. */
@@ -91,6 +93,7 @@ static void monitor_measure(struct replog *replog)
                                   .disk = health_window_figure(&monitor->disk),
                                   .lag = health_window_figure(&monitor->lag),
                                   .pause = health_window_figure(&monitor->pause)};
+    own->disk.usual = health_window_figure(&monitor->unshared_disk).usual;
     replog->current.pause = own->pause.high;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         struct peer_view *peer_view = &replog->peer_views[i];

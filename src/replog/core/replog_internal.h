@@ -149,6 +149,7 @@ struct peer_view {
 struct health_monitor {
     struct member_health own;
     struct health_window disk, lag, pause;
+    struct health_window unshared_disk; /* without the writes that may have waited for a snapshot */
     time_ns report_at;
     struct buffer encoded; /* own.statement, borrowed by the messages of the last flush */
     uint64_t leader_bytes; /* entries and snapshot chunks received since the last report */

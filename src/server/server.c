@@ -390,7 +390,7 @@ static const struct member_handler member_handler = {
 
 /* ---- shutdown ---- */
 
-/* Transfers leadership to the member with the longest log. Does nothing if this member isn't the leader. */
+/* Transfers leadership to the best successor. Does nothing if this member isn't the leader. */
 static void server_transfer_leadership(struct server *server)
 {
     server->next_transfer_at = now_of(server) + 2 * server->config.member.election_timeout;

@@ -393,6 +393,27 @@ static bool counts_too_early(const struct iteration *iteration, const struct raf
     return after->recovering && (!lost->extent_known || had_more);
 }
 
+/* Stands in for core/leadership_transfer.c, at the same moments. The bound `transfers` tries all other targets. */
+static void hand_over_if_ineligible(const struct iteration *iteration, struct raft_effects *effects)
+{
+    struct member *member = iteration->member;
+    enum input_kind kind = iteration->input.kind;
+    bool is_acknowledged = kind == INPUT_MESSAGE && iteration->message->type == PEER_APPEND_REPLY;
+    const struct configuration *members = raft_members(member->raft);
+    bool is_due = kind == INPUT_TIMEOUT || kind == INPUT_HEARTBEAT ||
+                  (is_acknowledged && configuration_is_witness(members, member->id));
+    if (!is_due || !raft_must_transfer(member->raft)) return;
+
+    struct raft_peer_status best = {0};
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct raft_peer_status peer = raft_peer_status(member->raft, members->items[i].id);
+        if (!raft_is_connected(member->raft, peer.id) || peer.recovering || !configuration_may_lead(members, peer.id))
+            continue;
+        if (best.id == 0 || peer.match > best.match) best = peer;
+    }
+    step_raft(member, (struct raft_event){RAFT_TRANSFER, .target = best.id}, effects);
+}
+
 static void run_iteration(void *argument)
 {
     const struct iteration *iteration = argument;
@@ -402,6 +423,7 @@ static void run_iteration(void *argument)
     struct raft_effects *effects = &result->effects;
     struct raft_status before = raft_status(member->raft);
     take_input(iteration, effects);
+    hand_over_if_ineligible(iteration, effects);
     step_raft(member, (struct raft_event){.type = RAFT_FLUSH}, effects);
     struct raft_status after = raft_status(member->raft);
     if (after.commit > after.applied)

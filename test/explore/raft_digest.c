@@ -101,9 +101,9 @@ static uint64_t digest_peer(const struct raft *raft, const struct progress *peer
 
 static uint64_t digest_leader(const struct raft *raft, const member_id *names)
 {
-    uint64_t digest = DIGEST(raft->term_first_index, names[raft->transfer_target], names[raft->transfer_avoided],
-                             raft->transfer_target != 0 && raft->transfer_sent, raft->round_reads,
-                             raft->round_reads > 0 && raft->round_deadline != TIME_NS_NEVER);
+    uint64_t digest =
+        DIGEST(raft->term_first_index, names[raft->transfer_target], raft->transfer_target != 0 && raft->transfer_sent,
+               raft->round_reads, raft->round_reads > 0 && raft->round_deadline != TIME_NS_NEVER);
     for (uint32_t i = 0; i < raft->read_count; i++) {
         digest = DIGEST(digest, names[raft->reads[i].from], raft->reads[i].context, raft->reads[i].index);
     }

@@ -26,7 +26,7 @@ struct raft *raft_copy(const struct raft *raft);
 
 /* Return the digest that the state or message would have if each member N were renamed to names[N]. names[0] is 0. The
    digest omits the order of members in a configuration, although it breaks ties: which peers confirm a leader's second
-   read barrier, and which one is the default target of a transfer. */
+   read barrier, and to which one a witness or a removed leader hands over. */
 uint64_t raft_digest(const struct raft *raft, const member_id *names);
 uint64_t raft_message_digest(const struct peer_message *message, const member_id *names);
 

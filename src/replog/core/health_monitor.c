@@ -88,6 +88,7 @@ static void monitor_measure(struct replog *replog)
     *own =
         (struct health_statement){.is_settled = caught_up_at != 0 && now >= caught_up_at + SETTLING_TIME,
                                   .has_leader = replog->current.leader != 0,
+                                  .handicaps = leadership_own_handicaps(replog),
                                   .against = own->against,
                                   .hanging = monitor_write_age(replog) >= HANGING_TIME ? monitor_write_age(replog) : 0,
                                   .disk = health_window_figure(&monitor->disk),
@@ -242,20 +243,40 @@ static void monitor_depose_if_agreed(struct replog *replog, struct replog_effect
     replog_step_raft(replog, &(struct raft_event){RAFT_DEPOSE, .target = monitor->successor}, effects);
 }
 
+static void monitor_yield(struct replog *replog, enum health_cause cause, struct replog_effects *effects)
+{
+    struct raft_status status = raft_status(replog->raft);
+    if (!status.may_serve || status.is_transferring || replog->move_request != 0) return;
+    PROBE(LEADER_YIELDED);
+    logger_warn(replog->logger,
+                cause == HEALTH_OK ? "a link is broken or slow; transferring leadership to a member that reaches more"
+                                   : "the disk is much slower than the other members' disks; transferring leadership",
+                "member=%016" PRIx64, replog->health.successor);
+    leadership_transfer(replog, replog->health.successor, effects);
+    monitor_count_handover(replog);
+}
+
+static member_id monitor_choose_successor(struct replog *replog, member_set successors)
+{
+    /* These aren't slow now, but may have been a moment ago. */
+    uint8_t tolerated = HANDICAP_TIGHT_MEMORY | HANDICAP_BEHIND | HANDICAP_SLOW;
+    tolerated |= leadership_handicaps(replog, replog->current.leader) & (HANDICAP_FULL_MEMORY | HANDICAP_FULL_DISK);
+    return leadership_choose_successor(replog, successors, tolerated);
+}
+
 static void monitor_act(struct replog *replog, uint32_t self, uint32_t leader, const struct health_judgment *judgment,
                         struct replog_effects *effects)
 {
     struct health_monitor *monitor = &replog->health;
     enum health_cause cause = judgment->verdicts[leader].cause;
-    bool is_due = judgment->successors != 0 && replog->current.now >= monitor->handover_after;
+    monitor->successor = monitor_choose_successor(replog, judgment->successors);
+    bool is_due = monitor->successor != 0 && replog->current.now >= monitor->handover_after;
     bool can_transfer = health_cause_allows_transfer(cause);
     if (self == leader) {
         monitor_name_shedders(replog, self, judgment->slow);
-        if (is_due && can_transfer && leadership_yield(replog, judgment->successors, cause, effects))
-            monitor_count_handover(replog);
+        if (is_due && can_transfer) monitor_yield(replog, cause, effects);
     } else if (is_due && !can_transfer && !(judgment->slow >> self & 1)) {
         monitor->own.statement.against = replog->current.leader;
-        monitor->successor = raft_members(replog->raft)->items[__builtin_ctz(judgment->successors)].id;
         monitor_depose_if_agreed(replog, effects);
     }
 }

@@ -46,6 +46,8 @@ void health_statement_encode(const struct health_statement *from, struct buffer 
         append_figure(out, from->links[i].time);
         buffer_append_byte(out, from->links[i].must_shed);
     }
+
+    buffer_append_byte(out, from->handicaps);
 }
 
 bool health_statement_decode(struct bytes data, struct health_statement *out)
@@ -67,5 +69,8 @@ bool health_statement_decode(struct bytes data, struct health_statement *out)
         out->links[i].time = read_figure(&reader);
         out->links[i].must_shed = reader_u8(&reader) & 1;
     }
-    return !reader.failed; /* a later release may append fields */
+    if (reader.failed) return false;
+
+    out->handicaps = reader_u8(&reader); /* 0 from release 0.6 */
+    return true;                         /* a later release may append fields */
 }

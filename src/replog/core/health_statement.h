@@ -8,6 +8,18 @@
 
 #include "replog/core/health.h"
 
+/* What speaks against a member as the next leader. Each outweighs all that precede it. Members send each other these. */
+enum handicap {
+    HANDICAP_TIGHT_MEMORY = 1 << 0,
+    HANDICAP_BEHIND = 1 << 1, /* it lacks entries that are an election timeout old */
+    HANDICAP_SLOW = 1 << 2,
+    HANDICAP_FULL_MEMORY = 1 << 3,
+    HANDICAP_FULL_DISK = 1 << 4,
+    HANDICAP_SILENT = 1 << 5, /* it doesn't respond, or waits for a snapshot */
+    HANDICAP_UNABLE = 1 << 6, /* it has diverged, is recovering, or shuts down */
+    HANDICAPS_ALL = 0xff,
+};
+
 struct stated_link {
     member_id id;
     struct health_figure time;
@@ -17,6 +29,7 @@ struct stated_link {
 /* What a voter says in PEER_HEALTH. Unlike struct health_report, it doesn't depend on the receiver's configuration. */
 struct health_statement {
     bool is_settled, has_leader, sheds;
+    uint8_t handicaps; /* those that it knows itself */
     member_id against; /* the leader that it wants to depose, or 0 */
     time_ns hanging;   /* the age of its write in flight, if that is unusually old; otherwise 0 */
     struct health_figure disk, lag, pause;

@@ -1,6 +1,16 @@
 /*
- * leadership_transfer.c - decides when to transfer leadership: on request, away from a full or slow disk or from
- * full memory, or to a member with a higher priority.
+ * leadership_transfer.c - chooses the next leader, and decides when to transfer leadership.
+ *
+ * Unless an operator names one, leadership_choose_successor picks the member with the least handicaps (enum handicap),
+ * then the highest priority, and then the longest log. If a transfer fails, the others get their turn first. The reason
+ * for the move only says who is good enough:
+ *
+ *      the leader                                     its successor may be
+ *      stops, or is a witness, a learner or removed   anybody
+ *      has a full or hung disk                        anybody with disk space
+ *      has full memory                                slow
+ *      is slow (health_monitor.c)                     behind, or as full as the leader
+ *      has a lower priority                           only a member without a handicap
  *
  * A leader with a full disk must reject writes, even if a majority has free space. Members therefore report in their
  * acknowledgments whether their disk is full, and the leader transfers to one of them once a quorum has space. Without
@@ -49,20 +59,19 @@ static bool peer_is_healthy(const struct raft_peer_status *peer)
     return peer->recently_active && !peer->recovering && !peer->needs_snapshot;
 }
 
-/* Returns true if leadership may be transferred to the member. Proposals are blocked during a transfer, so the leader
-   must not begin a transfer that can't succeed. */
-static bool leadership_is_valid_target(const struct replog *replog, member_id member)
+/* Returns true if the peer is a voter that stores data and currently counts toward a quorum. */
+static bool peer_is_data_voter(const struct replog *replog, member_id id)
 {
-    struct raft_peer_status peer = raft_peer_status(replog->raft, member);
-    return member == replog->config.raft.self ||
-           (peer_is_healthy(&peer) && configuration_may_lead(raft_members(replog->raft), member));
+    struct raft_peer_status peer = raft_peer_status(replog->raft, id);
+    return peer_is_healthy(&peer) && configuration_may_lead(raft_members(replog->raft), id);
 }
 
 void leadership_move(struct replog *replog, const struct replog_request *request, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(replog->raft);
     enum error rejected = ERR_OK;
-    if (!leadership_is_valid_target(replog, request->target)) rejected = ERR_NOT_READY;
+    /* Proposals wait during a transfer, so don't begin one that can't succeed. */
+    if (request->target != status.leader && !peer_is_data_voter(replog, request->target)) rejected = ERR_NOT_READY;
     if (status.role != RAFT_LEADER) rejected = ERR_NO_LEADER;
     if (replog->move_request != 0) rejected = ERR_OVERLOADED;
     if (rejected != ERR_OK) {
@@ -94,12 +103,26 @@ void leadership_suspend_priority(struct replog *replog)
         leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->suspension_count);
 }
 
+static uint8_t space_handicaps(bool is_disk_full, enum memory_level memory)
+{
+    return (uint8_t)(is_disk_full * HANDICAP_FULL_DISK | (memory >= MEMORY_TIGHT) * HANDICAP_TIGHT_MEMORY |
+                     (memory == MEMORY_FULL) * HANDICAP_FULL_MEMORY);
+}
+
+uint8_t leadership_own_handicaps(const struct replog *replog)
+{
+    uint8_t handicaps = space_handicaps(replog->current.disk_full, replog->current.memory.level);
+    if (replog_disk_hangs(replog)) handicaps |= HANDICAP_SLOW;
+    if (replog->stopped || replog->current.diverged || raft_status(replog->raft).recovering)
+        handicaps |= HANDICAP_UNABLE;
+    return handicaps;
+}
+
 /* Returns the priority that this member reports: its configured one, or 0 if it shouldn't lead now. */
 static uint32_t claimed_priority(const struct replog *replog)
 {
     if (replog->config.priority == 0 || replog->current.now < replog->priority_suspended_until) return 0;
-    if (replog->stopped || replog->current.diverged || replog_disk_hangs(replog)) return 0;
-    if (replog->current.memory.level != MEMORY_OK) return 0;
+    if (leadership_own_handicaps(replog) != 0) return 0;
     bool applies_late = raft_status(replog->raft).unapplied_bytes > replog->config.raft.unapplied_bytes_max / 2;
     return applies_late ? 0 : replog->config.priority;
 }
@@ -137,7 +160,7 @@ void leadership_reset(struct replog *replog)
         replog->peer_views[i].memory_budget = 0;
         replog->peer_views[i].memory = (struct replog_memory){.level = MEMORY_OK};
         replog->peer_views[i].demand = (struct snapshot_demand){.index = 0};
-        replog->peer_views[i].priority = 0;
+        replog->peer_views[i].priority = replog->peer_views[i].failed_count = 0;
         replog->peer_views[i].eligible_since = 0;
     }
     replog->leader_since = replog->current.now;
@@ -154,13 +177,6 @@ uint64_t replog_min_memory_budget(const struct replog *replog)
         if (replog->peer_views[i].memory_budget < smallest) smallest = replog->peer_views[i].memory_budget;
     }
     return smallest;
-}
-
-/* Returns true if the peer is a voter that stores data and currently counts toward a quorum. */
-static bool peer_is_data_voter(const struct replog *replog, member_id id)
-{
-    struct raft_peer_status peer = raft_peer_status(replog->raft, id);
-    return peer_is_healthy(&peer) && configuration_may_lead(raft_members(replog->raft), id);
 }
 
 struct replog_memory replog_cluster_memory(const struct replog *replog)
@@ -188,51 +204,97 @@ struct replog_memory replog_cluster_memory(const struct replog *replog)
     return highest;
 }
 
-/* ---- full memory ---- */
+/* ---- the successor ---- */
 
-void leadership_check_memory(struct replog *replog, struct replog_effects *effects)
+uint8_t leadership_handicaps(struct replog *replog, member_id id)
 {
-    if (replog->current.memory.level < MEMORY_FULL || !raft_status(replog->raft).may_serve) return;
-    if (replog->current.now < replog->transfer_after || replog->move_request != 0) return;
-    const struct configuration *members = raft_members(replog->raft);
-    struct raft_peer_status best = {.id = 0};
-    member_set with_memory = 0;
-    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
-        const struct peer_view *view = &replog->peer_views[i];
-        struct raft_peer_status peer = raft_peer_status(replog->raft, view->id);
-        /* A member that lags doesn't know yet whether the data fits. */
-        if (!peer_is_data_voter(replog, view->id) || !peer.caught_up) continue;
-        if (!view->has_space || view->memory.level != MEMORY_OK) continue;
-        with_memory |= configuration_set_of(members, view->id);
-        if (best.id == 0 || peer.match > best.match) best = peer;
-    }
-    if (best.id == 0 || !configuration_is_quorum(members, with_memory)) return;
+    const struct peer_view *view = replog_peer_view(replog, id);
+    const struct member_health *health = view != NULL ? &view->health : &replog->health.own;
+    uint8_t handicaps = health->statement.handicaps;
+    bool is_slow = health->is_unfit || health->verdict.cause != HEALTH_OK;
+    if (is_slow && replog->config.avoids_slow_members) handicaps |= HANDICAP_SLOW;
+    if (view == NULL || replog->current.leader != replog->config.raft.self) return handicaps;
 
-    PROBE(MEMORY_TRANSFER);
-    logger_info(replog->logger, "memory is full; transferring leadership to a member with more memory",
-                "member=%016" PRIx64, best.id);
-    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
-    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best.id}, effects);
+    /* The leader knows more, from the acknowledgments. */
+    struct raft_peer_status peer = raft_peer_status(replog->raft, id);
+    if (!peer.caught_up) handicaps |= HANDICAP_BEHIND;
+    if (!peer_is_healthy(&peer)) handicaps |= HANDICAP_SILENT;
+    if (view->state.differs_since != 0) handicaps |= HANDICAP_UNABLE;
+    return handicaps | space_handicaps(view->is_full, view->memory.level);
 }
 
-/* ---- a full or slow disk ---- */
+struct candidate {
+    member_id id;
+    uint32_t failed_count, handicaps, priority;
+    raft_index match;
+};
 
-/* Returns the most up-to-date voter with free disk space, or 0 if the peers with free space don't form a quorum. */
-static member_id best_voter_with_space(struct replog *replog)
+static bool candidate_is_better(const struct candidate *one, const struct candidate *other)
+{
+    if (one->failed_count != other->failed_count) return one->failed_count < other->failed_count;
+    if (one->handicaps != other->handicaps) return one->handicaps < other->handicaps;
+    return one->priority != other->priority ? one->priority > other->priority : one->match > other->match;
+}
+
+member_id leadership_choose_successor(struct replog *replog, member_set among, uint8_t tolerated)
 {
     const struct configuration *members = raft_members(replog->raft);
-    struct raft_peer_status peers[MEMBERS_MAX];
-    const struct raft_peer_status *best = NULL;
-    uint32_t count = raft_peers(replog->raft, peers);
-    member_set with_space = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct peer_view *peer_view = replog_peer_view(replog, peers[i].id); /* NULL if the peer was just added */
-        if (!peer_is_healthy(&peers[i]) || peer_view == NULL || !peer_view->has_space) continue;
-        with_space |= configuration_set_of(members, peers[i].id);
-        if (!configuration_may_lead(members, peers[i].id)) continue;
-        if (best == NULL || peers[i].match > best->match) best = &peers[i];
+    struct candidate best = {.failed_count = UINT32_MAX};
+    for (uint32_t i = 0; i < members->count; i++) {
+        member_id id = members->items[i].id;
+        if (!(among >> i & 1) || id == replog->current.leader || !configuration_may_lead(members, id)) continue;
+        struct candidate candidate = {.id = id, .handicaps = leadership_handicaps(replog, id)};
+
+        /* Followers go by the handicaps alone, which they all know, so that they don't split the vote. */
+        if (replog->current.leader == replog->config.raft.self) {
+            const struct peer_view *view = replog_peer_view(replog, id); /* NULL if the peer was just added */
+            struct raft_peer_status peer = raft_peer_status(replog->raft, id);
+            if (view == NULL || peer.recovering || !raft_is_connected(replog->raft, id)) continue;
+            candidate.failed_count = view->failed_count;
+            candidate.priority = view->priority;
+            candidate.match = peer.match;
+        }
+        if ((candidate.handicaps & ~tolerated) == 0 && candidate_is_better(&candidate, &best)) best = candidate;
     }
-    return best != NULL && configuration_is_quorum(members, with_space) ? best->id : 0;
+    return best.id;
+}
+
+bool leadership_transfer(struct replog *replog, member_id successor, struct replog_effects *effects)
+{
+    if (successor == 0 || replog->current.leader != replog->config.raft.self) return false;
+    replog_peer_view(replog, successor)->failed_count++; /* a success resets it */
+    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
+    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = successor}, effects);
+    return true;
+}
+
+/* ---- a full or hung disk, and full memory ---- */
+
+/* Returns the successor among the peers with disk space and at most these handicaps, or 0 unless they are a quorum. */
+static member_id successor_with_space(struct replog *replog, uint8_t tolerated, bool counts_witness)
+{
+    const struct configuration *members = raft_members(replog->raft);
+    member_set with_space = 0;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_view *view = &replog->peer_views[i];
+        if (!view->has_space || (!counts_witness && configuration_is_witness(members, view->id))) continue;
+        /* A diverged member can't lead, but its log counts. */
+        if ((leadership_handicaps(replog, view->id) & ~(tolerated | HANDICAP_UNABLE)) == 0)
+            with_space |= configuration_set_of(members, view->id);
+    }
+    return configuration_is_quorum(members, with_space) ? leadership_choose_successor(replog, with_space, tolerated)
+                                                        : 0;
+}
+
+static bool leadership_leave_memory(struct replog *replog, struct replog_effects *effects)
+{
+    /* A member that is behind doesn't know yet whether the data fits. */
+    member_id successor = successor_with_space(replog, HANDICAP_SLOW, false);
+    if (successor == 0) return false;
+    PROBE(MEMORY_TRANSFER);
+    logger_info(replog->logger, "memory is full; transferring leadership to a member with more memory",
+                "member=%016" PRIx64, successor);
+    return leadership_transfer(replog, successor, effects);
 }
 
 /* Returns true if the local disk lags behind the quorum: many entries are already applied, but not yet durable on this
@@ -242,13 +304,10 @@ static bool has_slow_disk(const struct replog *replog, const struct raft_status 
     return status->undurable_bytes > status->unapplied_bytes + replog->config.raft.unapplied_bytes_max / 2;
 }
 
-void leadership_check_disk(struct replog *replog, struct replog_effects *effects)
+static bool leadership_leave_disk(struct replog *replog, struct replog_effects *effects)
 {
-    if (replog->current.now < replog->transfer_after || replog->move_request != 0) return;
-    struct raft_status status = raft_status(replog->raft);
-    if (!status.may_serve || (!replog->current.disk_full && !has_slow_disk(replog, &status))) return;
-    member_id target = best_voter_with_space(replog);
-    if (target == 0) return;
+    member_id target = successor_with_space(replog, HANDICAP_FULL_DISK - 1, true);
+    if (target == 0) return false;
     if (replog->current.disk_full) {
         PROBE(FULL_DISK_TRANSFER);
         logger_info(replog->logger, "the disk is full; transferring leadership to a member with free space",
@@ -258,35 +317,8 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
         logger_warn(replog->logger, "the disk is much slower than the other members' disks; transferring leadership",
                     "member=%016" PRIx64, target);
     }
-    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
     leadership_suspend_priority(replog);
-    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = target}, effects);
-}
-
-/* ---- a slow leader (health.h) ---- */
-
-bool leadership_yield(struct replog *replog, member_set successors, enum health_cause cause,
-                      struct replog_effects *effects)
-{
-    if (!raft_status(replog->raft).may_serve || replog->move_request != 0) return false;
-    struct raft_peer_status best = {.id = 0};
-    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
-        const struct peer_view *view = &replog->peer_views[i];
-        struct raft_peer_status peer = raft_peer_status(replog->raft, view->id);
-        if ((successors & configuration_set_of(raft_members(replog->raft), view->id)) == 0) continue;
-        bool is_fuller = view->memory.level == MEMORY_FULL && replog->current.memory.level != MEMORY_FULL;
-        if (!peer_is_healthy(&peer) || !view->has_space || is_fuller) continue;
-        if (best.id == 0 || peer.match > best.match) best = peer;
-    }
-    if (best.id == 0) return false;
-
-    PROBE(LEADER_YIELDED);
-    logger_warn(replog->logger,
-                cause == HEALTH_OK ? "a link is broken or slow; transferring leadership to a member that reaches more"
-                                   : "the disk is much slower than the other members' disks; transferring leadership",
-                "member=%016" PRIx64, best.id);
-    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best.id}, effects);
-    return true;
+    return leadership_transfer(replog, target, effects);
 }
 
 /* ---- priorities ---- */
@@ -296,11 +328,8 @@ bool leadership_yield(struct replog *replog, member_set successors, enum health_
 static bool leadership_track_eligibility(struct replog *replog, struct peer_view *peer_view)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);
-    bool is_slow = peer_view->health.is_unfit || peer_view->health.verdict.cause != HEALTH_OK;
-    bool is_eligible = peer_view->priority > replog->config.priority &&
-                       !(is_slow && replog->config.avoids_slow_members) &&
-                       leadership_is_valid_target(replog, peer_view->id) && peer.caught_up && peer_view->has_space &&
-                       peer_view->state.differs_since == 0;
+    bool is_eligible = peer_view->priority > replog->config.priority && peer_is_data_voter(replog, peer_view->id) &&
+                       leadership_handicaps(replog, peer_view->id) == 0;
     if (!is_eligible || peer.connected_since > peer_view->eligible_since) peer_view->eligible_since = 0;
     if (!is_eligible || peer.connected_since == TIME_NS_NEVER) return false;
     if (peer_view->eligible_since == 0) peer_view->eligible_since = replog->current.now;
@@ -317,19 +346,16 @@ static void leadership_reset_backoff(struct replog *replog)
     leader->transfer_after = 0;
 }
 
-void leadership_check_priorities(struct replog *replog, struct replog_effects *effects)
+static void leadership_follow_priorities(struct replog *replog, struct replog_effects *effects)
 {
-    if (replog->current.leader != replog->config.raft.self) {
-        leadership_reset_backoff(replog);
-        return;
-    }
     time_ns now = replog->current.now;
-    struct peer_view *best = NULL;
+    member_set eligible = 0;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         struct peer_view *peer_view = &replog->peer_views[i];
         if (!leadership_track_eligibility(replog, peer_view) || now < peer_view->transfer_after) continue;
-        if (best == NULL || peer_view->priority > best->priority) best = peer_view;
+        eligible |= configuration_set_of(raft_members(replog->raft), peer_view->id);
     }
+    struct peer_view *best = replog_peer_view(replog, leadership_choose_successor(replog, eligible, 0));
     if (best == NULL || now < replog->priority_move_after) return;
     /* Don't transfer by priority during a shutdown, a transfer for another reason, or a membership change. */
     if (replog->stopped || replog->current.disk_full || replog->move_request != 0 ||
@@ -341,5 +367,30 @@ void leadership_check_priorities(struct replog *replog, struct replog_effects *e
                 replog->config.priority, best->transfer_count);
     replog->priority_move_after = now + replog->config.priority_pause;
     best->transfer_after = leadership_back_off(replog, 2, &best->transfer_count);
-    replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best->id}, effects);
+    leadership_transfer(replog, best->id, effects);
+}
+
+void leadership_check(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->current.leader != replog->config.raft.self) {
+        leadership_reset_backoff(replog);
+        return;
+    }
+    if (raft_must_transfer(replog->raft)) {
+        if (configuration_find(raft_members(replog->raft), replog->config.raft.self) == NULL)
+            PROBE(LEADER_REMOVED_ITSELF);
+        leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, HANDICAPS_ALL), effects);
+        return;
+    }
+    leadership_follow_priorities(replog, effects);
+
+    struct raft_status status = raft_status(replog->raft);
+    if (!status.may_serve || status.is_transferring || replog->move_request != 0) return;
+    if (replog->current.now < replog->transfer_after) return;
+    if ((replog->current.disk_full || has_slow_disk(replog, &status)) && leadership_leave_disk(replog, effects)) return;
+    if (replog->current.memory.level == MEMORY_FULL && leadership_leave_memory(replog, effects)) return;
+
+    /* Once the reason to leave is gone, an old failure must not let a worse member go first. */
+    if (replog->health.own.verdict.cause != HEALTH_OK) return;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) replog->peer_views[i].failed_count = 0;
 }

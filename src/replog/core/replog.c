@@ -132,6 +132,7 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
     if (message->type == PEER_APPEND_REPLY) {
         leadership_receive(replog, message);
         divergence_compare(replog, message, effects);
+        if (replog->config.raft.witness) leadership_check(replog, effects); /* no write succeeds while it leads */
     }
     if (message->type == PEER_MACHINE_REPLY && functions->requests.receive != NULL)
         functions->requests.receive(replog->machine, message, effects);
@@ -202,10 +203,8 @@ static void replog_tick(struct replog *replog, struct replog_effects *effects)
     reads_expire(replog);
     replog_call_hook(replog, replog->functions->hooks.tick, effects);
     promotion_continue(replog, effects);
-    leadership_check_disk(replog, effects);
-    leadership_check_memory(replog, effects);
     witness_send_snapshots(replog, effects);
-    leadership_check_priorities(replog, effects);
+    leadership_check(replog, effects);
 }
 
 static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation, struct replog_effects *effects)
@@ -253,6 +252,9 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         divergence_forget(replog, raft->connected.peer);
         struct peer_view *peer_view = replog_peer_view(replog, raft->connected.peer);
         if (peer_view != NULL) peer_view->release = event->peer_release;
+    } else if (raft->type == RAFT_TRANSFER && raft->target == 0) {
+        leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, HANDICAPS_ALL), effects);
+        return;
     } else if (raft->type == RAFT_LOG_READ && raft->log_read.entry_count == 0) {
         /* Entries for a follower couldn't be read from the WAL. Normally the follower is then sent the snapshot, but in
            two cases the read is retried instead. If there is no snapshot, the log was never compacted, so the failure

@@ -5,7 +5,7 @@
  *      availability.c                  whether this member can serve
  *      health_monitor.c                measures the members, and moves leadership and clients away from slow ones
  *      witness.c                       special cases for a witness and its leader
- *      leadership_transfer.c           transfers leadership on request, by priority, or away from a full or slow disk
+ *      leadership_transfer.c           chooses a successor, and transfers leadership
  *      core/finish_upgrade.c        raises the cluster's release
  *      core/learner_promotion.c     promotes learners to voters
  *      apply_committed.c               applies committed entries to the state machine
@@ -135,6 +135,7 @@ struct peer_view {
     struct replog_memory memory;   /* without `overflows` */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
+    uint32_t failed_count;         /* this leader's recent transfers to the peer, none of which has succeeded */
     /* The fields below are for leadership transfers by priority. priority and eligible_since are reset when the leader
        changes. */
     uint32_t priority;
@@ -234,7 +235,7 @@ struct replog {
     uint64_t move_request; /* 0 if there is none */
     member_id move_target;
     time_ns move_deadline;
-    time_ns transfer_after; /* no leadership transfer for a full or slow disk before this time */
+    time_ns transfer_after; /* no leadership transfer for the disk or for memory before this time */
 
     /* Priorities. */
     time_ns leader_since;             /* when current.leader last changed */
@@ -431,19 +432,17 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
 void leadership_receive(struct replog *replog, const struct peer_message *message);
 /* Discards what each peer has reported. Called when the leader changes. */
 void leadership_reset(struct replog *replog);
-/* On the leader, transfers leadership if the local disk is full or slow and a quorum of the other members has free
-   space. */
-void leadership_check_disk(struct replog *replog, struct replog_effects *effects);
-/* On the leader, transfers leadership if its memory is full, and a quorum of the other data members has enough. */
 /* Makes this member report priority 0 for a while, and twice as long each time. */
 void leadership_suspend_priority(struct replog *replog);
-void leadership_check_memory(struct replog *replog, struct replog_effects *effects);
-/* On the leader, transfers leadership to a healthy voter with a higher priority. Called on each tick. */
-void leadership_check_priorities(struct replog *replog, struct replog_effects *effects);
-/* On the leader, transfers leadership to one of `successors`, if one has the space and memory. `cause` is why this member
-   is slow, or HEALTH_OK if they only have better links. Returns true if the transfer has begun. */
-bool leadership_yield(struct replog *replog, member_set successors, enum health_cause cause,
-                      struct replog_effects *effects);
+/* These return enum handicap bits: what this member reports of itself, and all that it knows of any member. */
+uint8_t leadership_own_handicaps(const struct replog *replog);
+uint8_t leadership_handicaps(struct replog *replog, member_id id);
+/* Returns the best next leader from `among` that has no handicaps but the `tolerated` ones, or 0 if there is none. */
+member_id leadership_choose_successor(struct replog *replog, member_set among, uint8_t tolerated);
+/* Begins a transfer, and returns true, unless `successor` is 0 or this member doesn't lead. */
+bool leadership_transfer(struct replog *replog, member_id successor, struct replog_effects *effects);
+/* Transfers leadership if there is a reason. Called on each tick. */
+void leadership_check(struct replog *replog, struct replog_effects *effects);
 
 /* ---- health_monitor.c ---- */
 /* Call it at the end of each loop iteration, and at monitor_deadline. */

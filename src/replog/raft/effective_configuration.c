@@ -29,6 +29,13 @@ bool raft_may_change_members(const struct raft *raft)
            raft->commit >= raft->term_first_index;
 }
 
+bool raft_must_transfer(const struct raft *raft)
+{
+    if (raft->role != RAFT_LEADER || raft->transfer_target != 0 || raft->commit < raft->term_first_index) return false;
+    return !configuration_may_lead(raft_committed_members(raft), raft->config.self) &&
+           !configuration_may_lead(raft_members(raft), raft->config.self);
+}
+
 /* ---- the records of the other members ---- */
 
 static struct progress *raft_add_peer(struct raft *raft, member_id id, uint32_t number)

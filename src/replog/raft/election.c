@@ -391,7 +391,6 @@ void election_peer_lost(struct raft *raft, member_id peer, bool crashed)
 void election_depose(struct raft *raft, member_id successor)
 {
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0) return;
-    raft->deposed_leader = raft->leader;
     election_peer_lost(raft, raft->leader, true);
     /* All followers get here at the same time, and would split the vote. */
     if (successor != raft->config.self) raft->election_deadline += 3 * QUICK_RETRY;

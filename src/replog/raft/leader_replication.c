@@ -45,8 +45,6 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     raft->round_index = raft->previous_round_index = raft->log.last_index;
     raft->round_ends = raft->now + raft->config.election_timeout;
     raft->transfer_target = 0;
-    raft->transfer_avoided = raft->deposed_leader; /* so that a witness doesn't hand leadership straight back */
-    raft->deposed_leader = 0;
     raft->is_ahead = false;
     raft->measured_index = 0;
     if (raft->config.witness) PROBE(WITNESS_LED);
@@ -227,26 +225,10 @@ static void leader_finish_transfer(struct raft *raft, struct raft_effects *effec
     raft_send(raft, &message, effects);
 }
 
-static bool raft_member_may_lead(const struct raft *raft, member_id member)
-{
-    return configuration_may_lead(raft_members(raft), member);
-}
-
 void leader_transfer(struct raft *raft, member_id target, struct raft_effects *effects)
 {
     if (raft->role != RAFT_LEADER) return;
-    if (target == 0) {
-        const struct progress *best = NULL;
-        for (uint32_t i = 0; i < raft->peer_count; i++) {
-            const struct progress *peer = &raft->peers[i];
-            if (!peer->connected || peer->recovering || !raft_member_may_lead(raft, peer->id)) continue;
-            if (best != NULL && peer->id == raft->transfer_avoided) continue;
-            if (best == NULL || peer->match > best->match || best->id == raft->transfer_avoided) best = peer;
-        }
-        if (best == NULL) return;
-        target = best->id;
-    }
-    if (raft_peer(raft, target) == NULL || !raft_member_may_lead(raft, target)) return;
+    if (raft_peer(raft, target) == NULL || !configuration_may_lead(raft_members(raft), target)) return;
     raft->transfer_target = target;
     raft->transfer_sent = false;
     raft->transfer_deadline = raft->now + follower_disk_timeout(raft);
@@ -289,18 +271,6 @@ void leader_on_resume(struct raft *raft)
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
 }
 
-/* Transfers leadership if this leader is a witness, a learner, or a removed member. A removed member leads until its
-   removal is committed (dissertation §4.2.2). */
-static void leader_transfer_if_ineligible(struct raft *raft, struct raft_effects *effects)
-{
-    if (configuration_may_lead(raft_committed_members(raft), raft->config.self) ||
-        raft_member_may_lead(raft, raft->config.self))
-        return;
-    if (raft->transfer_target != 0 || raft->commit < raft->term_first_index) return;
-    if (raft->number == MEMBERS_MAX) PROBE(LEADER_REMOVED_ITSELF);
-    leader_transfer(raft, 0, effects);
-}
-
 /*
  * Sends an empty append behind those that are still unacknowledged. If the follower lacks one, it rejects this one, and
  * gets the entries again. A connection doesn't lose messages, but a follower drops appends while it installs a
@@ -323,10 +293,7 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
 {
     if (raft->role == RAFT_LEADER && raft->now >= raft->quorum_deadline) leader_check_quorum(raft, effects);
     if (raft->role != RAFT_LEADER) return;
-    if (raft->transfer_target != 0 && raft->now >= raft->transfer_deadline) {
-        if (raft->transfer_sent) raft->transfer_avoided = raft->transfer_target;
-        raft->transfer_target = 0;
-    }
+    if (raft->transfer_target != 0 && raft->now >= raft->transfer_deadline) raft->transfer_target = 0;
     if (raft->now < raft->heartbeat_deadline) return;
     raft->heartbeat_deadline = raft->now + raft->config.heartbeat_interval;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -340,7 +307,6 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         raft->round_ends = raft->now + follower_disk_timeout(raft);
     }
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
-    leader_transfer_if_ineligible(raft, effects);
 }
 
 /* ---- acknowledgments ---- */
@@ -431,9 +397,6 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     if (advanced || was_recovering != peer->recovering) {
         leader_advance_commit(raft);
         leader_finish_transfer(raft, effects);
-        /* A witness transfers leadership without waiting for a tick, because client writes are blocked while it
-           leads. */
-        if (raft->config.witness) leader_transfer_if_ineligible(raft, effects);
     }
 }
 

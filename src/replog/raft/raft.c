@@ -392,6 +392,7 @@ struct raft_status raft_status(const struct raft *raft)
         .no_vote_before_term = raft->no_vote_before_term,
         .contradicted_index = raft->contradicted_index,
         .may_serve = raft->role == RAFT_LEADER && raft->commit >= raft->term_first_index,
+        .is_transferring = raft->transfer_target != 0,
         .handed_to = raft->role == RAFT_LEADER && raft->transfer_sent ? raft->transfer_target : 0,
         .unapplied_bytes = raft->unapplied_bytes,
         .cached_bytes = raft->log.cached_bytes,

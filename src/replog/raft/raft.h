@@ -184,7 +184,7 @@ enum raft_event_type {
     /* target: this follower acts as if its leader had crashed. It grants votes, and campaigns soon, but lets the target
        go first. The leader's next append undoes that, so the caller must withhold those for a while. */
     RAFT_DEPOSE,
-    RAFT_TRANSFER, /* target: the member to transfer leadership to; 0 selects the most up-to-date follower */
+    RAFT_TRANSFER, /* target: the member to transfer leadership to; Raft never chooses one */
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
@@ -330,7 +330,8 @@ struct raft_status {
     raft_term no_vote_before_term;
     /* The index at which the leader's log conflicts with an entry that this member must keep; 0 if there is none. */
     raft_index contradicted_index;
-    bool may_serve;      /* true on a leader that has committed an entry of its own term */
+    bool may_serve; /* true on a leader that has committed an entry of its own term */
+    bool is_transferring;
     member_id handed_to; /* the member that this leader sent PEER_TIMEOUT_NOW to; 0 if there is none */
     uint64_t unapplied_bytes;
     uint64_t cached_bytes;
@@ -346,6 +347,8 @@ const struct configuration *raft_members(const struct raft *raft);
 const struct configuration *raft_committed_members(const struct raft *raft);
 /* Returns true if this member leads and would accept a new configuration now. */
 bool raft_may_change_members(const struct raft *raft);
+/* Returns true if this leader is a witness, a learner or removed, and waits for the host's RAFT_TRANSFER. */
+bool raft_must_transfer(const struct raft *raft);
 
 /* The leader's view of a peer. On other members, only `awaited` and `connected_since` are meaningful. */
 struct raft_peer_status {

@@ -254,7 +254,6 @@ struct raft {
     bool is_vote_open;
     uint32_t idle_timeouts; /* consecutive election timeouts in which this member couldn't campaign */
     bool transfer_campaign;
-    member_id deposed_leader; /* by the last RAFT_DEPOSE, unless this member has led since */
     bool is_ahead;      /* this witness denied its vote to a candidate with an older log, and has had no leader since */
     bool must_not_lead; /* this member must not lead, after RAFT_STEP_DOWN */
 
@@ -295,9 +294,6 @@ struct raft {
     time_ns quorum_postponed_at; /* when RAFT_RESUMED last postponed CheckQuorum */
     raft_index term_first_index; /* index of this leader's first entry */
     member_id transfer_target;
-    /* The last choice for a transfer without a target: at first `deposed_leader`, then the last target that was sent
-       PEER_TIMEOUT_NOW and didn't take over. */
-    member_id transfer_avoided;
     time_ns transfer_deadline;
     bool transfer_sent;
 

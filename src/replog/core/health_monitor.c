@@ -28,11 +28,11 @@
 /* A snapshot shares the disk with the log. While one is written, only a write that takes this long counts
    against this member. Each counts as a reference for the others, or the first to finish its snapshot would be slow. */
 #define HANGING_TIME (2 * TIME_NS_PER_S)
-/* The least time between two changes of leader that this member takes part in. It doubles if they keep coming. */
+/* The least time between two changes of leader that this member takes part in. If they keep coming for the same cause,
+   they don't help, as when all links lose packets. Then it doubles, until no leader has been slow for CALM_TIME. */
 #define HANDOVER_PAUSE (4 * TIME_NS_PER_S)
-#define HANDOVER_DOUBLINGS_MAX 8u
-/* A change of leader has helped if no other one follows for this long after twice the pause. */
-#define HANDOVER_PROBATION (60 * TIME_NS_PER_S)
+#define HANDOVER_DOUBLINGS_MAX 5u
+#define CALM_TIME (45 * TIME_NS_PER_S)
 /* More than a jumbo frame, so that a link which drops large packets is found out. */
 #define PADDING_BYTES_MIN (16u * 1024)
 /* A link that stays good under padding gets it only for this many reports out of so many: 5 s of each 2 minutes. */
@@ -171,17 +171,35 @@ static void monitor_record_verdict(struct replog *replog, const struct configure
 
 /* ---- acting ---- */
 
+/* Returns why the leader is slow, or HEALTH_OK. */
+static enum health_cause monitor_leader_cause(struct replog *replog)
+{
+    return monitor_member(replog, replog->current.leader)->verdict.cause;
+}
+
+/* Returns how long this member still refrains from replacing the leader. */
+static time_ns monitor_pause_left(struct replog *replog)
+{
+    const struct handover_series *series = &replog->health.series;
+    if (series->count == 0) return 0;
+    bool is_repeated = series->causes >> monitor_leader_cause(replog) & 1;
+    time_ns pause = HANDOVER_PAUSE << (is_repeated ? MIN(series->count - 1, HANDOVER_DOUBLINGS_MAX) : 0);
+    return MAX(series->last_at + pause - replog->current.now, 0);
+}
+
 static void monitor_pause_handovers(struct replog *replog)
 {
-    struct health_monitor *monitor = &replog->health;
-    time_ns now = replog->current.now, pause = HANDOVER_PAUSE << monitor->doubling_count;
-    bool has_helped = monitor->handover_after == 0 || now >= monitor->handover_after + pause + HANDOVER_PROBATION;
-    monitor->doubling_count = has_helped ? 0 : MIN(monitor->doubling_count + 1, HANDOVER_DOUBLINGS_MAX);
-    monitor->handover_after = now + (HANDOVER_PAUSE << monitor->doubling_count);
+    struct handover_series *series = &replog->health.series;
+    CHECK(replog->current.leader != 0);
+    series->count++;
+    series->causes |= 1u << monitor_leader_cause(replog);
+    series->last_at = replog->current.now;
+    timer_set(&series->calm, replog->current.now + CALM_TIME);
 }
 
 static void monitor_count_handover(struct replog *replog)
 {
+    CHECK(replog->config.avoids_slow_members);
     replog->health.handover_count++;
     monitor_pause_handovers(replog);
 }
@@ -189,7 +207,7 @@ static void monitor_count_handover(struct replog *replog)
 void monitor_lose_leadership(struct replog *replog)
 {
     /* A deposed leader pauses like those who deposed it. Otherwise its pause would stay shorter than theirs. */
-    if (!health_cause_allows_transfer(replog->health.own.verdict.cause)) monitor_pause_handovers(replog);
+    if (!health_cause_allows_transfer(monitor_leader_cause(replog))) monitor_pause_handovers(replog);
 }
 
 static void monitor_set_shedding(struct replog *replog, bool sheds)
@@ -225,8 +243,7 @@ static void monitor_depose_if_agreed(struct replog *replog, struct replog_effect
     struct health_monitor *monitor = &replog->health;
     const struct configuration *members = raft_members(replog->raft);
     member_id leader = replog->current.leader;
-    if (leader == 0 || monitor->own.statement.against != leader || replog->current.now < monitor->handover_after)
-        return;
+    if (leader == 0 || monitor->own.statement.against != leader || monitor_pause_left(replog) > 0) return;
 
     member_set against = 0;
     for (uint32_t i = 0; i < members->count; i++) {
@@ -269,8 +286,11 @@ static void monitor_act(struct replog *replog, uint32_t self, uint32_t leader, c
 {
     struct health_monitor *monitor = &replog->health;
     enum health_cause cause = judgment->verdicts[leader].cause;
+    if (timer_has_expired(monitor->series.calm, replog->current.now)) monitor->series = (struct handover_series){0};
+    if (judgment->successors != 0) timer_set(&monitor->series.calm, replog->current.now + CALM_TIME);
+
     monitor->successor = monitor_choose_successor(replog, judgment->successors);
-    bool is_due = monitor->successor != 0 && replog->current.now >= monitor->handover_after;
+    bool is_due = monitor->successor != 0 && monitor_pause_left(replog) == 0;
     bool can_transfer = health_cause_allows_transfer(cause);
     if (self == leader) {
         monitor_name_shedders(replog, self, judgment->slow);

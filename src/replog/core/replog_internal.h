@@ -23,6 +23,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/shares.h"
+#include "base/timer.h"
 #include "replog/core/dedup.h"
 #include "replog/core/health_statement.h"
 #include "replog/core/replog.h"
@@ -157,8 +158,13 @@ struct health_monitor {
     time_ns sheds_until;   /* unless the leader renews that */
 
     uint64_t handover_count;
-    uint32_t doubling_count;
-    time_ns handover_after;
+    /* The changes of leader since the last calm. */
+    struct handover_series {
+        uint32_t count;
+        uint32_t causes; /* one bit for each enum health_cause */
+        time_ns last_at;
+        struct timer calm; /* ends the series; restarted whenever a leader should give way */
+    } series;
     member_id successor;    /* who campaigns first if the leader is deposed */
     raft_term deposed_term; /* the leader of this term is ignored until deposed_until */
     time_ns deposed_until;

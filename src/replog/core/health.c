@@ -2,6 +2,13 @@
 
 #include <sys/param.h>
 
+#include "base/check.h"
+
+#define SHORT_PEAK_COUNT 8u
+#define USUAL_RANK 4u
+#define HIGH_RANK 2u
+#define BURST_COUNT 3u
+
 #define WORSE_FACTOR 4
 #define LINK_FLOOR (25 * TIME_NS_PER_MS)
 #define BROKEN_LINK_FLOOR (500 * TIME_NS_PER_MS)
@@ -13,6 +20,7 @@
 void health_window_add(struct health_window *window, time_ns now, time_ns value)
 {
     int64_t period = now / HEALTH_PEAK_PERIOD;
+    CHECK(period >= window->period);
     value = MIN(value, HEALTH_DOWN);
     for (int64_t i = MAX(window->period, period - (int64_t)HEALTH_PEAK_COUNT) + 1; i <= period; i++)
         window->peaks[i % HEALTH_PEAK_COUNT] = value;
@@ -22,29 +30,57 @@ void health_window_add(struct health_window *window, time_ns now, time_ns value)
     *peak = MAX(*peak, value);
 }
 
-/* Returns the highest time that at least `count` peaks reach. */
-static time_ns peak_reached_by(const struct health_window *window, uint32_t count)
+/* The latest peak has the age 0. */
+static time_ns peak_of_age(const struct health_window *window, uint32_t age)
 {
-    time_ns highest = 0;
-    for (uint32_t i = 0; i < HEALTH_PEAK_COUNT; i++) {
-        uint32_t reached = 0;
-        for (uint32_t j = 0; j < HEALTH_PEAK_COUNT; j++) reached += window->peaks[j] >= window->peaks[i];
-        if (reached >= count) highest = MAX(highest, window->peaks[i]);
-    }
-    return highest;
+    return window->peaks[(uint64_t)(window->period + HEALTH_PEAK_COUNT - age) % HEALTH_PEAK_COUNT];
 }
 
-struct health_figure health_window_figure(const struct health_window *window)
+/* Returns the highest time that `rank` of the last `count` peaks reach. */
+static time_ns peak_of_rank(const struct health_window *window, uint32_t count, uint32_t rank)
 {
-    return (struct health_figure){.usual = peak_reached_by(window, 4), .high = peak_reached_by(window, 2)};
+    CHECK(rank >= 1 && rank <= USUAL_RANK);
+    time_ns highest[USUAL_RANK + 1] = {0}; /* in descending order */
+    for (uint32_t age = 0; age < count; age++) {
+        time_ns peak = peak_of_age(window, age);
+        uint32_t slot = rank;
+        for (; slot > 0 && peak > highest[slot - 1]; slot--) highest[slot] = highest[slot - 1];
+        highest[slot] = peak;
+    }
+    return highest[rank - 1];
+}
+
+/* A burst has two peaks in a row that reach the time. Only a clearly better peak separates it from the next. */
+static uint32_t count_bursts(const struct health_window *window, time_ns time)
+{
+    uint32_t count = 0;
+    bool is_in_burst = false;
+    for (uint32_t age = 1; age < HEALTH_PEAK_COUNT; age++) {
+        time_ns lower = MIN(peak_of_age(window, age - 1), peak_of_age(window, age));
+        count += !is_in_burst && lower >= time;
+        is_in_burst = (is_in_burst ? WORSE_FACTOR : 1) * lower >= time;
+    }
+    return count;
+}
+
+struct health_figure health_window_figure(const struct health_window *window, enum health_span span)
+{
+    if (span == HEALTH_SHORT) {
+        return (struct health_figure){.usual = peak_of_rank(window, SHORT_PEAK_COUNT, USUAL_RANK),
+                                      .high = peak_of_rank(window, SHORT_PEAK_COUNT, HIGH_RANK)};
+    }
+    struct health_figure figure = {.high = peak_of_rank(window, HEALTH_PEAK_COUNT, HIGH_RANK)};
+    for (uint32_t i = 1; i < HEALTH_PEAK_COUNT; i++) {
+        time_ns time = MIN(peak_of_age(window, i - 1), peak_of_age(window, i));
+        bool may_matter = time > MAX(figure.usual, LINK_FLOOR); /* that is the lowest floor */
+        if (may_matter && count_bursts(window, time) >= BURST_COUNT) figure.usual = time;
+    }
+    return figure;
 }
 
 time_ns health_window_recent(const struct health_window *window)
 {
-    time_ns highest = 0;
-    for (int64_t i = MAX(window->period - 2, 0); i <= window->period; i++)
-        highest = MAX(highest, window->peaks[i % HEALTH_PEAK_COUNT]);
-    return highest;
+    return peak_of_rank(window, 3, 1);
 }
 
 /* ---- comparing ---- */
@@ -59,6 +95,7 @@ struct evidence {
 static struct evidence evidence_of(const struct configuration *members, uint32_t leader,
                                    const struct health_report *reports)
 {
+    CHECK(leader < members->count);
     struct evidence evidence = {.members = members, .reports = reports, .leader = leader};
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].role == MEMBER_VOTER && reports[i].is_fresh && reports[i].is_settled)
@@ -174,22 +211,26 @@ static member_set reached_by(const struct evidence *evidence, uint32_t member, t
 }
 
 struct health_judgment health_judge(const struct configuration *members, uint32_t leader,
-                                    const struct health_report reports[static MEMBERS_MAX])
+                                    const struct health_report reports[static MEMBERS_MAX],
+                                    const struct health_report long_reports[static MEMBERS_MAX])
 {
     struct evidence evidence = evidence_of(members, leader, reports);
+    struct evidence long_evidence = evidence_of(members, leader, long_reports);
     struct health_judgment judgment = {0};
     for (uint32_t i = 0; i < members->count; i++) {
-        judgment.verdicts[i] = judge_member(&evidence, i);
-        if (judgment.verdicts[i].cause != HEALTH_OK) judgment.slow |= 1u << i;
+        struct health_verdict verdict = judge_member(&evidence, i);
+        judgment.verdicts[i] = verdict.cause != HEALTH_OK ? verdict : judge_member(&long_evidence, i);
+        if (verdict.cause != HEALTH_OK) judgment.slow |= 1u << i;
+        if (judgment.verdicts[i].cause != HEALTH_OK) judgment.unfit |= 1u << i;
     }
 
-    member_set healthy = evidence.comparable & ~judgment.slow;
+    /* A member that is slow now and then is still better than a leader that is slow all the time. */
+    member_set healthy = evidence.comparable & ~(judgment.slow >> leader & 1 ? judgment.slow : judgment.unfit);
     time_ns reference = best_quorum_link(&evidence, healthy);
     member_set leader_reaches = reached_by(&evidence, leader, reference, false);
     member_set cut_off = 0;
     for (uint32_t i = 0; i < members->count; i++)
         cut_off |= (member_set)(link_between(&evidence, leader, i).usual > BROKEN_LINK_FLOOR) << i;
-    judgment.unfit = judgment.slow;
     for (uint32_t i = 0; i < members->count && reference < HEALTH_DOWN; i++) {
         if (i == leader || !(healthy >> i & 1) || !may_lead(&evidence, i)) continue;
         if ((leader_reaches & ~reached_by(&evidence, i, reference, false)) != 0) judgment.unfit |= 1u << i;
@@ -198,7 +239,7 @@ struct health_judgment health_judge(const struct configuration *members, uint32_
         member_set reaches = reached_by(&evidence, i, reference, true);
         bool reaches_more =
             (leader_reaches & ~reaches) == 0 && (reaches & ~leader_reaches & cut_off & judgment.slow) != 0;
-        if ((judgment.slow >> leader & 1) || reaches_more) judgment.successors |= 1u << i;
+        if (judgment.verdicts[leader].cause != HEALTH_OK || reaches_more) judgment.successors |= 1u << i;
     }
     return judgment;
 }

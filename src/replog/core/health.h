@@ -9,9 +9,14 @@
  *      lag      on a follower, from learning of a commit to applying it; on the leader, since its last commit
  *      pause    how late its timer fires. That only tells a slow CPU from a slow network: both delay the links.
  *
- * It keeps the peak of each half second for four seconds. The fourth highest of these eight peaks is the *usual* time,
- * and the second highest is the *high* one. A member's usual time is compared with the others' high time. So a fault
- * counts after two seconds, and a single hiccup, or a change that reaches all members within a second, doesn't.
+ * It keeps the peak of each half second. A member's *usual* time is compared with the others' *high* time, which is the
+ * second highest peak. That is done over two spans:
+ *
+ *      span           the usual time is reached by                      which finds
+ *      the last 4 s   four peaks                                        a fault that has lasted for two seconds
+ *      the last 20 s  three separate bursts, each of two peaks or more  one that comes and goes, such as throttling
+ *
+ * So single hiccups don't count, nor does a change that reaches all members within a second.
  *
  * A time is *clearly worse* than a reference if it is more than four times as long, and above a floor:
  *
@@ -39,7 +44,7 @@
 
 #include "replog/configuration/configuration.h"
 
-#define HEALTH_PEAK_COUNT 8u
+#define HEALTH_PEAK_COUNT 40u
 #define HEALTH_PEAK_PERIOD (500 * TIME_NS_PER_MS)
 /* The time of a link that is down. It is also the longest time that a report can hold. */
 #define HEALTH_DOWN (3600 * TIME_NS_PER_S)
@@ -52,14 +57,15 @@ struct health_window {
 struct health_figure {
     time_ns usual, high;
 };
+enum health_span { HEALTH_SHORT, HEALTH_LONG, HEALTH_SPAN_COUNT };
 
 /* Records a measurement, which also stands for all periods that have passed without one. `now` must not go back. */
 void health_window_add(struct health_window *window, time_ns now, time_ns value);
-struct health_figure health_window_figure(const struct health_window *window);
+struct health_figure health_window_figure(const struct health_window *window, enum health_span span);
 /* Returns the highest of the last three peaks. */
 time_ns health_window_recent(const struct health_window *window);
 
-/* What is known about one member. All zero if nothing is. Sets and arrays are indexed like the configuration. */
+/* What is known about one member, over one span. All zero if nothing is. Sets and arrays are indexed like the configuration. */
 struct health_report {
     bool is_settled; /* it caught up with a leader some seconds ago, at least once since it started */
     bool is_fresh;   /* the report is current. An older one only names the cause of a slow link. */
@@ -76,14 +82,15 @@ struct health_verdict {
 
 struct health_judgment {
     struct health_verdict verdicts[MEMBERS_MAX];
-    member_set slow;
+    member_set slow;       /* over the short span. Others may have a verdict from the long one. */
     member_set unfit;      /* slow, or can't reach a member that the leader reaches */
     member_set successors; /* if not empty, one of these should lead instead */
 };
 
-/* Judges all members. `leader` is an index into `members` and `reports`. */
+/* Judges all members. `leader` is an index into `members`, and into the reports of each span. */
 struct health_judgment health_judge(const struct configuration *members, uint32_t leader,
-                                    const struct health_report reports[static MEMBERS_MAX]);
+                                    const struct health_report reports[static MEMBERS_MAX],
+                                    const struct health_report long_reports[static MEMBERS_MAX]);
 
 /* Returns who should shed clients: followers from `slow`, and then from `recently_slow`, for as long as the rest of
    `present` is a quorum. */

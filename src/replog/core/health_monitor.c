@@ -90,18 +90,23 @@ static void monitor_measure(struct replog *replog)
                                   .has_leader = replog->current.leader != 0,
                                   .handicaps = leadership_own_handicaps(replog),
                                   .against = own->against,
-                                  .hanging = monitor_write_age(replog) >= HANGING_TIME ? monitor_write_age(replog) : 0,
-                                  .disk = health_window_figure(&monitor->disk),
-                                  .lag = health_window_figure(&monitor->lag),
-                                  .pause = health_window_figure(&monitor->pause)};
-    own->disk.usual = health_window_figure(&monitor->unshared_disk).usual;
-    replog->current.pause = own->pause.high;
+                                  .hanging = monitor_write_age(replog) >= HANGING_TIME ? monitor_write_age(replog) : 0};
+    for (enum health_span span = 0; span < HEALTH_SPAN_COUNT; span++) {
+        own->disk[span].usual = health_window_figure(&monitor->unshared_disk, span).usual;
+        own->disk[span].high = health_window_figure(&monitor->disk, span).high;
+        own->lag[span] = health_window_figure(&monitor->lag, span);
+        own->pause[span] = health_window_figure(&monitor->pause, span);
+    }
+    replog->current.pause = own->pause[HEALTH_SHORT].high;
+
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         struct peer_view *peer_view = &replog->peer_views[i];
         if (!monitor_exchanges_with(replog, peer_view->id)) continue;
         health_window_add(&peer_view->health.link, now, monitor_silence(replog, peer_view));
-        own->links[own->link_count++] =
-            (struct stated_link){.id = peer_view->id, .time = health_window_figure(&peer_view->health.link)};
+        struct stated_link *link = &own->links[own->link_count++];
+        link->id = peer_view->id;
+        for (enum health_span span = 0; span < HEALTH_SPAN_COUNT; span++)
+            link->time[span] = health_window_figure(&peer_view->health.link, span);
     }
 }
 
@@ -112,7 +117,7 @@ static bool monitor_is_fresh(const struct replog *replog, const struct member_he
     return member->received_at != 0 && replog->current.now < member->received_at + FRESH_TIME;
 }
 
-static void monitor_gather(struct replog *replog, struct health_report out[static MEMBERS_MAX])
+static void monitor_gather(struct replog *replog, enum health_span span, struct health_report out[static MEMBERS_MAX])
 {
     const struct configuration *members = raft_members(replog->raft);
     for (uint32_t i = 0; i < members->count; i++) {
@@ -120,14 +125,14 @@ static void monitor_gather(struct replog *replog, struct health_report out[stati
         const struct health_statement *statement = &member->statement;
         out[i] = (struct health_report){.is_settled = statement->is_settled,
                                         .is_fresh = monitor_is_fresh(replog, member),
-                                        .disk = statement->disk,
-                                        .lag = statement->lag,
-                                        .pause = statement->pause};
+                                        .disk = statement->disk[span],
+                                        .lag = statement->lag[span],
+                                        .pause = statement->pause[span]};
         for (uint32_t j = 0; j < members->count; j++)
             out[i].links[j] = (struct health_figure){HEALTH_DOWN, HEALTH_DOWN};
         for (uint32_t j = 0; j < statement->link_count; j++) {
             uint32_t slot = configuration_slot(members, statement->links[j].id);
-            if (slot < members->count) out[i].links[slot] = statement->links[j].time;
+            if (slot < members->count) out[i].links[slot] = statement->links[j].time[span];
         }
     }
 }
@@ -349,10 +354,11 @@ static member_set monitor_judge(struct replog *replog, struct replog_effects *ef
     const struct configuration *members = raft_members(replog->raft);
     uint32_t self = configuration_slot(members, replog->config.raft.self);
     uint32_t leader = configuration_slot(members, replog->current.leader);
-    struct health_report reports[MEMBERS_MAX];
+    struct health_report reports[MEMBERS_MAX], long_reports[MEMBERS_MAX];
     struct health_judgment judgment = {0};
-    monitor_gather(replog, reports);
-    if (leader < members->count) judgment = health_judge(members, leader, reports);
+    monitor_gather(replog, HEALTH_SHORT, reports);
+    monitor_gather(replog, HEALTH_LONG, long_reports);
+    if (leader < members->count) judgment = health_judge(members, leader, reports, long_reports);
     for (uint32_t i = 0; i < members->count; i++) {
         monitor_record_verdict(replog, &members->items[i], &judgment.verdicts[i]);
         monitor_member(replog, members->items[i].id)->is_unfit = judgment.unfit >> i & 1;

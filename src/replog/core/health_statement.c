@@ -25,10 +25,11 @@ static time_ns read_report_time(struct reader *reader)
     return MIN(time, HEALTH_DOWN);
 }
 
+/* A figure that is missing makes neither its member nor any other one slow. */
 static struct health_figure read_figure(struct reader *reader)
 {
-    time_ns usual = read_report_time(reader);
-    return (struct health_figure){usual, read_report_time(reader)};
+    time_ns usual = read_report_time(reader), high = read_report_time(reader);
+    return reader->failed ? (struct health_figure){0, HEALTH_DOWN} : (struct health_figure){usual, high};
 }
 
 void health_statement_encode(const struct health_statement *from, struct buffer *out)
@@ -37,17 +38,21 @@ void health_statement_encode(const struct health_statement *from, struct buffer 
                                       from->sheds * REPORT_SHEDS));
     buffer_append_u64(out, from->against);
     append_report_time(out, from->hanging);
-    append_figure(out, from->disk);
-    append_figure(out, from->lag);
-    append_figure(out, from->pause);
+    append_figure(out, from->disk[HEALTH_SHORT]);
+    append_figure(out, from->lag[HEALTH_SHORT]);
+    append_figure(out, from->pause[HEALTH_SHORT]);
     buffer_append_byte(out, (uint8_t)from->link_count);
     for (uint32_t i = 0; i < from->link_count; i++) {
         buffer_append_u64(out, from->links[i].id);
-        append_figure(out, from->links[i].time);
+        append_figure(out, from->links[i].time[HEALTH_SHORT]);
         buffer_append_byte(out, from->links[i].must_shed);
     }
 
     buffer_append_byte(out, from->handicaps);
+    append_figure(out, from->disk[HEALTH_LONG]);
+    append_figure(out, from->lag[HEALTH_LONG]);
+    append_figure(out, from->pause[HEALTH_LONG]);
+    for (uint32_t i = 0; i < from->link_count; i++) append_figure(out, from->links[i].time[HEALTH_LONG]);
 }
 
 bool health_statement_decode(struct bytes data, struct health_statement *out)
@@ -59,18 +64,23 @@ bool health_statement_decode(struct bytes data, struct health_statement *out)
                                      .sheds = flags & REPORT_SHEDS};
     out->against = reader_u64(&reader);
     out->hanging = read_report_time(&reader);
-    out->disk = read_figure(&reader);
-    out->lag = read_figure(&reader);
-    out->pause = read_figure(&reader);
+    out->disk[HEALTH_SHORT] = read_figure(&reader);
+    out->lag[HEALTH_SHORT] = read_figure(&reader);
+    out->pause[HEALTH_SHORT] = read_figure(&reader);
     out->link_count = reader_u8(&reader);
     if (out->link_count > MEMBERS_MAX) return false;
     for (uint32_t i = 0; i < out->link_count; i++) {
         out->links[i].id = reader_u64(&reader);
-        out->links[i].time = read_figure(&reader);
+        out->links[i].time[HEALTH_SHORT] = read_figure(&reader);
         out->links[i].must_shed = reader_u8(&reader) & 1;
     }
     if (reader.failed) return false;
 
-    out->handicaps = reader_u8(&reader); /* 0 from release 0.6 */
-    return true;                         /* a later release may append fields */
+    /* Release 0.6 doesn't send the rest. */
+    out->handicaps = reader_u8(&reader);
+    out->disk[HEALTH_LONG] = read_figure(&reader);
+    out->lag[HEALTH_LONG] = read_figure(&reader);
+    out->pause[HEALTH_LONG] = read_figure(&reader);
+    for (uint32_t i = 0; i < out->link_count; i++) out->links[i].time[HEALTH_LONG] = read_figure(&reader);
+    return true; /* a later release may append fields */
 }

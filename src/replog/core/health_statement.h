@@ -1,7 +1,7 @@
 /*
  * health_statement.h - the report that voters exchange about their health, and its encoding.
  *
- * Encode a new field after the links. Older members ignore it, and don't send it, so it must read as 0 if it is missing.
+ * Encode a new field at the end. Older members ignore it, and don't send it.
  */
 #ifndef CORACLE_REPLOG_CORE_HEALTH_STATEMENT_H
 #define CORACLE_REPLOG_CORE_HEALTH_STATEMENT_H
@@ -22,7 +22,7 @@ enum handicap {
 
 struct stated_link {
     member_id id;
-    struct health_figure time;
+    struct health_figure time[HEALTH_SPAN_COUNT];
     bool must_shed; /* counts only in the leader's statement */
 };
 
@@ -32,7 +32,7 @@ struct health_statement {
     uint8_t handicaps; /* those that it knows itself */
     member_id against; /* the leader that it wants to depose, or 0 */
     time_ns hanging;   /* the age of its write in flight, if that is unusually old; otherwise 0 */
-    struct health_figure disk, lag, pause;
+    struct health_figure disk[HEALTH_SPAN_COUNT], lag[HEALTH_SPAN_COUNT], pause[HEALTH_SPAN_COUNT];
     struct stated_link links[MEMBERS_MAX];
     uint32_t link_count;
 };

@@ -8,7 +8,7 @@ enum { A, B, C, D, E };
 #define SET(member) (1u << (member))
 
 static struct configuration members;
-static struct health_report reports[MEMBERS_MAX];
+static struct health_report reports[MEMBERS_MAX], long_reports[MEMBERS_MAX];
 
 static struct health_figure steady(time_ns time)
 {
@@ -34,12 +34,13 @@ static void begin(uint32_t count)
         reports[i] = (struct health_report){.is_settled = true, .is_fresh = true, .disk = steady(2 * MS)};
     }
     for (uint32_t i = 0; i < count; i++) set_links(i, MS);
+    memcpy(long_reports, reports, sizeof reports);
 }
 
 /* A leads. */
 static struct health_judgment expect(member_set slow, member_set successors)
 {
-    struct health_judgment judgment = health_judge(&members, A, reports);
+    struct health_judgment judgment = health_judge(&members, A, reports, long_reports);
     assert_int_equal(judgment.slow, slow);
     assert_int_equal(judgment.successors, successors);
     return judgment;
@@ -50,18 +51,48 @@ TEST(a_fault_counts_after_two_seconds_and_a_hiccup_never)
     struct health_window window = {0};
     for (time_ns now = 0; now < 10000 * MS; now += 100 * MS) {
         health_window_add(&window, now, now >= 5000 * MS && now < 6400 * MS ? 900 * MS : MS);
-        assert_true(health_window_figure(&window).usual <= MS);
+        assert_true(health_window_figure(&window, HEALTH_SHORT).usual <= MS);
     }
     for (time_ns now = 10000 * MS; now < 13000 * MS; now += 100 * MS) {
         health_window_add(&window, now, now % (500 * MS) == 0 ? 200 * MS : MS); /* one stall in each period */
-        struct health_figure figure = health_window_figure(&window);
+        struct health_figure figure = health_window_figure(&window, HEALTH_SHORT);
         assert_int_equal(figure.high, now >= 10500 * MS ? 200 * MS : MS);
         assert_int_equal(figure.usual, now >= 11500 * MS ? 200 * MS : MS);
     }
 
     /* A process that was paused has no measurements for that time. */
     health_window_add(&window, 60000 * MS, 47000 * MS);
-    assert_int_equal(health_window_figure(&window).usual, 47000 * MS);
+    assert_int_equal(health_window_figure(&window, HEALTH_SHORT).usual, 47000 * MS);
+}
+
+/* Each character is half a second: 1 ms for a dot, and 100 ms times a digit. */
+static time_ns usual_of_long_span(const char *peaks)
+{
+    struct health_window window = {0};
+    for (time_ns i = 0; peaks[i] != 0; i++)
+        health_window_add(&window, i * HEALTH_PEAK_PERIOD, peaks[i] == '.' ? MS : (peaks[i] - '0') * 100 * MS);
+    return health_window_figure(&window, HEALTH_LONG).usual;
+}
+
+TEST(a_fault_that_comes_and_goes_counts_at_its_third_burst)
+{
+    assert_int_equal(usual_of_long_span("..44......44......4"), 0);
+    assert_int_equal(usual_of_long_span("..44......99......45"), 400 * MS);
+    assert_int_equal(usual_of_long_span("..44.................44.................44"), 400 * MS);
+    assert_int_equal(usual_of_long_span("..44.................44.................44."), 0);
+    assert_int_equal(usual_of_long_span("..9...9...9...9...9...9...9...9"), 0); /* hiccups */
+    assert_int_equal(usual_of_long_span("..4423442344234423........"), 0);      /* one fault, which is over */
+}
+
+TEST(a_member_with_bursts_may_only_succeed_a_leader_that_is_always_slow)
+{
+    begin(3);
+    long_reports[A].links[B] = long_reports[A].links[C] = steady(400 * MS);
+    assert_int_equal(expect(0, SET(B) | SET(C)).verdicts[A].cause, HEALTH_NETWORK);
+    long_reports[B].disk = steady(400 * MS);
+    expect(0, 0);
+    set_links(A, 400 * MS);
+    expect(SET(A), SET(B) | SET(C));
 }
 
 TEST(a_slow_leader_gives_way)
@@ -162,7 +193,7 @@ TEST(the_member_that_reaches_both_others_leads)
     /* B leads now. Neither of the others may have the leadership back, whatever its priority. */
     begin(3);
     set_link(A, C, HEALTH_DOWN);
-    struct health_judgment judgment = health_judge(&members, B, reports);
+    struct health_judgment judgment = health_judge(&members, B, reports, long_reports);
     assert_int_equal(judgment.slow | judgment.successors, 0);
     assert_int_equal(judgment.unfit, SET(A) | SET(C));
 }
@@ -204,18 +235,29 @@ TEST(an_idle_link_is_loaded_until_it_has_shown_to_be_no_better)
 
 TEST(a_statement_survives_its_encoding)
 {
-    struct health_statement sent = {.is_settled = true, .against = 7, .hanging = TIME_NS_NEVER, .link_count = 1}, read;
-    sent.disk = (struct health_figure){2 * MS, 3 * MS};
-    sent.links[0] = (struct stated_link){.id = 9, .time = steady(HEALTH_DOWN), .must_shed = true};
+    struct health_statement sent = {.is_settled = true,
+                                    .handicaps = HANDICAP_FULL_DISK,
+                                    .against = 7,
+                                    .hanging = TIME_NS_NEVER,
+                                    .link_count = 1},
+                            read;
+    sent.disk[HEALTH_SHORT] = (struct health_figure){2 * MS, 3 * MS};
+    sent.links[0] = (struct stated_link){.id = 9, .time = {steady(HEALTH_DOWN), steady(MS)}, .must_shed = true};
     struct buffer bytes = {0};
     health_statement_encode(&sent, &bytes);
-    for (size_t size = 0; size < bytes.size; size++)
+    const size_t size_in_0_6 = 55;
+    for (size_t size = 0; size < size_in_0_6; size++)
         assert_false(health_statement_decode(bytes_of(bytes.data, size), &read));
+    assert_true(health_statement_decode(bytes_of(bytes.data, size_in_0_6), &read));
+    assert_true(read.handicaps == 0 && read.disk[HEALTH_LONG].usual == 0 && read.disk[HEALTH_LONG].high == HEALTH_DOWN);
 
     buffer_append_string(&bytes, "a later release's fields");
     assert_true(health_statement_decode(buffer_bytes(&bytes), &read));
     assert_true(read.is_settled && !read.sheds && read.against == 7 && read.hanging == HEALTH_DOWN);
-    assert_true(read.disk.usual == 2 * MS && read.disk.high == 3 * MS && read.link_count == 1);
-    assert_true(read.links[0].id == 9 && read.links[0].time.usual == HEALTH_DOWN && read.links[0].must_shed);
+    assert_true(read.disk[HEALTH_SHORT].usual == 2 * MS && read.disk[HEALTH_SHORT].high == 3 * MS &&
+                read.link_count == 1);
+    assert_true(read.links[0].id == 9 && read.links[0].time[HEALTH_SHORT].usual == HEALTH_DOWN &&
+                read.links[0].must_shed);
+    assert_true(read.handicaps == HANDICAP_FULL_DISK && read.links[0].time[HEALTH_LONG].high == MS);
     buffer_free(&bytes);
 }

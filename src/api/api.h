@@ -93,6 +93,12 @@ struct api_host {
     const struct member_urls *client_urls; /* advertised URLs from this node's settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];
     uint64_t open_connections;
+    /* While this member sheds clients, the connections that it still serves. */
+    struct staying_clients {
+        uint32_t returned_count;  /* Go clients that seem to have no other endpoint (server/failover_check.h) */
+        uint32_t unchecked_count; /* Go clients without a verdict */
+        uint32_t other_count;
+    } staying;
     uint64_t machine; /* identifies the computer that the node runs on; 0 if unknown */
     struct platform platform;
     struct safe_points safe_points;

@@ -16,6 +16,7 @@
 
 #include "api/audit/audit.h"
 #include "base/shares.h"
+#include "base/timer.h"
 #include "http/grpc.h"
 #include "server/authenticator.h"
 #include "server/awaited_requests.h"
@@ -83,7 +84,7 @@ struct client_http2 {
     /* For connection_shedding.c. */
     struct failover_check failover;
     uint32_t stream_round_count; /* how often its streams were ended, although its endpoints are unknown */
-    bool is_sent_away;
+    bool is_go_client, is_sent_away;
     time_ns parked_until, shed_since; /* parked_until is 0 unless the connection is parked */
     /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
        streams needn't be paused again. */
@@ -171,6 +172,8 @@ struct connections {
     bool is_impaired;    /* at the last tick, this member was shedding clients, or was unavailable */
     struct ticket *tickets;
     uint32_t ticket_count, ticket_capacity;
+    struct staying_clients staying;
+    struct timer staying_log; /* set while this member sheds */
     time_ns next_sweep;
     time_ns idle_until; /* during shutdown: the time from which idle connections are closed */
     bool stopped;
@@ -293,6 +296,8 @@ bool connections_shed(const struct connections *clients);
 void connection_park_if_shed(struct client_connection *client);
 /* Continues the failover check, and acts on its verdict. Call it after input, and at each sweep. */
 void connection_review_shedding(struct client_connection *client);
+/* Counts the clients that aren't shed, and logs why. Call it after each sweep. */
+void connections_count_staying(struct connections *clients, time_ns now);
 
 /* ---- host_header_check.c ---- */
 /* Returns true if the connection from `peer_address` came in through a listener on a loopback address. */

@@ -664,6 +664,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         return;
     }
     call->failover = failover_kind_of(client, request->http);
+    client->http2->is_go_client |= call->failover == FAILS_OVER_IF_POSSIBLE;
     call->fingerprint.timeout = request->timeout;
     call->is_counted = true;
     call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];

@@ -18,6 +18,9 @@
 #define PARKED_TIME (15 * TIME_NS_PER_S)
 /* After this time, the client is checked again. It may have lost its other endpoints. */
 #define RECHECK_INTERVAL (120 * TIME_NS_PER_S)
+/* The clients that stay are logged once the others have had time to leave, and then at an interval. */
+#define LEAVING_TIME (7 * TIME_NS_PER_S)
+#define STAYING_LOG_INTERVAL (300 * TIME_NS_PER_S)
 
 bool connections_shed(const struct connections *clients)
 {
@@ -74,4 +77,32 @@ void connection_review_shedding(struct client_connection *client)
 
     if (failover_check_poll(&http2->failover, http2_awaits_ping(http2->grpc), now)) http2_ping(http2->grpc);
     if (sheds && http2->failover.verdict == FAILOVER_OTHERS && !http2->is_sent_away) send_away(client, now);
+}
+
+void connections_count_staying(struct connections *clients, time_ns now)
+{
+    struct staying_clients *staying = &clients->staying;
+    *staying = (struct staying_clients){0};
+    if (!connections_shed(clients)) {
+        timer_stop(&clients->staying_log);
+        return;
+    }
+
+    const struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) {
+        const struct client_http2 *http2 = client->http2;
+        if (client->dead || client->only_checks || (http2 != NULL && !http2->had_request)) continue;
+        bool is_go = http2 != NULL && http2->is_go_client;
+        staying->returned_count += is_go && http2->failover.verdict == FAILOVER_NONE;
+        staying->unchecked_count += is_go && http2->failover.verdict == FAILOVER_UNKNOWN;
+        staying->other_count += !is_go;
+    }
+
+    if (!clients->staying_log.is_set) timer_set(&clients->staying_log, now + LEAVING_TIME);
+    if (timer_is_running(clients->staying_log, now)) return;
+    if (staying->returned_count + staying->unchecked_count + staying->other_count == 0) return;
+    timer_set(&clients->staying_log, now + STAYING_LOG_INTERVAL);
+    logger_info(clients->ports->logger, "some clients stay on this slow member",
+                "go_with_one_endpoint=%u go_with_few_calls=%u cannot_be_sent_away=%u", staying->returned_count,
+                staying->unchecked_count, staying->other_count);
 }

@@ -573,6 +573,7 @@ void connections_tick(struct connections *clients, time_ns now)
     update_leader_absence(clients, now);
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) sweep_client(client, now);
+    connections_count_staying(clients, now);
     clients->full_logged = false;
     connection_http2_trim(clients);
     clients->next_sweep = clients->open_count > 0 ? now + sweep_interval(clients) : TIME_NS_NEVER;
@@ -585,6 +586,7 @@ time_ns connections_deadline(const struct connections *clients)
 
 void connections_report(const struct connections *clients, struct api_host *host)
 {
+    host->staying = clients->staying;
     host->open_connections = clients->open_count;
     host->client_bytes_sent = clients->bytes_sent;
     host->client_bytes_received = clients->bytes_received;

@@ -166,6 +166,10 @@ static struct member_report build_own_report(const struct api *api)
         .hanging_ns = (uint64_t)slow.hanging,
         .lost_leadership = slow.lost_leadership,
         .sheds = slow.sheds,
+        .slow_hold = slow.hold,
+        .staying_returned = host->staying.returned_count,
+        .staying_unchecked = host->staying.unchecked_count,
+        .staying_other = host->staying.other_count,
         .has_other_secret = has_other_secret(host),
         .priority = replog_settings(api->replog)->priority,
         .serves_as_learner = host->serves_as_learner,
@@ -225,8 +229,12 @@ struct slow_member api_slow_member(const struct api *api, member_id id)
     if (!has_report || report.slow_cause >= HEALTH_CAUSE_COUNT) return (struct slow_member){0};
     struct health_verdict verdict = {(enum health_cause)report.slow_cause, (time_ns)report.slow_time_ns,
                                      (time_ns)report.slow_reference_ns};
-    return (struct slow_member){id, verdict, (time_ns)report.hanging_ns, report.lost_leadership != 0,
-                                report.sheds != 0};
+    return (struct slow_member){id,
+                                verdict,
+                                (time_ns)report.hanging_ns,
+                                report.lost_leadership != 0,
+                                report.sheds != 0,
+                                report.slow_hold < HOLD_COUNT ? report.slow_hold : HOLD_PENDING};
 }
 
 bool api_any_member_requires_auth(struct api *api)
@@ -324,7 +332,6 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
         .is_over_quota = alarms_any(alarms, ALARM_NO_SPACE),
         .is_corrupt = alarms_any(alarms, ALARM_CORRUPT) || log->diverged,
         .has_authentication = kv_users(api->kv)->enabled,
-        .avoids_slow_members = replog_settings(api->replog)->avoids_slow_members,
         .trusts_addresses = log->members->policy == ADMISSION_ADDRESSES,
         .report_interval_ms = (uint64_t)(api->host->member_config->rpc_timeout / 2 / TIME_NS_PER_MS),
         .now_ms = api->host->wall_clock / TIME_NS_PER_MS,
@@ -489,13 +496,14 @@ static void write_slowness(struct buffer *out, const struct api *api, const stru
     struct slow_member slow = api_slow_member(api, member->id);
     if (slow.verdict.cause == HEALTH_OK) return;
 
-    struct buffer what = {0};
+    struct buffer what = {0}, action = {0};
     health_describe(member->node_id, &slow.verdict, slow.hanging, &what);
+    diagnostics_slow_action(member, &slow, &action);
     json_append_format(out, ",'slow':{'cause':%s,'what':%s,'action':%s,'lost_leadership':%hhd,'sheds_clients':%hhd}",
-                       health_cause_code(slow.verdict.cause), buffer_string(&what),
-                       diagnostics_slow_action(member, &slow, replog_settings(api->replog)->avoids_slow_members),
+                       health_cause_code(slow.verdict.cause), buffer_string(&what), buffer_string(&action),
                        slow.lost_leadership, slow.sheds);
     buffer_free(&what);
+    buffer_free(&action);
 }
 
 static void write_member_json(struct buffer *out, const struct api *api, const struct replog_status *status,

@@ -273,23 +273,40 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
                     "that admits it.");
 }
 
-/* A member sheds clients only while the others are a majority. */
-#define OTHERS_SERVE "The other members don't wait for it, and clients that know their addresses move to them."
-
-const char *diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow,
-                                    bool avoids_slow_members)
+void diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow, struct buffer *out)
 {
-    if (member->witness) return "A witness has neither leadership nor clients to give up.";
-    if (slow->lost_leadership && slow->sheds) return "Leadership has moved away from it. " OTHERS_SERVE;
-    if (slow->sheds) return OTHERS_SERVE;
-    if (!avoids_slow_members) return "Nothing is done about it, because avoid_slow_members is off.";
-    if (slow->lost_leadership) return "Leadership has moved away from it. It still serves all its clients.";
-    return "Nothing has been done yet: a quorum needs it, or the move is still pending.";
+    if (member->witness) {
+        buffer_append_string(out, "A witness has neither leadership nor clients to give up.");
+        return;
+    }
+    if (slow->lost_leadership) buffer_append_string(out, "Leadership has moved away from it. ");
+    if (slow->sheds) { /* only while the others are a majority */
+        buffer_append_string(
+            out, "The other members don't wait for it, and clients that know their addresses move to them.");
+    } else {
+        buffer_append_format(out, "%s, because %s.",
+                             slow->lost_leadership ? "It still serves all its clients" : "Nothing is done about it",
+                             health_hold_text(slow->hold));
+    }
+}
+
+static void check_staying_clients(const struct member_state *state, struct diagnostics *out)
+{
+    const struct member_report *report = state->report;
+    if (report == NULL || report->staying_returned + report->staying_unchecked + report->staying_other == 0) return;
+    struct diagnostic *diagnostic =
+        add_diagnostic(out, DIAGNOSTIC_NOTE, "Some clients stay on the slow %s", member_label(state));
+    diagnostic->members[diagnostic->member_count++].state = state;
+    WHY(diagnostic,
+        "Go clients that return after each rejection: %llu; give them all endpoints, and their calls a deadline. "
+        "Go clients with too few calls to tell whether they could leave: %llu. Clients that can't be sent "
+        "away, such as other libraries, proxies, and commands that address this member: %llu.",
+        (unsigned long long)report->staying_returned, (unsigned long long)report->staying_unchecked,
+        (unsigned long long)report->staying_other);
 }
 
 /* Each slow member has a diagnostic of its own, because the causes and the actions differ. */
-static void check_slowness(const struct cluster_state *cluster, const struct member_state *state,
-                           struct diagnostics *out)
+static void check_slowness(const struct member_state *state, struct diagnostics *out)
 {
     const struct slow_member *slow = &state->slow;
     if (slow->verdict.cause == HEALTH_OK) return;
@@ -298,9 +315,11 @@ static void check_slowness(const struct cluster_state *cluster, const struct mem
     health_describe(member_label(state), &slow->verdict, slow->hanging, &what);
     struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s", buffer_string(&what));
     diagnostic->members[diagnostic->member_count++].state = state;
-    WHY(diagnostic, "%s %s", diagnostics_slow_action(state->member, slow, cluster->avoids_slow_members),
-        health_cause_advice(slow->verdict.cause));
+    buffer_clear(&what);
+    diagnostics_slow_action(state->member, slow, &what);
+    WHY(diagnostic, "%s %s", buffer_string(&what), health_cause_advice(slow->verdict.cause));
     buffer_free(&what);
+    check_staying_clients(state, out);
 }
 
 /* Without a leader, no member serves, and the summary says why. */
@@ -1071,7 +1090,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     for (uint32_t i = 0; i < cluster->member_count; i++) check_reachability(cluster, &cluster->members[i], out);
     check_scale_down(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_copy(&cluster->members[i], out);
-    for (uint32_t i = 0; i < cluster->member_count; i++) check_slowness(cluster, &cluster->members[i], out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_slowness(&cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_availability(cluster, &cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_progress(&cluster->members[i], out);
 

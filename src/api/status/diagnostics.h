@@ -72,7 +72,6 @@ struct cluster_state {
     bool has_leader;
     bool is_over_quota, is_corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
     bool has_authentication;
-    bool avoids_slow_members;
     bool trusts_addresses; /* the admission policy is ADMISSION_ADDRESSES */
     /* The time between member reports; the clock value in a report may be this much out of date. */
     uint64_t report_interval_ms;
@@ -88,9 +87,9 @@ struct cluster_state {
 
 void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostics *out);
 
-/* Returns a static sentence that says what the cluster has done about a slow member. */
-const char *diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow,
-                                    bool avoids_slow_members);
+/* Appends what has been done about a slow member, or why nothing has. */
+void diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow,
+                             struct buffer *out);
 
 /* Returns "note", "warning" or "bad". */
 const char *diagnostic_level_name(enum diagnostic_level level);

@@ -43,6 +43,10 @@
     FIELD(hanging_ns)                                                                                                  \
     FIELD(lost_leadership)                                                                                             \
     FIELD(sheds)                                                                                                       \
+    FIELD(slow_hold)                                                                                                   \
+    FIELD(staying_returned)                                                                                            \
+    FIELD(staying_unchecked)                                                                                           \
+    FIELD(staying_other)                                                                                               \
     FIELD(audit_level)
 #define COPY(name) to->name = from->name;
 

@@ -59,7 +59,8 @@ struct member_report {
     uint64_t is_unavailable;      /* the member has served since it started, but now rejects requests */
     uint64_t write_age_ns;        /* of the WAL write in flight; 0 if there is none */
     /* The member's verdict on itself (struct slow_member), for learners, which have no verdicts of their own. */
-    uint64_t slow_cause, slow_time_ns, slow_reference_ns, hanging_ns, lost_leadership, sheds;
+    uint64_t slow_cause, slow_time_ns, slow_reference_ns, hanging_ns, lost_leadership, sheds, slow_hold;
+    uint64_t staying_returned, staying_unchecked, staying_other; /* struct staying_clients */
     struct archive_lag lags[MEMBER_REPORT_LAGS_MAX];
     struct member_progress progress[MEMBERS_MAX]; /* each member's replication progress; only a leader fills it in */
 };

@@ -309,6 +309,19 @@ bool health_cause_allows_transfer(enum health_cause cause)
     return causes[cause].allows_transfer;
 }
 
+const char *health_hold_text(enum health_hold hold)
+{
+    static const char *const texts[HOLD_COUNT] = {
+        [HOLD_PENDING] = "not enough members agree yet, or the move is in progress",
+        [HOLD_DISABLED] = "avoid_slow_members is off",
+        [HOLD_NO_QUORUM] = "the healthy members are no majority without it",
+        [HOLD_NO_SUCCESSOR] = "each member that could lead is full, diverged or recovering",
+        [HOLD_PAUSED] = "the last changes of leader didn't help, so the next one waits for up to 128 s",
+        [HOLD_WELL_AGAIN] = "it has been fast again for the last seconds",
+    };
+    return texts[hold];
+}
+
 static void append_time(struct buffer *out, time_ns time)
 {
     if (time >= 10 * TIME_NS_PER_S) {

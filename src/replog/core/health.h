@@ -75,6 +75,17 @@ struct health_report {
 /* Members send each other these numbers, so only append. */
 enum health_cause { HEALTH_OK, HEALTH_NETWORK, HEALTH_CPU, HEALTH_LAG, HEALTH_DISK, HEALTH_CAUSE_COUNT };
 
+/* Why a slow member keeps its leadership or its clients. Members send each other these numbers, too. */
+enum health_hold {
+    HOLD_PENDING,
+    HOLD_DISABLED,
+    HOLD_NO_QUORUM,
+    HOLD_NO_SUCCESSOR,
+    HOLD_PAUSED,
+    HOLD_WELL_AGAIN,
+    HOLD_COUNT,
+};
+
 struct health_verdict {
     enum health_cause cause;
     time_ns time, reference; /* what was compared, unless the cause is HEALTH_OK */
@@ -112,6 +123,8 @@ const char *health_cause_code(enum health_cause cause);
 const char *health_cause_advice(enum health_cause cause);
 /* Returns true if a leader with this cause can still hand over leadership itself. Otherwise the others depose it. */
 bool health_cause_allows_transfer(enum health_cause cause);
+/* Returns the reason as a clause that can follow "because". */
+const char *health_hold_text(enum health_hold hold);
 /* Appends a sentence without a final period, such as "node-2's disk takes 210 ms for a sync; the others take 2 ms".
    `hanging` is the age of the member's write in flight, or 0. */
 void health_describe(const char *name, const struct health_verdict *verdict, time_ns hanging, struct buffer *out);

@@ -25,6 +25,8 @@
 #define SETTLING_TIME (6 * HEALTH_PEAK_PERIOD)
 /* A member counts as slow, and sheds clients, for this long after the last evidence. */
 #define RECOVERY_TIME (10 * TIME_NS_PER_S)
+/* If a member has been slow for this long, the log says why nothing has moved. */
+#define MOVE_TIME (3 * TIME_NS_PER_S)
 /* A snapshot shares the disk with the log. While one is written, only a write that takes this long counts
    against this member. Each counts as a reference for the others, or the first to finish its snapshot would be slow. */
 #define HANGING_TIME (2 * TIME_NS_PER_S)
@@ -88,6 +90,7 @@ static void monitor_measure(struct replog *replog)
     *own =
         (struct health_statement){.is_settled = caught_up_at != 0 && now >= caught_up_at + SETTLING_TIME,
                                   .has_leader = replog->current.leader != 0,
+                                  .sheds = replog->current.sheds,
                                   .handicaps = leadership_own_handicaps(replog),
                                   .against = own->against,
                                   .hanging = monitor_write_age(replog) >= HANGING_TIME ? monitor_write_age(replog) : 0};
@@ -163,6 +166,7 @@ static void monitor_record_verdict(struct replog *replog, const struct configure
         if (member->is_logged) logger_info(replog->logger, "a member is no longer slow", "node=%s", entry->node_id);
         member->verdict.cause = HEALTH_OK;
         member->has_led = member->is_logged = false;
+        member->logged_holds = 0;
     }
     if (member->is_logged || !monitor_is_reported(replog, member)) return;
 
@@ -228,7 +232,7 @@ static void monitor_set_shedding(struct replog *replog, bool sheds)
                 "");
 }
 
-static void monitor_name_shedders(struct replog *replog, uint32_t self, member_set slow)
+static member_set monitor_choose_shedders(struct replog *replog, uint32_t leader, member_set slow)
 {
     const struct configuration *members = raft_members(replog->raft);
     member_set present = 0, recently_slow = 0;
@@ -237,10 +241,7 @@ static void monitor_name_shedders(struct replog *replog, uint32_t self, member_s
         present |= (member_set)monitor_is_fresh(replog, member) << i;
         recently_slow |= (member_set)(member->verdict.cause != HEALTH_OK) << i;
     }
-    member_set shedders = health_choose_shedders(members, self, present, slow, recently_slow);
-    struct health_statement *own = &replog->health.own.statement;
-    for (uint32_t i = 0; i < own->link_count; i++)
-        own->links[i].must_shed = (shedders & configuration_set_of(members, own->links[i].id)) != 0;
+    return health_choose_shedders(members, leader, present, slow, recently_slow);
 }
 
 static void monitor_depose_if_agreed(struct replog *replog, struct replog_effects *effects)
@@ -295,15 +296,46 @@ static void monitor_act(struct replog *replog, uint32_t self, uint32_t leader, c
     if (judgment->successors != 0) timer_set(&monitor->series.calm, replog->current.now + CALM_TIME);
 
     monitor->successor = monitor_choose_successor(replog, judgment->successors);
-    bool is_due = monitor->successor != 0 && monitor_pause_left(replog) == 0;
-    bool can_transfer = health_cause_allows_transfer(cause);
-    if (self == leader) {
-        monitor_name_shedders(replog, self, judgment->slow);
-        if (is_due && can_transfer) monitor_yield(replog, cause, effects);
-    } else if (is_due && !can_transfer && !(judgment->slow >> self & 1)) {
+    bool is_my_move =
+        health_cause_allows_transfer(cause) ? self == leader : self != leader && !(judgment->slow >> self & 1);
+    if (monitor->successor == 0 || !is_my_move) return;
+
+    if (monitor_pause_left(replog) > 0) {
+        monitor->own.statement.is_pausing = true;
+    } else if (self == leader) {
+        monitor_yield(replog, cause, effects);
+    } else {
         monitor->own.statement.against = replog->current.leader;
         monitor_depose_if_agreed(replog, effects);
     }
+}
+
+/* ---- why nothing moves ---- */
+
+static enum health_hold monitor_leader_hold(const struct replog *replog, enum health_cause cause, member_set successors)
+{
+    if (cause == HEALTH_OK) return HOLD_WELL_AGAIN;
+    if (successors == 0) return HOLD_NO_QUORUM;
+    if (replog->health.successor == 0) return HOLD_NO_SUCCESSOR;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct member_health *peer = &replog->peer_views[i].health;
+        if (monitor_is_fresh(replog, peer) && peer->statement.is_pausing) return HOLD_PAUSED;
+    }
+    return replog->health.own.statement.is_pausing ? HOLD_PAUSED : HOLD_PENDING;
+}
+
+/* Logs each reason once while the member is slow. */
+static void monitor_record_hold(struct replog *replog, const struct configured_member *entry, enum health_hold hold)
+{
+    struct member_health *member = monitor_member(replog, entry->id);
+    member->hold = replog->config.avoids_slow_members ? hold : HOLD_DISABLED;
+    if (!monitor_is_reported(replog, member) || member->statement.sheds || entry->witness) return;
+    if (replog->current.now < member->slow_since + MOVE_TIME || (member->logged_holds >> member->hold & 1)) return;
+
+    member->logged_holds |= 1u << member->hold;
+    logger_info(replog->logger,
+                entry->id == replog->current.leader ? "a slow leader stays" : "a slow member keeps its clients",
+                "node=%s reason=\"%s\"", entry->node_id, health_hold_text(member->hold));
 }
 
 /* ---- sending and receiving ---- */
@@ -322,7 +354,6 @@ static void monitor_send(struct replog *replog, member_set loaded, struct replog
 {
     struct health_monitor *monitor = &replog->health;
     time_ns now = replog->current.now;
-    monitor->own.statement.sheds = replog->current.sheds;
     buffer_clear(&monitor->encoded);
     health_statement_encode(&monitor->own.statement, &monitor->encoded);
 
@@ -364,7 +395,20 @@ static member_set monitor_judge(struct replog *replog, struct replog_effects *ef
         monitor_member(replog, members->items[i].id)->is_unfit = judgment.unfit >> i & 1;
     }
     if (replog->current.now >= replog->health.deposed_until) replog->health.own.statement.against = 0;
-    if (leader >= members->count || !replog->config.avoids_slow_members) return 0;
+    if (leader >= members->count) return 0;
+
+    if (replog->config.avoids_slow_members) monitor_act(replog, self, leader, &judgment, effects);
+    member_set shedders = monitor_choose_shedders(replog, leader, judgment.slow);
+    for (uint32_t i = 0; i < members->count; i++) {
+        enum health_hold hold = shedders >> i & 1 ? HOLD_PENDING : HOLD_NO_QUORUM;
+        if (i == leader) hold = monitor_leader_hold(replog, judgment.verdicts[i].cause, judgment.successors);
+        monitor_record_hold(replog, &members->items[i], hold);
+    }
+    if (!replog->config.avoids_slow_members) return 0;
+
+    struct health_statement *own = &replog->health.own.statement;
+    for (uint32_t i = 0; i < own->link_count && self == leader; i++)
+        own->links[i].must_shed = (shedders & configuration_set_of(members, own->links[i].id)) != 0;
 
     member_set loaded = 0;
     for (uint32_t i = 0; i < members->count; i++) {
@@ -373,7 +417,6 @@ static member_set monitor_judge(struct replog *replog, struct replog_effects *ef
         loaded |= (member_set)(needs_load && peer->load_count < PADDED_REPORTS) << i;
         peer->load_count = needs_load ? (peer->load_count + 1) % PADDING_CYCLE_REPORTS : 0;
     }
-    monitor_act(replog, self, leader, &judgment, effects);
     return loaded;
 }
 
@@ -463,6 +506,7 @@ void replog_slow_members(const struct replog *replog, struct slow_members *out)
                                  .verdict = member->verdict,
                                  .hanging = member->statement.hanging,
                                  .lost_leadership = member->has_led && id != replog->current.leader,
-                                 .sheds = member->statement.sheds};
+                                 .sheds = member->statement.sheds,
+                                 .hold = member->hold};
     }
 }

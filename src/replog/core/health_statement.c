@@ -6,7 +6,7 @@
 
 /* All numbers are little-endian, and times are microseconds in 32 bits. */
 
-enum { REPORT_IS_SETTLED = 1, REPORT_HAS_LEADER = 2, REPORT_SHEDS = 4 };
+enum { REPORT_IS_SETTLED = 1, REPORT_HAS_LEADER = 2, REPORT_SHEDS = 4, REPORT_IS_PAUSING = 8 };
 
 static void append_report_time(struct buffer *out, time_ns time)
 {
@@ -35,7 +35,7 @@ static struct health_figure read_figure(struct reader *reader)
 void health_statement_encode(const struct health_statement *from, struct buffer *out)
 {
     buffer_append_byte(out, (uint8_t)(from->is_settled * REPORT_IS_SETTLED | from->has_leader * REPORT_HAS_LEADER |
-                                      from->sheds * REPORT_SHEDS));
+                                      from->sheds * REPORT_SHEDS | from->is_pausing * REPORT_IS_PAUSING));
     buffer_append_u64(out, from->against);
     append_report_time(out, from->hanging);
     append_figure(out, from->disk[HEALTH_SHORT]);
@@ -61,7 +61,8 @@ bool health_statement_decode(struct bytes data, struct health_statement *out)
     uint8_t flags = reader_u8(&reader);
     *out = (struct health_statement){.is_settled = flags & REPORT_IS_SETTLED,
                                      .has_leader = flags & REPORT_HAS_LEADER,
-                                     .sheds = flags & REPORT_SHEDS};
+                                     .sheds = flags & REPORT_SHEDS,
+                                     .is_pausing = flags & REPORT_IS_PAUSING};
     out->against = reader_u64(&reader);
     out->hanging = read_report_time(&reader);
     out->disk[HEALTH_SHORT] = read_figure(&reader);

@@ -29,6 +29,7 @@ struct stated_link {
 /* What a voter says in PEER_HEALTH. Unlike struct health_report, it doesn't depend on the receiver's configuration. */
 struct health_statement {
     bool is_settled, has_leader, sheds;
+    bool is_pausing;   /* it would replace the leader, but has done so too recently */
     uint8_t handicaps; /* those that it knows itself */
     member_id against; /* the leader that it wants to depose, or 0 */
     time_ns hanging;   /* the age of its write in flight, if that is unusually old; otherwise 0 */

@@ -554,6 +554,7 @@ struct slow_members {
         time_ns hanging;      /* for health_describe */
         bool lost_leadership; /* it led when it became slow, and no longer does */
         bool sheds;
+        enum health_hold hold; /* unless it sheds */
     } items[MEMBERS_MAX];
     uint32_t count;
     uint64_t handover_count; /* changes of leader for health that this member has begun or joined, since startup */

@@ -118,7 +118,9 @@ struct member_health {
     time_ns slow_since, slow_until;
     bool has_led;   /* it was the leader while it was slow */
     bool is_logged; /* the verdict is */
-    bool is_unfit;  /* as in the last struct health_judgment */
+    enum health_hold hold;
+    uint32_t logged_holds; /* since slow_since, one bit each */
+    bool is_unfit;         /* as in the last struct health_judgment */
 };
 
 /* What this member knows about a peer, in addition to Raft's progress record. */

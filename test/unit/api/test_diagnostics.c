@@ -396,13 +396,19 @@ TEST(test_a_slow_member_is_named_once_with_what_was_done)
     assert_int_equal(scene->diagnostics.count, 1);
     assert_ptr_equal(scene->diagnostics.items[0].members[0].state, &scene->cluster.members[1]);
 
+    slow->hold = HOLD_DISABLED;
     assert_action(scene, "Nothing is done about it, because avoid_slow_members is off.");
-    scene->cluster.avoids_slow_members = true;
-    assert_action(scene, "Nothing has been done yet: a quorum needs it");
+    slow->hold = HOLD_NO_QUORUM;
+    assert_action(scene, "Nothing is done about it, because the healthy members are no majority");
     slow->sheds = true;
     assert_action(scene, "The other members don't wait for it, and clients");
     slow->lost_leadership = true;
     assert_action(scene, "Leadership has moved away from it. The other members");
+
+    scene->reports[1].staying_returned = 3;
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_string_equal(scene->diagnostics.items[1].what, "Some clients stay on the slow node-2");
+    assert_non_null(strstr(scene->diagnostics.items[1].why, "return after each rejection: 3;"));
 
     slow->hanging = 12 * TIME_NS_PER_S;
     assert_diagnostic(scene, "All 3 members serve. 1 of them is slow.", DIAGNOSTIC_WARNING,

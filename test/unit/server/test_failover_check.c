@@ -11,7 +11,7 @@ static const struct call_fingerprint original = {.hash = 1, .timeout = 5000 * MS
 /* Runs a round in which the client acknowledges both pings, and doesn't repeat the call. */
 static void let_call_go(struct failover_check *check, bool is_stream)
 {
-    failover_check_begin(check, original, is_stream);
+    failover_check_begin(check, original, is_stream, 0);
     assert_false(failover_check_poll(check, false, 0));
     assert_true(failover_check_poll(check, false, 2000 * MS));
     assert_false(failover_check_poll(check, false, 2001 * MS));
@@ -24,8 +24,8 @@ TEST(two_calls_in_a_row_that_are_gone_show_another_endpoint)
     let_call_go(&check, false);
     assert_int_equal(check.verdict, FAILOVER_UNKNOWN);
 
-    failover_check_begin(&check, original, false); /* the client's round robin brings this one back */
-    assert_true(failover_check_match(&check, repeated));
+    failover_check_begin(&check, original, false, 0); /* the client's round robin brings this one back */
+    assert_true(failover_check_match(&check, repeated, 25 * MS, 0));
     let_call_go(&check, false);
     assert_int_equal(check.verdict, FAILOVER_UNKNOWN);
     let_call_go(&check, false);
@@ -44,9 +44,9 @@ TEST(a_client_that_always_returns_is_left_alone)
     struct failover_check check = {0};
     int rejected_count = 0;
     for (; failover_check_wants_call(&check); rejected_count++) {
-        failover_check_begin(&check, original, false);
+        failover_check_begin(&check, original, false, 0);
         assert_false(failover_check_wants_call(&check));
-        assert_true(failover_check_match(&check, repeated));
+        assert_true(failover_check_match(&check, repeated, 25 * MS, 0));
     }
     assert_int_equal(rejected_count, 8);
     assert_int_equal(check.verdict, FAILOVER_NONE);
@@ -55,26 +55,46 @@ TEST(a_client_that_always_returns_is_left_alone)
 TEST(no_call_is_gone_while_the_link_or_the_server_stalls)
 {
     struct failover_check check = {0};
-    failover_check_begin(&check, original, false);
+    failover_check_begin(&check, original, false, 0);
     assert_false(failover_check_poll(&check, true, 60000 * MS));
     assert_false(failover_check_poll(&check, false, 60000 * MS)); /* only now has the client got the rejection */
     assert_false(failover_check_poll(&check, false, 60100 * MS));
     assert_true(failover_check_poll(&check, false, 90000 * MS));
     assert_false(failover_check_poll(&check, true, 120000 * MS));
-    assert_true(failover_check_match(&check, repeated));
-    assert_int_equal(check.gone_count, 0);
+    assert_true(failover_check_match(&check, repeated, 25 * MS, 0));
+    assert_int_equal(check.gone_eighths, 0);
 }
 
 TEST(a_new_call_that_looks_the_same_is_no_repetition)
 {
     struct failover_check check = {0};
-    failover_check_begin(&check, original, false);
-    assert_false(failover_check_match(&check, original));
-    assert_false(failover_check_match(&check, (struct call_fingerprint){.hash = 3, .timeout = repeated.timeout}));
+    failover_check_begin(&check, original, false, 0);
+    assert_false(failover_check_match(&check, original, 25 * MS, 0));
+    assert_false(
+        failover_check_match(&check, (struct call_fingerprint){.hash = 3, .timeout = repeated.timeout}, 25 * MS, 0));
+}
 
-    /* Without a deadline, the two can't be told apart. */
+/* Rejects calls without a deadline until there is a verdict. The same call arrives `delay` later, but for each tenth. */
+static enum failover_verdict check_poller(time_ns delay, time_ns tenth_delay, time_ns pause)
+{
     const struct call_fingerprint endless = {.hash = 1, .timeout = TIME_NS_NEVER};
-    check = (struct failover_check){0};
-    failover_check_begin(&check, endless, false);
-    assert_true(failover_check_match(&check, endless));
+    struct failover_check check = {0};
+    for (int round = 1; round < 100 && check.verdict == FAILOVER_UNKNOWN; round++) {
+        failover_check_begin(&check, endless, false, 0);
+        failover_check_poll(&check, false, MS);
+        failover_check_match(&check, endless, round % 10 == 0 ? tenth_delay : delay, pause);
+        while (check.phase != FAILOVER_IDLE) failover_check_poll(&check, false, 2000 * MS);
+    }
+    return check.verdict;
+}
+
+TEST(without_a_deadline_the_timing_tells_a_repetition_from_the_next_call)
+{
+    assert_int_equal(check_poller(23 * MS, 28 * MS, 0), FAILOVER_NONE);
+    assert_int_equal(check_poller(100 * MS, 100 * MS, 0), FAILOVER_OTHERS);
+    assert_int_equal(check_poller(2 * MS, 2 * MS, 0), FAILOVER_OTHERS);
+
+    /* Neither a busy client nor a paused server is taken for another endpoint. */
+    assert_int_equal(check_poller(100 * MS, 25 * MS, 0), FAILOVER_UNKNOWN);
+    assert_int_equal(check_poller(450 * MS, 450 * MS, 450 * MS), FAILOVER_NONE);
 }

@@ -406,4 +406,4 @@ static const struct etcd_method methods[] = {
     CHANGE("RoleGrantPermission", "role/grant", auth_role_grant_permission),
     CHANGE("RoleRevokePermission", "role/revoke", auth_role_revoke_permission),
 };
-const struct etcd_service etcd_auth_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_auth_service = {methods, ARRAY_COUNT(methods), .is_sheddable = false};

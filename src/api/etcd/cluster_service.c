@@ -179,4 +179,4 @@ static const struct etcd_method methods[] = {
     MEMBER_METHOD("MemberUpdate", "update", member_update, ETCD_FOR_ANYBODY, members_finish),
     MEMBER_METHOD("MemberPromote", "promote", member_promote, ETCD_FOR_ANYBODY, members_finish),
 };
-const struct etcd_service etcd_cluster_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_cluster_service = {methods, ARRAY_COUNT(methods), .is_sheddable = false};

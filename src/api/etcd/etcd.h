@@ -174,6 +174,7 @@ const struct store_record *wait_queue_first(const struct store *store, struct by
 struct etcd_service {
     const struct etcd_method *methods;
     size_t count;
+    bool is_sheddable; /* see etcd_is_sheddable */
 };
 extern const struct etcd_service etcd_kv_service;
 extern const struct etcd_service etcd_watch_service;

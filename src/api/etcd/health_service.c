@@ -110,7 +110,7 @@ static const struct etcd_method methods[] = {
      .stream = &etcd_health_watch,
      .one_request = true},
 };
-const struct etcd_service etcd_health_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_health_service = {methods, ARRAY_COUNT(methods), .is_sheddable = false};
 
 bool etcd_is_check(const struct etcd_method *method)
 {

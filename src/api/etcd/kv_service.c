@@ -316,4 +316,4 @@ static const struct etcd_method methods[] = {
      .stream = &etcd_range_stream,
      .one_request = true},
 };
-const struct etcd_service etcd_kv_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_kv_service = {methods, ARRAY_COUNT(methods), .is_sheddable = true};

@@ -276,4 +276,4 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Lease/LeaseLeases", "lease/leases", lease_leases), .callers = ETCD_FOR_USERS,
      .begin = etcd_begin_read, .finish = lease_leases_finish},
 };
-const struct etcd_service etcd_lease_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_lease_service = {methods, ARRAY_COUNT(methods), .is_sheddable = true};

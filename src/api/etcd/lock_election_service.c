@@ -691,4 +691,4 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(v3electionpb, "Election/Resign", "election/resign", resign), .begin = resign_begin,
      .finish = etcd_finish_with_header, .errors_unknown = true},
 };
-const struct etcd_service etcd_lock_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_lock_service = {methods, ARRAY_COUNT(methods), .is_sheddable = false};

@@ -491,4 +491,4 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Maintenance/Downgrade", "maintenance/downgrade", downgrade), .callers = ETCD_FOR_ROOT,
      .begin = downgrade_begin},
 };
-const struct etcd_service etcd_maintenance_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_maintenance_service = {methods, ARRAY_COUNT(methods), .is_sheddable = false};

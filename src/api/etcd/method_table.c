@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "codec/json.h"
 
-/* Searched linearly, so the most frequently called methods come first. etcd_is_sheddable relies on that. */
+/* Searched linearly, so the most frequently called methods come first. */
 static const struct etcd_service *const services[] = {
     &etcd_kv_service,          &etcd_watch_service, &etcd_lease_service, &etcd_cluster_service,
     &etcd_maintenance_service, &etcd_auth_service,  &etcd_lock_service,  &etcd_health_service,
@@ -24,7 +24,9 @@ size_t etcd_method_number(const struct etcd_method *method)
 
 bool etcd_is_sheddable(const struct etcd_method *method)
 {
-    return etcd_method_number(method) < etcd_kv_service.count + etcd_watch_service.count + etcd_lease_service.count;
+    size_t number = etcd_method_number(method), i = 0;
+    while (number >= services[i]->count) number -= services[i++]->count;
+    return services[i]->is_sheddable;
 }
 
 const struct etcd_method *etcd_method_at(size_t number)

@@ -762,4 +762,4 @@ bool etcd_watch_pump(struct api *api)
 static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Watch/Watch", "watch", watch), .stream = &etcd_watch, .resumes = true},
 };
-const struct etcd_service etcd_watch_service = {methods, ARRAY_COUNT(methods)};
+const struct etcd_service etcd_watch_service = {methods, ARRAY_COUNT(methods), .is_sheddable = true};

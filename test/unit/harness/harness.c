@@ -63,6 +63,7 @@ static void configure(struct harness *harness, struct harness_member *member)
         .forward_timeout = options->forward_timeout,
         .learners_max = MEMBERS_MAX,
         .priority_pause = HARNESS_PRIORITY_PAUSE,
+        .avoids_slow_members = options->compares_health,
     };
     member->config.raft.witness = member->id == options->witness;
     member->kv_config = (struct kv_config){.content_scrub = options->content_scrub};

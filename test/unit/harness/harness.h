@@ -51,12 +51,13 @@ struct harness_options {
     uint64_t history_bytes_budget; /* replaces KV_HISTORY_BYTES_BUDGET */
     struct content_scrub_limits content_scrub;
     uint64_t apply_cost_max;
-    size_t value_bytes;  /* values are padded to this size */
-    bool make_snapshots; /* create snapshots when due; otherwise only harness_snapshot_begin does */
-    raft_index log_tail; /* entries that the log keeps before a snapshot's index */
-    bool duplicates;     /* the test duplicates messages, so a rejection may refer to a duplicate */
-    bool any_commands;   /* the test uses harness_command: no history is recorded, and only agreement is checked */
-    bool manual_ticks;   /* members with expired timers are ticked only by harness_run and the test */
+    size_t value_bytes;   /* values are padded to this size */
+    bool make_snapshots;  /* create snapshots when due; otherwise only harness_snapshot_begin does */
+    raft_index log_tail;  /* entries that the log keeps before a snapshot's index */
+    bool duplicates;      /* the test duplicates messages, so a rejection may refer to a duplicate */
+    bool any_commands;    /* the test uses harness_command: no history is recorded, and only agreement is checked */
+    bool manual_ticks;    /* members with expired timers are ticked only by harness_run and the test */
+    bool compares_health; /* pings and reports are delivered, and members act on them (core/health.h) */
 };
 
 struct harness_receive {
@@ -105,10 +106,11 @@ struct harness_member {
     /* The log's state that a restart reports to the member. */
     bool corrupt;
     struct raft_uncertainty uncertainty;
-    bool disk_hangs; /* harness_stabilize completes no writes of this member */
-    bool touched;    /* the member was stepped since its last flush */
-    bool due;        /* the last flush reported that a snapshot is due */
-    bool tampered;   /* the test changed this member's state: only the other members must agree */
+    time_ns ping_delay; /* added to each round trip that is measured on this member's links */
+    bool disk_hangs;    /* harness_stabilize completes no writes of this member */
+    bool touched;       /* the member was stepped since its last flush */
+    bool due;           /* the last flush reported that a snapshot is due */
+    bool tampered;      /* the test changed this member's state: only the other members must agree */
     bool links[MEMBERS_MAX + 1];
     bool cuts[MEMBERS_MAX + 1]; /* messages to this member are lost, and neither side notices */
     uint64_t snapshots_made, snapshots_installed;

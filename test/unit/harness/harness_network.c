@@ -24,7 +24,7 @@ struct harness_frame harness_take(struct harness *harness, uint32_t position)
 void harness_send(struct harness *harness, struct harness_member *member, const struct peer_message *message)
 {
     CHECK(message->from == member->id && message->to >= 1 && message->to <= harness->options.count);
-    if (message->type == PEER_PING || message->type == PEER_HEALTH) return; /* left to the simulator */
+    if ((message->type == PEER_PING || message->type == PEER_HEALTH) && !harness->options.compares_health) return;
     harness_check_message(harness, member, message);
     bool lost = !member->links[message->to] || member->cuts[message->to];
     harness_print_message(harness, "->", message, lost ? " (lost)" : "");
@@ -72,6 +72,8 @@ void harness_deliver(struct harness *harness, uint32_t position)
     struct harness_frame frame = harness_take(harness, position);
     struct peer_message message;
     read_frame(&frame, &message);
+    if (message.type == PEER_PING) /* its context is the time at which it was sent */
+        message.context -= (uint64_t)(harness->members[frame.from].ping_delay + harness->members[frame.to].ping_delay);
     harness_receive(harness, &message);
     peer_message_release(&message);
     mem_free(frame.bytes);

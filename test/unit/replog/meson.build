@@ -11,6 +11,7 @@ replog_tests = [
     'handshake',
     'handshake_codec',
     'health',
+    'health_monitor',
     'leadership_transfer',
     'linearizable_reads',
     'wal_live_copy',

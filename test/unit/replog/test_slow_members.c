@@ -125,3 +125,48 @@ TEST(test_the_log_is_read_again)
     assert_int_equal(status_of(harness, follower).applied, status_of(harness, leader).last_index);
     requests_end(harness);
 }
+
+/* The survivor must win the vote of the witness, which doesn't campaign. */
+TEST(a_long_stall_does_not_postpone_the_next_election_as_long)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .witness = 3, .seed = 77});
+    member_id leader = harness_elect(harness), survivor = requests_third(leader, 3);
+    harness->members[survivor].disk_hangs = true;
+    harness_crash(harness, leader, true);
+    harness_run(harness, 60 * HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(status_of(harness, survivor).role, RAFT_CANDIDATE);
+
+    harness_disconnect(harness, survivor, 3); /* the request for the vote is lost */
+    harness->members[survivor].disk_hangs = false;
+    harness_stabilize(harness);
+    harness_connect(harness, survivor, 3);
+    harness_run(harness, 11 * HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(harness_leader(harness), survivor);
+    requests_end(harness);
+}
+
+/* A leader serves no read before it has committed an entry, and keeps each read barrier until then. */
+TEST(read_barriers_do_not_pile_up_while_a_new_leader_commits_nothing)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 78});
+    member_id old = harness_elect(harness), leader = harness_follower(harness);
+    for (member_id id = 1; id <= 3; id++) harness->members[id].disk_hangs = true;
+    harness_move_leader(harness, old, leader);
+    for (member_id i = 0; i < 12; i++) {
+        harness_stabilize(harness);
+        harness_complete_save(harness, 1 + i % 3, true);
+    }
+    for (int i = 0; i < 2000; i++) {
+        harness_read(harness, old, 1);
+        harness_run(harness, 10 * TIME_NS_PER_MS);
+    }
+    assert_int_equal(harness_leader(harness), leader);
+    assert_false(status_of(harness, leader).may_serve);
+    assert_in_range(harness->members[old].status.read_rounds, 16, 70);
+
+    uint64_t read = harness_read(harness, old, 1);
+    for (member_id id = 1; id <= 3; id++) harness->members[id].disk_hangs = false;
+    harness_run(harness, 20 * TIME_NS_PER_MS);
+    requests_assert_done(harness, read, ERR_OK);
+    requests_end(harness);
+}

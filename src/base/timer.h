@@ -24,6 +24,12 @@ static inline void timer_set(struct timer *timer, time_ns at)
     *timer = (struct timer){.is_set = true, .at = at};
 }
 
+/* Sets the timer, unless it is set to an earlier time. */
+static inline void timer_set_earliest(struct timer *timer, time_ns at)
+{
+    if (!timer->is_set || at < timer->at) timer_set(timer, at);
+}
+
 static inline void timer_stop(struct timer *timer)
 {
     *timer = (struct timer){0};

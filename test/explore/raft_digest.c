@@ -40,7 +40,7 @@ struct raft *raft_copy(const struct raft *raft)
 void raft_limit_timeouts(struct raft *raft)
 {
     time_ns latest = raft->now + 2 * raft->config.election_timeout;
-    if (raft->election_deadline > latest) raft->election_deadline = latest;
+    if (raft->election_timer.at > latest) timer_set(&raft->election_timer, latest);
     raft->commit_latency = 0;
 }
 
@@ -93,7 +93,8 @@ static uint64_t digest_peer(const struct raft *raft, const struct progress *peer
 {
     uint64_t digest = DIGEST(names[peer->id], peer->connected, peer->recovering);
     bool wiped = raft->recovering && raft->no_vote_before_term > 0;
-    if (wiped || raft->now < raft->listen_until) digest = DIGEST(digest, peer->term_known, peer->first_term);
+    if (wiped || timer_is_running(raft->listen_timer, raft->now))
+        digest = DIGEST(digest, peer->term_known, peer->first_term);
     if (raft->role == RAFT_LEADER) return DIGEST(digest, digest_progress(raft, peer));
     if (raft->role == RAFT_FOLLOWER) return digest;
     return DIGEST(digest, peer->prevote, raft->is_vote_open ? peer->vote : BALLOT_NONE);
@@ -103,7 +104,7 @@ static uint64_t digest_leader(const struct raft *raft, const member_id *names)
 {
     uint64_t digest =
         DIGEST(raft->term_first_index, names[raft->transfer_target], raft->transfer_target != 0 && raft->transfer_sent,
-               raft->round_reads, raft->round_reads > 0 && raft->round_deadline != TIME_NS_NEVER);
+               raft->round_reads, raft->round_reads > 0 && raft->widen_timer.is_set);
     for (uint32_t i = 0; i < raft->read_count; i++) {
         digest = DIGEST(digest, names[raft->reads[i].from], raft->reads[i].context, raft->reads[i].index);
     }
@@ -122,8 +123,7 @@ static uint64_t digest_follower(const struct raft *raft)
 
 static uint64_t digest_recovering(const struct raft *raft)
 {
-    bool awaits_response =
-        raft->recovery_read_requested && raft->now < raft->recovery_read_requested_at + raft->config.election_timeout;
+    bool awaits_response = timer_is_running(raft->recovery_read_retry, raft->now);
     return DIGEST(raft->suspected, raft->clearing_index, raft->extent_known, raft->known_last_index,
                   raft->known_last_term, awaits_response, raft->recovery_read_index);
 }
@@ -133,12 +133,13 @@ uint64_t raft_digest(const struct raft *raft, const member_id *names)
     bool learns = raft->number < MEMBERS_MAX && !configuration_is_voter(raft_members(raft), raft->config.self);
     uint32_t idle_timeouts =
         raft->idle_timeouts < LEARNER_CAMPAIGN_TIMEOUTS ? raft->idle_timeouts : LEARNER_CAMPAIGN_TIMEOUTS;
-    uint64_t digest = DIGEST(
-        names[raft->config.self], raft->config.witness, raft->role, raft->term, names[raft->vote], names[raft->leader],
-        raft->commit, raft->applied, raft->begun, raft->state_dirty, raft->saved_number < raft->save_number,
-        raft_state_durable(raft), raft->is_vote_open, raft->no_vote_before_term, raft->now < raft->listen_until,
-        raft->contradicted_index, raft_has_active_leader(raft), raft->leader_crashed, learns ? idle_timeouts : 0,
-        raft->is_ahead, raft->must_not_lead, raft->ack_due, raft->installing, raft->read_round, digest_log(&raft->log));
+    uint64_t digest =
+        DIGEST(names[raft->config.self], raft->config.witness, raft->role, raft->term, names[raft->vote],
+               names[raft->leader], raft->commit, raft->applied, raft->begun, raft->state_dirty,
+               raft->saved_number < raft->save_number, raft_state_durable(raft), raft->is_vote_open,
+               raft->no_vote_before_term, timer_is_running(raft->listen_timer, raft->now), raft->contradicted_index,
+               raft_has_active_leader(raft), raft->leader_crashed, learns ? idle_timeouts : 0, raft->is_ahead,
+               raft->must_not_lead, raft->ack_due, raft->installing, raft->read_round, digest_log(&raft->log));
     if (raft->recovering) digest = DIGEST(digest, digest_recovering(raft));
     if (raft->leader != 0) {
         digest = DIGEST(digest, raft->role == RAFT_LEADER ? digest_leader(raft, names) : digest_follower(raft));

@@ -93,12 +93,12 @@ void availability_check(struct replog *replog, struct replog_effects *effects)
 {
     struct availability *availability = &replog->availability;
     time_ns now = replog->current.now;
-    if (now < availability->check_at && !replog->current.unavailable) return;
+    if (timer_is_running(availability->check_timer, now) && !replog->current.unavailable) return;
 
     /* A pause of this process doesn't count: it says nothing about the others. */
-    bool was_paused = now > availability->check_at + replog->config.raft.election_timeout;
-    if (availability->check_at == 0 || was_paused) availability->served_at = now;
-    availability->check_at = now + replog->config.raft.heartbeat_interval / 2;
+    bool was_paused = now > availability->check_timer.at + replog->config.raft.election_timeout;
+    if (!availability->check_timer.is_set || was_paused) availability->served_at = now;
+    timer_set(&availability->check_timer, now + replog->config.raft.heartbeat_interval / 2);
 
     bool reaches_quorum = configuration_is_quorum(raft_members(replog->raft), connected_members(replog));
     bool has_own_error = replog->current.diverged || replog->stopped;

@@ -83,7 +83,7 @@ static void monitor_measure(struct replog *replog)
     time_ns now = replog->current.now, caught_up_at = replog->availability.first_served_at;
     monitor_measure_disk(replog);
     health_window_add(&monitor->lag, now, now - replog->availability.mark_at);
-    health_window_add(&monitor->pause, now, monitor->report_at != 0 ? now - monitor->report_at : 0);
+    health_window_add(&monitor->pause, now, monitor->report_timer.is_set ? now - monitor->report_timer.at : 0);
 
     struct health_statement *own = &monitor->own.statement;
     monitor->own.received_at = now;
@@ -155,14 +155,14 @@ static void monitor_record_verdict(struct replog *replog, const struct configure
     if (verdict->cause != HEALTH_OK) {
         if (member->verdict.cause == HEALTH_OK) member->slow_since = now;
         member->verdict = *verdict;
-        member->slow_until = now + RECOVERY_TIME;
+        timer_set(&member->slow_timer, now + RECOVERY_TIME);
         bool leads = entry->id == replog->current.leader;
         /* A link may be wide enough for a follower, so a member that looks well again can still be too slow to lead. */
         if (leads && !member->has_led && member == &replog->health.own && verdict->cause == HEALTH_NETWORK &&
             replog->config.avoids_slow_members)
             leadership_suspend_priority(replog);
         member->has_led |= leads;
-    } else if (now >= member->slow_until || !member->statement.is_settled) {
+    } else if (!timer_is_running(member->slow_timer, now) || !member->statement.is_settled) {
         if (member->is_logged) logger_info(replog->logger, "a member is no longer slow", "node=%s", entry->node_id);
         member->verdict.cause = HEALTH_OK;
         member->has_led = member->is_logged = false;
@@ -222,7 +222,7 @@ void monitor_lose_leadership(struct replog *replog)
 static void monitor_set_shedding(struct replog *replog, bool sheds)
 {
     sheds &= replog->config.avoids_slow_members;
-    if (sheds) replog->health.sheds_until = replog->current.now + RECOVERY_TIME;
+    if (sheds) timer_set(&replog->health.shedding_timer, replog->current.now + RECOVERY_TIME);
     if (sheds == replog->current.sheds) return;
     replog->current.sheds = sheds;
     if (sheds) PROBE(CLIENTS_SHED);
@@ -262,7 +262,7 @@ static void monitor_depose_if_agreed(struct replog *replog, struct replog_effect
     logger_warn(replog->logger, "a majority finds the leader slow; electing another one", "leader=%016" PRIx64, leader);
     monitor_count_handover(replog);
     monitor->deposed_term = raft_current_term(replog->raft);
-    monitor->deposed_until = replog->current.now + replog->config.raft.election_timeout;
+    timer_set(&monitor->deposed_timer, replog->current.now + replog->config.raft.election_timeout);
     replog_step_raft(replog, &(struct raft_event){RAFT_DEPOSE, .target = monitor->successor}, effects);
 }
 
@@ -394,7 +394,7 @@ static member_set monitor_judge(struct replog *replog, struct replog_effects *ef
         monitor_record_verdict(replog, &members->items[i], &judgment.verdicts[i]);
         monitor_member(replog, members->items[i].id)->is_unfit = judgment.unfit >> i & 1;
     }
-    if (replog->current.now >= replog->health.deposed_until) replog->health.own.statement.against = 0;
+    if (!timer_is_running(replog->health.deposed_timer, replog->current.now)) replog->health.own.statement.against = 0;
     if (leader >= members->count) return 0;
 
     if (replog->config.avoids_slow_members) monitor_act(replog, self, leader, &judgment, effects);
@@ -424,18 +424,20 @@ void monitor_flush(struct replog *replog, struct replog_effects *effects)
 {
     struct health_monitor *monitor = &replog->health;
     time_ns now = replog->current.now;
-    if (now < monitor->report_at || raft_status(replog->raft).members_version != replog->members_version) return;
-    if (now >= monitor->sheds_until || replog->current.leader == replog->config.raft.self)
+    if (timer_is_running(monitor->report_timer, now) ||
+        raft_status(replog->raft).members_version != replog->members_version)
+        return;
+    if (timer_has_expired(monitor->shedding_timer, now) || replog->current.leader == replog->config.raft.self)
         monitor_set_shedding(replog, false);
 
     monitor_measure(replog);
-    monitor->report_at = now + REPORT_INTERVAL;
+    timer_set(&monitor->report_timer, now + REPORT_INTERVAL);
     if (monitor->own.statement.link_count > 0) monitor_send(replog, monitor_judge(replog, effects), effects);
 }
 
 time_ns monitor_deadline(const struct replog *replog)
 {
-    return replog->health.own.statement.link_count > 0 ? replog->health.report_at : TIME_NS_NEVER;
+    return replog->health.own.statement.link_count > 0 ? replog->health.report_timer.at : TIME_NS_NEVER;
 }
 
 static void monitor_receive_report(struct replog *replog, struct member_health *peer,
@@ -465,8 +467,8 @@ bool monitor_receive(struct replog *replog, const struct peer_message *message, 
     struct health_monitor *monitor = &replog->health;
     if (message->type == PEER_APPEND || message->type == PEER_SNAPSHOT) {
         monitor->leader_bytes += payload_bytes;
-        return replog->current.now < monitor->deposed_until && message->term == monitor->deposed_term &&
-               message->term == raft_current_term(replog->raft);
+        return timer_is_running(monitor->deposed_timer, replog->current.now) &&
+               message->term == monitor->deposed_term && message->term == raft_current_term(replog->raft);
     }
     if (message->type != PEER_PING && message->type != PEER_HEALTH) return false;
 

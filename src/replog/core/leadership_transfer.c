@@ -80,9 +80,10 @@ void leadership_move(struct replog *replog, const struct replog_request *request
     }
     replog->move_request = request->id;
     replog->move_target = request->target;
-    replog->move_deadline = replog->current.now + replog->config.request_timeout;
+    timer_set(&replog->move_timer, replog->current.now + replog->config.request_timeout);
     if (request->target == status.leader) return;
-    replog->priority_suspended_until = replog->current.now + PRIORITY_SUSPENSION_PAUSES * replog->config.priority_pause;
+    timer_set(&replog->priority_suspension,
+              replog->current.now + PRIORITY_SUSPENSION_PAUSES * replog->config.priority_pause);
     replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = request->target}, effects);
 }
 
@@ -90,7 +91,7 @@ void leadership_complete_move(struct replog *replog)
 {
     if (replog->move_request == 0) return;
     bool moved = replog->current.leader == replog->move_target;
-    if (!moved && replog->current.now < replog->move_deadline) return;
+    if (!moved && timer_is_running(replog->move_timer, replog->current.now)) return;
     replog_respond(replog, replog->move_request, moved ? ERR_OK : ERR_TIMEOUT);
     replog->move_request = 0;
 }
@@ -99,8 +100,8 @@ void leadership_complete_move(struct replog *replog)
 
 void leadership_suspend_priority(struct replog *replog)
 {
-    replog->priority_suspended_until =
-        leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->suspension_count);
+    timer_set(&replog->priority_suspension,
+              leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->suspension_count));
 }
 
 static uint8_t space_handicaps(bool is_disk_full, enum memory_level memory)
@@ -121,7 +122,7 @@ uint8_t leadership_own_handicaps(const struct replog *replog)
 /* Returns the priority that this member reports: its configured one, or 0 if it shouldn't lead now. */
 static uint32_t claimed_priority(const struct replog *replog)
 {
-    if (replog->config.priority == 0 || replog->current.now < replog->priority_suspended_until) return 0;
+    if (replog->config.priority == 0 || timer_is_running(replog->priority_suspension, replog->current.now)) return 0;
     if (leadership_own_handicaps(replog) != 0) return 0;
     bool applies_late = raft_status(replog->raft).unapplied_bytes > replog->config.raft.unapplied_bytes_max / 2;
     return applies_late ? 0 : replog->config.priority;
@@ -166,7 +167,7 @@ void leadership_reset(struct replog *replog)
     replog->leader_since = replog->current.now;
     struct raft_status status = raft_status(replog->raft);
     bool is_first_leader = status.role == RAFT_LEADER && status.last_index == 1;
-    replog->priority_move_after = is_first_leader ? 0 : replog->current.now + replog->config.priority_pause;
+    timer_set(&replog->priority_backoff, is_first_leader ? 0 : replog->current.now + replog->config.priority_pause);
 }
 
 uint64_t replog_min_memory_budget(const struct replog *replog)
@@ -263,7 +264,7 @@ bool leadership_transfer(struct replog *replog, member_id successor, struct repl
 {
     if (successor == 0 || replog->current.leader != replog->config.raft.self) return false;
     replog_peer_view(replog, successor)->failed_count++; /* a success resets it */
-    replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
+    timer_set(&replog->transfer_backoff, replog->current.now + TRANSFER_INTERVAL(replog));
     replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = successor}, effects);
     return true;
 }
@@ -343,7 +344,7 @@ static void leadership_reset_backoff(struct replog *replog)
     struct peer_view *leader = replog_peer_view(replog, replog->current.leader);
     if (leader == NULL || replog->current.now < replog->leader_since + replog->config.priority_pause) return;
     leader->transfer_count = 0;
-    leader->transfer_after = 0;
+    timer_stop(&leader->transfer_backoff);
 }
 
 static void leadership_follow_priorities(struct replog *replog, struct replog_effects *effects)
@@ -352,11 +353,12 @@ static void leadership_follow_priorities(struct replog *replog, struct replog_ef
     member_set eligible = 0;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         struct peer_view *peer_view = &replog->peer_views[i];
-        if (!leadership_track_eligibility(replog, peer_view) || now < peer_view->transfer_after) continue;
+        if (!leadership_track_eligibility(replog, peer_view) || timer_is_running(peer_view->transfer_backoff, now))
+            continue;
         eligible |= configuration_set_of(raft_members(replog->raft), peer_view->id);
     }
     struct peer_view *best = replog_peer_view(replog, leadership_choose_successor(replog, eligible, 0));
-    if (best == NULL || now < replog->priority_move_after) return;
+    if (best == NULL || timer_is_running(replog->priority_backoff, now)) return;
     /* Don't transfer by priority during a shutdown, a transfer for another reason, or a membership change. */
     if (replog->stopped || replog->current.disk_full || replog->move_request != 0 ||
         !raft_may_change_members(replog->raft))
@@ -365,8 +367,8 @@ static void leadership_follow_priorities(struct replog *replog, struct replog_ef
     logger_info(replog->logger, "transferring leadership to a member with a higher priority",
                 "member=%016" PRIx64 " priority=%u own_priority=%u earlier_tries=%u", best->id, best->priority,
                 replog->config.priority, best->transfer_count);
-    replog->priority_move_after = now + replog->config.priority_pause;
-    best->transfer_after = leadership_back_off(replog, 2, &best->transfer_count);
+    timer_set(&replog->priority_backoff, now + replog->config.priority_pause);
+    timer_set(&best->transfer_backoff, leadership_back_off(replog, 2, &best->transfer_count));
     leadership_transfer(replog, best->id, effects);
 }
 
@@ -386,7 +388,7 @@ void leadership_check(struct replog *replog, struct replog_effects *effects)
 
     struct raft_status status = raft_status(replog->raft);
     if (!status.may_serve || status.is_transferring || replog->move_request != 0) return;
-    if (replog->current.now < replog->transfer_after) return;
+    if (timer_is_running(replog->transfer_backoff, replog->current.now)) return;
     if ((replog->current.disk_full || has_slow_disk(replog, &status)) && leadership_leave_disk(replog, effects)) return;
     if (replog->current.memory.level == MEMORY_FULL && leadership_leave_memory(replog, effects)) return;
 

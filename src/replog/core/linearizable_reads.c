@@ -51,7 +51,7 @@ static void reader_list_fail(struct replog *replog, struct reader_list *list, en
 
 static void reader_enqueue(struct replog *replog, struct pending_reader reader)
 {
-    if (reader.deadline < replog->readers_deadline) replog->readers_deadline = reader.deadline;
+    timer_set_earliest(&replog->readers_timer, reader.deadline);
     reader_list_push(&replog->queued, reader);
 }
 
@@ -192,7 +192,7 @@ static void reader_list_expire(struct replog *replog, struct reader_list *list, 
     for (uint32_t i = 0; i < list->count; i++) {
         const struct pending_reader *reader = &list->items[i];
         if (reader->deadline > replog->current.now) {
-            if (reader->deadline < replog->readers_deadline) replog->readers_deadline = reader->deadline;
+            timer_set_earliest(&replog->readers_timer, reader->deadline);
             list->items[kept++] = *reader;
         } else if (reader->kind != READER_LEADER) { /* the state machine times out its own leadership checks */
             reader_respond(replog, reader, error);
@@ -203,8 +203,8 @@ static void reader_list_expire(struct replog *replog, struct reader_list *list, 
 
 void reads_expire(struct replog *replog)
 {
-    if (replog->readers_deadline > replog->current.now) return;
-    replog->readers_deadline = TIME_NS_NEVER;
+    if (!timer_has_expired(replog->readers_timer, replog->current.now)) return;
+    timer_stop(&replog->readers_timer);
     reader_list_expire(replog, &replog->queued, raft_status(replog->raft).leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
     reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);
@@ -228,9 +228,9 @@ void reads_stop(struct replog *replog, enum error error, struct replog_effects *
 time_ns reads_deadline(const struct replog *replog)
 {
     if (replog->queued.count > 0 && replog->current.now < next_barrier_at(replog))
-        return MIN(next_barrier_at(replog), replog->readers_deadline);
+        return MIN(next_barrier_at(replog), timer_deadline(replog->readers_timer));
     bool any = replog->queued.count + replog->in_round.count + replog->waiting.count > 0;
-    return any ? replog->readers_deadline : TIME_NS_NEVER;
+    return any ? timer_deadline(replog->readers_timer) : TIME_NS_NEVER;
 }
 
 void reads_free(struct replog *replog)

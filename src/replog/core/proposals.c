@@ -15,6 +15,8 @@
  */
 #include <inttypes.h>
 
+#include <sys/param.h>
+
 #include "base/probe.h"
 #include "replog/core/replog_internal.h"
 
@@ -156,11 +158,6 @@ static enum error proposal_append(struct replog *replog, struct entry *entry, ui
     return effects->raft.propose_error;
 }
 
-static void proposals_lower_deadline(struct replog *replog, time_ns deadline)
-{
-    if (deadline < replog->writes_deadline) replog->writes_deadline = deadline;
-}
-
 /* ---- waiting for a leader ---- */
 
 /* Queues the proposal until there is a leader, or until `retry_at`. Takes ownership of the proposal's entry. */
@@ -170,8 +167,8 @@ static void proposal_wait_for_leader(struct replog *replog, const struct proposa
     MEM_GROW(waiting->items, waiting->count, waiting->capacity);
     waiting->items[waiting->count++] = *proposal;
     waiting->bytes += proposal->entry->record_bytes;
-    if (retry_at < waiting->retry_at) waiting->retry_at = retry_at;
-    proposals_lower_deadline(replog, proposal->deadline);
+    timer_set_earliest(&waiting->retry, retry_at);
+    timer_set_earliest(&replog->writes_timer, proposal->deadline);
 }
 
 /* Queues the command for a retry. The caller must know that the command isn't in any log: the retry gets a new
@@ -281,7 +278,7 @@ static void proposal_dispatch(struct replog *replog, const struct proposal *prop
     } else {
         proposal_forward(replog, write, status.leader, effects);
     }
-    proposals_lower_deadline(replog, write->expires);
+    timer_set_earliest(&replog->writes_timer, write->expires);
 }
 
 void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects)
@@ -319,15 +316,15 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
 void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects)
 {
     struct waiting_proposals waiting = replog->waiting_proposals;
-    if (waiting.count == 0 || waiting.retry_at > replog->current.now) return;
-    replog->waiting_proposals = (struct waiting_proposals){.retry_at = TIME_NS_NEVER};
+    if (waiting.count == 0 || !timer_has_expired(waiting.retry, replog->current.now)) return;
+    replog->waiting_proposals = (struct waiting_proposals){0};
     for (uint32_t i = 0; i < waiting.count; i++) proposal_dispatch(replog, &waiting.items[i], effects);
     mem_free(waiting.items);
 }
 
 void proposals_leader_changed(struct replog *replog)
 {
-    replog->waiting_proposals.retry_at = replog->current.now;
+    timer_set(&replog->waiting_proposals.retry, replog->current.now);
 }
 
 enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects)
@@ -494,7 +491,7 @@ static void proposals_expire_waiting(struct replog *replog)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < waiting->count; i++) {
         if (waiting->items[i].deadline > replog->current.now) {
-            proposals_lower_deadline(replog, waiting->items[i].deadline);
+            timer_set_earliest(&replog->writes_timer, waiting->items[i].deadline);
             waiting->items[kept++] = waiting->items[i];
         } else {
             proposal_fail_waiting(replog, &waiting->items[i], ERR_NO_LEADER);
@@ -505,15 +502,15 @@ static void proposals_expire_waiting(struct replog *replog)
 
 void proposals_expire(struct replog *replog)
 {
-    if (replog->writes_deadline > replog->current.now) return;
-    replog->writes_deadline = TIME_NS_NEVER;
+    if (!timer_has_expired(replog->writes_timer, replog->current.now)) return;
+    timer_stop(&replog->writes_timer);
     for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
         struct proposal *write = proposal_find(replog, sequence);
         if (write == NULL) continue;
         if (write->expires <= replog->current.now) {
             proposal_abandon(replog, write, ERR_TIMEOUT);
         } else {
-            proposals_lower_deadline(replog, write->expires);
+            timer_set_earliest(&replog->writes_timer, write->expires);
         }
     }
     proposals_expire_waiting(replog);
@@ -525,7 +522,7 @@ void proposals_limit_deadlines(struct replog *replog, time_ns deadline)
         struct proposal *write = proposal_find(replog, sequence);
         if (write != NULL && write->expires > deadline) write->expires = deadline;
     }
-    proposals_lower_deadline(replog, deadline);
+    timer_set_earliest(&replog->writes_timer, deadline);
 }
 
 void proposals_new_term(struct replog *replog, raft_term term)
@@ -569,8 +566,8 @@ time_ns proposals_deadline(const struct replog *replog)
 {
     const struct waiting_proposals *waiting = &replog->waiting_proposals;
     if (replog->write_count + waiting->count == 0) return TIME_NS_NEVER;
-    bool retries = waiting->count > 0 && waiting->retry_at < replog->writes_deadline;
-    return retries ? waiting->retry_at : replog->writes_deadline;
+    time_ns deadline = timer_deadline(replog->writes_timer);
+    return waiting->count > 0 ? MIN(timer_deadline(waiting->retry), deadline) : deadline;
 }
 
 void proposals_free(struct replog *replog)

@@ -24,9 +24,6 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
     replog->apply_left = UINT64_MAX; /* replay at startup has no budget */
     replog->next_sequence = 1;
     replog->oldest_sequence = 1;
-    replog->waiting_proposals.retry_at = TIME_NS_NEVER;
-    replog->writes_deadline = TIME_NS_NEVER;
-    replog->readers_deadline = TIME_NS_NEVER;
     if (functions->commands.decode != NULL) replog->decode_buffer = mem_alloc_zero(functions->commands.decoded_bytes);
     if (functions->hooks.attach != NULL) functions->hooks.attach(machine, replog);
     if (config->raft.witness) witness_init(replog);
@@ -412,7 +409,7 @@ time_ns replog_deadline(const struct replog *replog)
                                  reads_deadline(replog),
                                  monitor_deadline(replog),
                                  hooks->deadline != NULL ? hooks->deadline(replog->machine) : TIME_NS_NEVER,
-                                 replog->move_request != 0 ? replog->move_deadline : TIME_NS_NEVER};
+                                 replog->move_request != 0 ? replog->move_timer.at : TIME_NS_NEVER};
     time_ns earliest = raft_deadline(replog->raft);
     for (size_t i = 0; i < ARRAY_COUNT(deadlines); i++) {
         if (deadlines[i] < earliest) earliest = deadlines[i];

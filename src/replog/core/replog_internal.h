@@ -54,7 +54,7 @@ struct waiting_proposals {
     struct proposal *items;
     uint32_t count, capacity;
     uint64_t bytes;
-    time_ns retry_at;
+    struct timer retry;
 };
 
 enum reader_kind {
@@ -114,8 +114,9 @@ struct member_health {
     time_ns ping_at;
     uint32_t load_count; /* reports in a row at which its link needed load */
 
-    struct health_verdict verdict; /* the last one that found it slow; HEALTH_OK again from slow_until on */
-    time_ns slow_since, slow_until;
+    struct health_verdict verdict; /* the last one that found it slow; HEALTH_OK again once slow_timer expires */
+    time_ns slow_since;
+    struct timer slow_timer;
     bool has_led;   /* it was the leader while it was slow */
     bool is_logged; /* the verdict is */
     enum health_hold hold;
@@ -146,7 +147,7 @@ struct peer_view {
     /* The number of leadership transfers to the peer, which determines the backoff. It is reset once the peer has kept
        leadership for priority_pause. */
     uint32_t transfer_count;
-    time_ns transfer_after; /* backoff: no transfer to the peer before this time */
+    struct timer transfer_backoff; /* backoff: no transfer to the peer while it runs */
 };
 
 /* The state of health_monitor.c. */
@@ -154,10 +155,10 @@ struct health_monitor {
     struct member_health own;
     struct health_window disk, lag, pause;
     struct health_window unshared_disk; /* without the writes that may have waited for a snapshot */
-    time_ns report_at;
-    struct buffer encoded; /* own.statement, borrowed by the messages of the last flush */
-    uint64_t leader_bytes; /* entries and snapshot chunks received since the last report */
-    time_ns sheds_until;   /* unless the leader renews that */
+    struct timer report_timer;
+    struct buffer encoded;       /* own.statement, borrowed by the messages of the last flush */
+    uint64_t leader_bytes;       /* entries and snapshot chunks received since the last report */
+    struct timer shedding_timer; /* unless the leader renews that */
 
     uint64_t handover_count;
     /* The changes of leader since the last calm. */
@@ -168,13 +169,13 @@ struct health_monitor {
         struct timer calm; /* ends the series; restarted whenever a leader should give way */
     } series;
     member_id successor;    /* who campaigns first if the leader is deposed */
-    raft_term deposed_term; /* the leader of this term is ignored until deposed_until */
-    time_ns deposed_until;
+    raft_term deposed_term; /* the leader of this term is ignored while deposed_timer runs */
+    struct timer deposed_timer;
 };
 
 /* The state of availability.c. */
 struct availability {
-    time_ns check_at;
+    struct timer check_timer;
     time_ns electing_at;                /* when it last waited for an election */
     time_ns served_at, first_served_at; /* first_served_at is 0 until the member has caught up after its start */
     raft_index applied;                 /* at the last check */
@@ -221,8 +222,7 @@ struct replog {
     struct shares write_shares; /* pending commands, by owner */
     uint32_t deferred_count;    /* commands in `writes` whose response is deferred */
     struct waiting_proposals waiting_proposals;
-    time_ns
-        writes_deadline; /* no later than the first deadline of `writes` and `waiting_proposals`, or TIME_NS_NEVER */
+    struct timer writes_timer; /* no later than the first deadline of `writes` and `waiting_proposals` */
     uint64_t next_sequence;
     uint64_t oldest_sequence; /* a lower bound on the sequence numbers in flight */
     /* Forwarded commands that this member has appended since startup; not replicated. */
@@ -234,7 +234,7 @@ struct replog {
     struct reader_list queued;   /* reads that wait for the next read index request (RAFT_READ) */
     struct reader_list in_round; /* reads that wait for the result of a RAFT_READ, ordered by `barrier` */
     struct reader_list waiting;  /* reads that wait until their index is applied, in order */
-    time_ns readers_deadline;    /* no later than the first deadline of all three lists, or TIME_NS_NEVER */
+    struct timer readers_timer;  /* no later than the first deadline of all three lists */
     time_ns barrier_began_at;    /* of the last one, whose context is read_rounds */
     uint64_t ended_barrier;      /* the highest context of a barrier that has ended */
     struct shares read_shares;   /* the reads in all three lists, by owner */
@@ -242,13 +242,13 @@ struct replog {
     /* The pending REPLOG_MOVE_LEADER. */
     uint64_t move_request; /* 0 if there is none */
     member_id move_target;
-    time_ns move_deadline;
-    time_ns transfer_after; /* no leadership transfer for the disk or for memory before this time */
+    struct timer move_timer;
+    struct timer transfer_backoff; /* no leadership transfer for the disk or for memory while it runs */
 
     /* Priorities. */
     time_ns leader_since;             /* when current.leader last changed */
-    time_ns priority_move_after;      /* no leadership transfer by priority before this time */
-    time_ns priority_suspended_until; /* this member reports priority 0 until this time */
+    struct timer priority_backoff;    /* no leadership transfer by priority while it runs */
+    struct timer priority_suspension; /* this member reports priority 0 while it runs */
     uint32_t suspension_count;        /* times that this member was too slow to lead; determines the backoff */
 
     /* Snapshots. */
@@ -271,7 +271,7 @@ struct replog {
     bool join_is_open;
     struct snapshot_demand own_demand;
     /* Used on a leader whose cluster has a witness. */
-    time_ns witness_snapshot_after;
+    struct timer witness_snapshot_timer;
     bool witness_waits; /* a witness urgently needs a snapshot that doesn't exist yet */
 
     /* The snapshot that is being loaded. */

@@ -156,10 +156,9 @@ void witness_receive(struct replog *replog, const struct peer_message *message)
 
 void witness_send_snapshots(struct replog *replog, struct replog_effects *effects)
 {
-    if (replog->current.now < replog->witness_snapshot_after) return;
-    replog->witness_snapshot_after =
-        /* Check the witnesses' snapshot requests once per heartbeat interval, as Raft does for lagging followers. */
-        replog->current.now + replog->config.raft.heartbeat_interval;
+    if (timer_is_running(replog->witness_snapshot_timer, replog->current.now)) return;
+    /* Check the witnesses' snapshot requests once per heartbeat interval, as Raft does for lagging followers. */
+    timer_set(&replog->witness_snapshot_timer, replog->current.now + replog->config.raft.heartbeat_interval);
     replog->witness_waits = false;
     if (replog->current.leader != replog->config.raft.self || replog->config.raft.witness) return;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {

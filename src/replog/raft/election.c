@@ -21,7 +21,7 @@
    (raft_config.listen_time). */
 static bool election_in_startup_wait(const struct raft *raft)
 {
-    if (raft->now >= raft->listen_until) return false;
+    if (!timer_is_running(raft->listen_timer, raft->now)) return false;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         if (!raft->peers[i].term_known && progress_is_member(&raft->peers[i])) return true;
     }
@@ -30,11 +30,11 @@ static bool election_in_startup_wait(const struct raft *raft)
 
 void election_start_timer(struct raft *raft)
 {
-    raft->listen_until = raft->now + raft->config.listen_time;
+    timer_set(&raft->listen_timer, raft->now + raft->config.listen_time);
     raft_reset_election_timer(raft);
     if (!raft->config.quick_start) return;
     raft->leader_crashed = true;
-    raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 5 * QUICK_RETRY);
+    timer_set(&raft->election_timer, raft->now + raft_random_time(raft, QUICK_RETRY, 5 * QUICK_RETRY));
 }
 
 static time_ns with_backoff(const struct raft *raft, time_ns wait)
@@ -51,7 +51,7 @@ time_ns election_wait_max(const struct raft *raft)
 /* Sets the election timer to a random time from `low` to `high` from now, or later after failed elections. */
 static void set_timer_with_backoff(struct raft *raft, time_ns low, time_ns high)
 {
-    raft->election_deadline = raft->now + with_backoff(raft, raft_random_time(raft, low, high));
+    timer_set(&raft->election_timer, raft->now + with_backoff(raft, raft_random_time(raft, low, high)));
 }
 
 static void reset_retry_timer(struct raft *raft)
@@ -208,12 +208,12 @@ void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
 
     /* A candidate expects the voters' saves to take as long as its own. Otherwise two candidates would grant each other
        pre-votes, and begin the next term before any vote can arrive. */
-    raft->election_deadline += raft->is_vote_open ? 2 * paused : paused;
+    raft->election_timer.at += raft->is_vote_open ? 2 * paused : paused;
 
     /* But a stall of a minute says nothing about the next minute, in which a lost request would leave no leader. */
     time_ns wait_max = election_wait_max(raft);
-    if (raft->election_deadline > raft->now + wait_max)
-        raft->election_deadline = raft->now + raft_random_time(raft, wait_max * 3 / 4, wait_max);
+    if (raft->election_timer.at > raft->now + wait_max)
+        timer_set(&raft->election_timer, raft->now + raft_random_time(raft, wait_max * 3 / 4, wait_max));
     election_tally_votes(raft, effects);
 }
 
@@ -279,7 +279,8 @@ static void begin_prevote(struct raft *raft, struct raft_effects *effects)
 
 void election_tick(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role == RAFT_LEADER || raft->now < raft->election_deadline || election_is_paused(raft)) return;
+    if (raft->role == RAFT_LEADER || timer_is_running(raft->election_timer, raft->now) || election_is_paused(raft))
+        return;
     if (!may_campaign(raft) || raft->installing) {
         if (raft->leader != 0) {
             raft_become_follower(raft, raft->term, 0, effects);
@@ -289,7 +290,7 @@ void election_tick(struct raft *raft, struct raft_effects *effects)
         return;
     }
     if (election_in_startup_wait(raft)) {
-        raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 3 * QUICK_RETRY);
+        timer_set(&raft->election_timer, raft->now + raft_random_time(raft, QUICK_RETRY, 3 * QUICK_RETRY));
         return;
     }
     begin_prevote(raft, effects);
@@ -316,7 +317,7 @@ static void witness_check_candidate(struct raft *raft, const struct peer_message
     if (log_is_up_to_date(raft, message->index, message->log_term)) return;
     raft->is_ahead = true;
     time_ns soon = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
-    if (soon < raft->election_deadline) raft->election_deadline = soon;
+    if (soon < raft->election_timer.at) timer_set(&raft->election_timer, soon);
 }
 
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
@@ -327,10 +328,10 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
     if (!granted && raft_has_active_leader(raft)) PROBE(PREVOTE_DENIED_LEADER_ALIVE);
-    if (granted && raft->leader_crashed && raft->election_deadline < raft->now + QUICK_RETRY) {
+    if (granted && raft->leader_crashed && raft->election_timer.at < raft->now + QUICK_RETRY) {
         /* Delay this member's own campaign, so that it doesn't compete with the candidate that just got its
            pre-vote. */
-        raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
+        timer_set(&raft->election_timer, raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY));
     }
     election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, decision, effects);
 }
@@ -385,7 +386,7 @@ void election_peer_lost(struct raft *raft, member_id peer, bool crashed)
     raft->leader_crashed = true;
     raft->quick_tries = 0;
     time_ns soon = raft->now + raft_random_time(raft, 0, QUICK_WAIT_MAX);
-    if (soon < raft->election_deadline) raft->election_deadline = soon;
+    if (soon < raft->election_timer.at) timer_set(&raft->election_timer, soon);
 }
 
 void election_depose(struct raft *raft, member_id successor)
@@ -393,7 +394,7 @@ void election_depose(struct raft *raft, member_id successor)
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0) return;
     election_peer_lost(raft, raft->leader, true);
     /* All followers get here at the same time, and would split the vote. */
-    if (successor != raft->config.self) raft->election_deadline += 3 * QUICK_RETRY;
+    if (successor != raft->config.self) raft->election_timer.at += 3 * QUICK_RETRY;
 }
 
 void election_on_resume(struct raft *raft)

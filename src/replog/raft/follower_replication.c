@@ -182,7 +182,7 @@ void recovering_on_stale_disk(struct raft *raft, bool suspected, struct raft_eff
     raft->recovering = true;
     raft->extent_known = false;
     if (raft->no_vote_before_term == 0) raft->no_vote_before_term = 1;
-    raft->recovery_read_requested = false;
+    timer_stop(&raft->recovery_read_retry);
     raft->recovery_read_index = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].term_known = false;
     raft_require_save(raft);
@@ -269,11 +269,9 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
         }
     }
     if (raft->recovery_read_index == 0) {
-        bool overdue = raft->now >= raft->recovery_read_requested_at + raft->config.election_timeout;
-        if (!raft->recovery_read_requested || overdue) {
+        if (!timer_is_running(raft->recovery_read_retry, raft->now)) {
             read_index_forget_forwarded(raft, READ_CONTEXT_RECOVERY);
-            raft->recovery_read_requested = true;
-            raft->recovery_read_requested_at = raft->now;
+            timer_set(&raft->recovery_read_retry, raft->now + raft->config.election_timeout);
             read_index_request(raft, 0, READ_CONTEXT_RECOVERY, effects);
         }
         return;

@@ -39,11 +39,11 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     raft->leader_crashed = false;
     raft->quick_tries = 0;
     raft->leaderless_terms = 0;
-    raft->heartbeat_deadline = raft->now + raft->config.heartbeat_interval;
-    raft->quorum_deadline = raft->now + raft->config.election_timeout;
+    timer_set(&raft->heartbeat_timer, raft->now + raft->config.heartbeat_interval);
+    timer_set(&raft->quorum_timer, raft->now + raft->config.election_timeout);
     raft->term_first_index = raft->log.last_index + 1;
     raft->round_index = raft->previous_round_index = raft->log.last_index;
-    raft->round_ends = raft->now + raft->config.election_timeout;
+    timer_set(&raft->round_timer, raft->now + raft->config.election_timeout);
     raft->transfer_target = 0;
     raft->is_ahead = false;
     raft->measured_index = 0;
@@ -231,7 +231,7 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
     if (raft_peer(raft, target) == NULL || !configuration_may_lead(raft_members(raft), target)) return;
     raft->transfer_target = target;
     raft->transfer_sent = false;
-    raft->transfer_deadline = raft->now + follower_disk_timeout(raft);
+    timer_set(&raft->transfer_timer, raft->now + follower_disk_timeout(raft));
     leader_finish_transfer(raft, effects);
 }
 
@@ -254,7 +254,7 @@ static void leader_check_quorum(struct raft *raft, struct raft_effects *effects)
 {
     const struct configuration *members = raft_members(raft);
     member_set active = active_since(raft, raft->now - raft->config.election_timeout);
-    raft->quorum_deadline = raft->now + raft->config.election_timeout;
+    timer_set(&raft->quorum_timer, raft->now + raft->config.election_timeout);
     if (configuration_is_quorum(members, active)) return;
     PROBE(LEADER_LOST_QUORUM);
     logger_warn(raft->logger, "lost contact with the quorum; stepping down", "term=%" PRIu64 " active=%u of=%u",
@@ -268,7 +268,7 @@ void leader_on_resume(struct raft *raft)
     if (raft->role != RAFT_LEADER) return;
     if (!configuration_is_quorum(raft_members(raft), active_since(raft, raft->quorum_postponed_at))) return;
     raft->quorum_postponed_at = raft->now;
-    raft->quorum_deadline = raft->now + raft->config.election_timeout;
+    timer_set(&raft->quorum_timer, raft->now + raft->config.election_timeout);
 }
 
 /*
@@ -291,20 +291,21 @@ static void leader_repeat_if_silent(struct raft *raft, struct progress *peer, st
 
 void leader_tick(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role == RAFT_LEADER && raft->now >= raft->quorum_deadline) leader_check_quorum(raft, effects);
+    if (raft->role == RAFT_LEADER && timer_has_expired(raft->quorum_timer, raft->now))
+        leader_check_quorum(raft, effects);
     if (raft->role != RAFT_LEADER) return;
-    if (raft->transfer_target != 0 && raft->now >= raft->transfer_deadline) raft->transfer_target = 0;
-    if (raft->now < raft->heartbeat_deadline) return;
-    raft->heartbeat_deadline = raft->now + raft->config.heartbeat_interval;
+    if (raft->transfer_target != 0 && timer_has_expired(raft->transfer_timer, raft->now)) raft->transfer_target = 0;
+    if (timer_is_running(raft->heartbeat_timer, raft->now)) return;
+    timer_set(&raft->heartbeat_timer, raft->now + raft->config.heartbeat_interval);
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         struct progress *peer = &raft->peers[i];
         peer->caught_up = progress_has_caught_up(raft, peer);
         leader_repeat_if_silent(raft, peer, effects);
     }
-    if (raft->now >= raft->round_ends) {
+    if (timer_has_expired(raft->round_timer, raft->now)) {
         raft->previous_round_index = raft->round_index;
         raft->round_index = raft->log.last_index;
-        raft->round_ends = raft->now + follower_disk_timeout(raft);
+        timer_set(&raft->round_timer, raft->now + follower_disk_timeout(raft));
     }
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
 }

@@ -1,6 +1,8 @@
 /* raft.c - starts Raft, dispatches its events, and reports its status. */
 #include "replog/raft/raft_internal.h"
 
+#include <sys/param.h>
+
 /* A follower caches at most cache_bytes_max divided by this number, because its cached entries are useful only if it
    becomes the leader. */
 #define FOLLOWERS_CACHE_PART 8u
@@ -21,8 +23,6 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_boot *
     raft_recover_term(raft, boot->snapshot_term);
     raft_members_init(raft, config->members);
     raft->config.members = NULL;
-    /* The first tick sets the election timer, because the current time isn't known until then. */
-    raft->election_deadline = 0;
     return raft;
 }
 
@@ -191,7 +191,7 @@ static void raft_fail_forwarded_reads(struct raft *raft, member_id peer, struct 
 {
     if (peer != raft->leader) return;
     read_index_fail_all(raft, effects);
-    raft->recovery_read_requested = false;
+    timer_stop(&raft->recovery_read_retry);
 }
 
 static void raft_on_peer_connected(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
@@ -240,7 +240,7 @@ static void raft_on_installed(struct raft *raft, const struct raft_event *event)
 
 static void raft_on_tick(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->election_deadline == 0) election_start_timer(raft);
+    if (!raft->election_timer.is_set) election_start_timer(raft);
     if (raft_members(raft)->count == 1 && raft->role == RAFT_FOLLOWER && !raft->recovering) {
         election_campaign(raft, false, effects); /* there is no other member to wait for */
     }
@@ -341,11 +341,10 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
 time_ns raft_deadline(const struct raft *raft)
 {
     if (election_is_paused(raft)) return TIME_NS_NEVER;
-    if (raft->role != RAFT_LEADER) return raft->election_deadline;
-    time_ns deadline = raft->heartbeat_deadline;
-    if (raft->quorum_deadline < deadline) deadline = raft->quorum_deadline;
-    if (raft->transfer_target != 0 && raft->transfer_deadline < deadline) deadline = raft->transfer_deadline;
-    if (raft->round_reads > 0 && raft->round_deadline < deadline) deadline = raft->round_deadline;
+    if (raft->role != RAFT_LEADER) return raft->election_timer.at; /* at once before the first tick */
+    time_ns deadline = MIN(timer_deadline(raft->heartbeat_timer), timer_deadline(raft->quorum_timer));
+    if (raft->transfer_target != 0) deadline = MIN(deadline, timer_deadline(raft->transfer_timer));
+    if (raft->round_reads > 0) deadline = MIN(deadline, timer_deadline(raft->widen_timer));
     return deadline;
 }
 

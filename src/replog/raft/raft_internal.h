@@ -21,7 +21,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/types.h"
+#include "base/timer.h"
 #include "replog/configuration/configuration.h"
 #include "replog/entry/entry.h"
 #include "replog/raft/raft.h"
@@ -235,15 +235,14 @@ struct raft {
     raft_index known_last_index;
     raft_term known_last_term;
     raft_term no_vote_before_term;
-    time_ns listen_until;
+    struct timer listen_timer;
     raft_index contradicted_index;
-    bool recovery_read_requested;       /* the read index that ends recovery was requested */
-    time_ns recovery_read_requested_at; /* for the retry, in case the request or its reply is lost */
-    raft_index recovery_read_index;     /* 0 if none is confirmed yet */
-    raft_index forced_index;            /* the entry of RAFT_FORCE_MEMBERS until it is durable; otherwise 0 */
+    struct timer recovery_read_retry; /* runs while the read index that ends recovery is awaited */
+    raft_index recovery_read_index;   /* 0 if none is confirmed yet */
+    raft_index forced_index;          /* the entry of RAFT_FORCE_MEMBERS until it is durable; otherwise 0 */
 
     /* Elections. */
-    time_ns election_deadline;
+    struct timer election_timer;      /* the first tick sets it, because the time isn't known before */
     time_ns leader_contact;           /* time of the last message from a leader; 0 if there was none */
     bool leader_contact_since_resume; /* a leader's message has arrived since the last RAFT_RESUMED */
     bool leader_crashed; /* campaign soon: the leader's connection was reset, or this member has just started */
@@ -284,17 +283,17 @@ struct raft {
     /* The last log index at the start of the current catch-up round, and at the start of the previous one. A round
        lasts about one election timeout, and is used to decide whether a learner has caught up (dissertation §4.2.1). */
     raft_index round_index, previous_round_index;
-    time_ns round_ends;
+    struct timer round_timer;
     /* How long the last measured entry took from being appended to being committed: about one fdatasync on a quorum.
        The entry `measured_index`, if not 0, is measured next. */
     time_ns commit_latency, measured_since;
     raft_index measured_index;
-    time_ns heartbeat_deadline;
-    time_ns quorum_deadline;     /* when the leader next checks that it still has a quorum (CheckQuorum) */
+    struct timer heartbeat_timer;
+    struct timer quorum_timer;   /* when the leader next checks that it still has a quorum (CheckQuorum) */
     time_ns quorum_postponed_at; /* when RAFT_RESUMED last postponed CheckQuorum */
     raft_index term_first_index; /* index of this leader's first entry */
     member_id transfer_target;
-    time_ns transfer_deadline;
+    struct timer transfer_timer;
     bool transfer_sent;
 
     /* Read barriers. */
@@ -303,9 +302,8 @@ struct raft {
     uint32_t read_count, read_capacity;
     uint32_t round_reads;
     uint64_t read_round;
-    /* If the heartbeat round in flight was sent to only a quorum of the members: when to resend it to all of them.
-       Otherwise TIME_NS_NEVER. */
-    time_ns round_deadline;
+    /* If the heartbeat round in flight was sent to only a quorum of the members: when to resend it to all of them. */
+    struct timer widen_timer;
     /* Read barriers that this follower has sent to the leader; only `context` is used. */
     struct pending_read *forwarded;
     uint32_t forwarded_count, forwarded_capacity;

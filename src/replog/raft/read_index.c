@@ -27,7 +27,7 @@ static void read_index_respond(struct raft *raft, const struct pending_read *rea
 {
     if (read->from == 0) {
         if (read->context == READ_CONTEXT_RECOVERY) {
-            raft->recovery_read_requested = false;
+            timer_stop(&raft->recovery_read_retry);
             return;
         }
         struct raft_read_result result = {.context = read->context, .index = read->index, .error = error};
@@ -78,7 +78,7 @@ static void read_index_begin_round(struct raft *raft, struct raft_effects *effec
         if (confirmed_last && peer->connected) asked |= 1u << peer->number;
     }
     bool enough = configuration_is_quorum(members, asked);
-    raft->round_deadline = enough ? raft->now + ROUND_WIDEN_DELAY : TIME_NS_NEVER;
+    if (enough) timer_set(&raft->widen_timer, raft->now + ROUND_WIDEN_DELAY);
     heartbeat_send_all(raft, enough ? asked : MEMBERS_ALL, effects);
 }
 
@@ -96,6 +96,7 @@ void read_index_flush(struct raft *raft, struct raft_effects *effects)
     }
     raft->read_round++;
     raft->round_reads = raft->read_count;
+    timer_stop(&raft->widen_timer);
     for (uint32_t i = 0; i < raft->read_count; i++) raft->reads[i].index = raft->commit;
     if (raft->peer_count > 0) read_index_begin_round(raft, effects);
     read_index_acked(raft, effects);
@@ -103,9 +104,9 @@ void read_index_flush(struct raft *raft, struct raft_effects *effects)
 
 void read_index_tick(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role != RAFT_LEADER || raft->round_reads == 0 || raft->now < raft->round_deadline) return;
+    if (raft->role != RAFT_LEADER || raft->round_reads == 0 || !timer_has_expired(raft->widen_timer, raft->now)) return;
     PROBE(READ_ROUND_WIDENED);
-    raft->round_deadline = TIME_NS_NEVER;
+    timer_stop(&raft->widen_timer);
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
 }
 
@@ -137,7 +138,7 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
         raft->forwarded[i] = raft->forwarded[--raft->forwarded_count];
         raft_update_commit(raft, message->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
-            raft->recovery_read_requested = false;
+            timer_stop(&raft->recovery_read_retry);
             /* A recovery_read_index of 0 means "no reply yet". A reply's index is at least 1, because a leader replies
                only after it has committed an entry. */
             raft->recovery_read_index = message->index;

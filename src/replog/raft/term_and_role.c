@@ -59,7 +59,7 @@ void raft_recover_term(struct raft *raft, raft_term term)
 void raft_reset_election_timer(struct raft *raft)
 {
     time_ns timeout = raft->config.election_timeout;
-    raft->election_deadline = raft->now + raft_random_time(raft, timeout, timeout + timeout * 6 / 10);
+    timer_set(&raft->election_timer, raft->now + raft_random_time(raft, timeout, timeout + timeout * 6 / 10));
 }
 
 bool raft_has_active_leader(const struct raft *raft)
@@ -101,7 +101,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
         raft->ack_context = 0;
         raft->last_acked_context = 0;
         raft->last_ack_at = ACK_AT_ONCE;
-        raft->recovery_read_requested = false;
+        timer_stop(&raft->recovery_read_retry);
         raft->clearing_index = 0;
         raft_set_role(raft, RAFT_FOLLOWER, leader);
         raft->transfer_target = 0;

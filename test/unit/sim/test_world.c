@@ -89,14 +89,14 @@ TEST(test_a_paused_node_gets_no_events_while_others_continue)
 
 static unsigned timer_count, iteration_count;
 static struct sim_loop *timed;
-static time_ns timer_deadline;
+static time_ns expected_at;
 
 static void timer_fired(void *user)
 {
     (void)user;
     timer_count++;
-    assert_true(loop_now(&timed->loop) >= timer_deadline);
-    assert_true(loop_now(&timed->loop) < timer_deadline + 10);
+    assert_true(loop_now(&timed->loop) >= expected_at);
+    assert_true(loop_now(&timed->loop) < expected_at + 10);
 }
 
 static void iteration_ended(void *user)
@@ -119,8 +119,8 @@ TEST(test_a_timer_fires_once_by_the_nodes_own_clock)
         timer_count = iteration_count = 0;
         time_ns start = loop_now(&loop.loop);
         loop_set_timer(&loop.loop, start + 5 * TIME_NS_PER_S);
-        timer_deadline = start + 3 * TIME_NS_PER_S;
-        loop_set_timer(&loop.loop, timer_deadline); /* replaces the first timer */
+        expected_at = start + 3 * TIME_NS_PER_S;
+        loop_set_timer(&loop.loop, expected_at); /* replaces the first timer */
         while (sim_world_step(&world, 10 * TIME_NS_PER_S)) {}
         assert_int_equal(timer_count, 1);
         assert_true(iteration_count >= 1 && iteration_count <= 2); /* one for attaching, and one for the timer */

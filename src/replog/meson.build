@@ -66,6 +66,7 @@ replog_sources = files(
     'raft/progress.c',
     'raft/raft.c',
     'raft/raft_effects.c',
+    'raft/raft_invariants.c',
     'raft/raft_log.c',
     'raft/read_index.c',
     'raft/term_and_role.c',

@@ -562,6 +562,9 @@ struct slow_members {
 };
 void replog_slow_members(const struct replog *replog, struct slow_members *out);
 
+/* Like raft_check_invariants, which it includes. */
+void replog_check_invariants(const struct replog *replog);
+
 /* Works like raft_peers. */
 uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out);
 

@@ -80,6 +80,25 @@ void replog_record_apply_hash(struct replog *replog)
         (struct hash_point){.index = replog->current.applied, .hash = replog->apply_hash};
 }
 
+void replog_check_invariants(const struct replog *replog)
+{
+    raft_check_invariants(replog->raft);
+    CHECK(replog->installing || replog->current.applied == raft_status(replog->raft).applied);
+
+    /* Whatever waits has a timer, and each read in a round has a barrier in flight. */
+    const struct reader_list *in_round = &replog->in_round;
+    CHECK(replog->deferred_count <= replog->write_count);
+    CHECK(replog->writes_timer.is_set || replog->write_count + replog->waiting_proposals.count == 0);
+    CHECK(replog->readers_timer.is_set || replog->queued.count + in_round->count + replog->waiting.count == 0);
+    CHECK(in_round->count == 0 || in_round->items[0].barrier > replog->ended_barrier);
+
+    /* Each reaction to slowness ends by itself. */
+    const struct health_monitor *monitor = &replog->health;
+    CHECK(!replog->current.sheds || (monitor->shedding_timer.is_set && replog->config.avoids_slow_members));
+    CHECK(monitor->series.count == 0 || monitor->series.calm.is_set);
+    CHECK(monitor->own.statement.against != replog->config.raft.self);
+}
+
 /* ---- status ---- */
 
 const struct replog_current *replog_current(const struct replog *replog)

@@ -384,6 +384,9 @@ raft_term raft_term_at(const struct raft *raft, raft_index index);
    or of the entry just before the first such entry. Returns false for any other index. */
 bool raft_entry_at(const struct raft *raft, raft_index index, raft_term *term, uint32_t *chain);
 
+/* For tests: CHECKs how all fields relate. Call it between two events. */
+void raft_check_invariants(const struct raft *raft);
+
 const char *raft_role_name(enum raft_role role);
 
 #endif

@@ -2,6 +2,7 @@
  * raft_internal.h - the state of the Raft algorithm, private to this directory. Each file calls only those below it:
  *
  *      raft.c                      startup, event dispatch, status
+ *      raft_invariants.c           how the fields relate
  *      election.c                  pre-votes, votes, election timeouts
  *      leader_replication.c        the leader replicates entries, and transfers leadership
  *      follower_replication.c      a follower appends and acknowledges entries, and recovers lost ones

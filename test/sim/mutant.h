@@ -121,6 +121,13 @@
     X(FORWARDED_WRITE_RETRIED, "a member that can't serve fails forwarded writes with an error that clients retry")    \
     X(MAJORITY_SHEDS, "all slow followers shed clients, even if they are a majority")                                  \
     X(PRIORITY_IGNORES_SLOWNESS, "leadership returns to a slow member that has a higher priority")                     \
+    X(SNAPSHOT_HIDES_DISK, "a disk that writes a snapshot counts as instant when others are compared with it")         \
+    X(POLL_TAKEN_FOR_RETRY, "each equal call without a deadline counts as the repetition of the rejected one")         \
+    X(FUTILE_MOVES_REMEMBERED, "the pause after futile changes of leader holds for later faults of any kind")          \
+    X(STALL_POSTPONES_ELECTION, "a candidate waits for votes as long as its own save has stalled")                     \
+    X(SLOW_SUCCESSOR, "a leader that must hand over ignores the handicaps of its successor")                           \
+    X(BARRIERS_PILE_UP, "read barriers begin at the same rate, however many are in flight")                            \
+    X(BURSTS_IGNORED, "a member that is slow for one second at a time is never judged slow")                           \
     X(WATCH_OUTLIVES_PERMISSION, "a watch continues after its permission was removed")
 
 #define MUTANT_ENUM(name, text) MUTANT_##name,

@@ -2,15 +2,21 @@
 
 #include <sys/param.h>
 
+#include "base/check.h"
 #include "test/sim/clients/sim_session.h"
 
 #define QUIET_TIME (8 * TIME_NS_PER_S)
 #define FAULT_TIME (40 * TIME_NS_PER_S)
 #define RECOVERY_TIME (10 * TIME_NS_PER_S)
+#define THROTTLED_RECOVERY_TIME (25 * TIME_NS_PER_S)
+#define FUTILE_TIME (140 * TIME_NS_PER_S)
+#define AFTER_FUTILE_TIME (55 * TIME_NS_PER_S)
 #define WANDER_INTERVAL (5 * TIME_NS_PER_S)
 #define POLL_INTERVAL (20 * TIME_NS_PER_MS)
 
 #define LATENCY_MAX (100 * TIME_NS_PER_MS)
+/* A connection is parked for longer than this. */
+#define LOCKOUT_TIME (12 * TIME_NS_PER_S)
 #define WATCH_DELAY_MAX (2 * TIME_NS_PER_S)
 /* One change of leader, which may take a split vote, and one more to a member with a higher priority. */
 #define NEW_TERMS_MAX 3u
@@ -26,7 +32,13 @@
 #define ENTRY_OVERHEAD_BYTES 300u
 #define ROAMING_CLIENT_COUNT 8u /* these know all endpoints */
 
-enum slow_pattern { SLOW_STEADY, SLOW_BURSTS, SLOW_WANDERING, SLOW_ALIKE };
+enum slow_pattern { SLOW_STEADY, SLOW_BURSTS, SLOW_THROTTLED, SLOW_WANDERING, SLOW_ALIKE };
+
+/* A Go client that reads one key, 20 times a second. */
+struct poller {
+    struct sim_caller caller;
+    time_ns sent_at, late_at; /* of the last call, and of the last one that took longer than LATENCY_MAX */
+};
 
 struct slow_check {
     struct sim_nemesis *nemesis;
@@ -43,6 +55,7 @@ struct slow_check {
     time_ns minority_shed_at; /* when at most a minority was last seen to shed clients */
     struct sim_session sessions[SESSION_COUNT];
     unsigned session_count;
+    struct poller roaming_poller, pinned_poller;
 };
 
 /* The first clients know one member each: a Go client for each member, and then one of Coracle's. */
@@ -63,7 +76,52 @@ void sim_slow_check_draw_workload(const struct sim_world *world, unsigned data_c
     options->neighbor_clients = random_chance(&random, 500) ? UINT32_MAX : 0;
 }
 
+/* ---- pollers ---- */
+
+static void poller_on_response(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
+{
+    (void)outcome;
+    struct poller *poller = user;
+    if (response == NULL || poller->caller.world->now > poller->sent_at + LATENCY_MAX)
+        poller->late_at = poller->sent_at;
+    sim_caller_schedule(&poller->caller, 50 * TIME_NS_PER_MS);
+}
+
+static void poller_send(struct sim_caller *caller)
+{
+    struct poller *poller = CONTAINER_OF(caller, struct poller, caller);
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(bytes_of_string("config"));
+    poller->sent_at = caller->world->now;
+    /* To the server, a timeout of an hour is as good as none. */
+    sim_call_send(&caller->call, caller->client, ETCD_RANGE, &request.base, 3600 * TIME_NS_PER_S, poller_on_response,
+                  poller);
+}
+
+static void poller_init(struct poller *poller, struct sim_net *network, unsigned process,
+                        const struct client_endpoint *endpoints, uint32_t count)
+{
+    struct sim_caller *caller = &poller->caller;
+    CHECK(process < SIM_PROCESS_OPERATOR);
+    sim_caller_init(caller, network->world, network, process, endpoints, count, poller_send);
+    caller->call.go = sim_go_client_new(caller->net, &caller->loop.loop, endpoints, count, 0);
+    sim_caller_schedule(caller, 0);
+}
+
+static void poller_free(struct poller *poller)
+{
+    sim_go_client_free(poller->caller.call.go);
+    sim_caller_free(&poller->caller);
+}
+
 /* ---- while the fault lasts ---- */
+
+static bool is_very_slow(const struct slow_check *check)
+{
+    bool is_noticed =
+        check->pattern == SLOW_THROTTLED ? check->fault.part == SIM_SLOW_DELAY : check->fault.part <= SIM_SLOW_DELAY;
+    return is_noticed && check->fault.degree >= VERY_SLOW_DEGREE;
+}
 
 static uint64_t log_bytes_per_s(const struct slow_check *check)
 {
@@ -118,8 +176,7 @@ static void slow_check_leadership(struct slow_check *check)
         sim_checker_violated(&cluster->checker, "leadership isn't stable: node-%u leads after %llu new terms",
                              leader + 1, (unsigned long long)new_terms);
     }
-    bool is_very_slow = check->fault.degree >= VERY_SLOW_DEGREE && check->fault.part <= SIM_SLOW_DELAY;
-    if (leader == check->victim && check->has_lost_leadership && is_very_slow)
+    if (leader == check->victim && check->has_lost_leadership && is_very_slow(check))
         sim_checker_violated(&cluster->checker, "leadership has returned to the slow node-%u", leader + 1);
     check->has_lost_leadership |= leader != check->victim;
 }
@@ -153,7 +210,8 @@ static struct slow_tally slow_check_tally(const struct slow_check *check, uint32
 {
     const struct sim_workload *workload = check->workload;
     time_ns gap = workload->options.client_count * TIME_NS_PER_S / workload->options.rate;
-    time_ns from = check->began_at + RECOVERY_TIME, now = workload->world->now;
+    time_ns from = check->began_at + (check->pattern == SLOW_THROTTLED ? THROTTLED_RECOVERY_TIME : RECOVERY_TIME);
+    time_ns now = workload->world->now;
     struct slow_tally tally = {0};
     for (uint32_t i = 0; i < workload->history.count; i++) {
         const struct sim_operation *operation = &workload->history.operations[i];
@@ -213,12 +271,65 @@ static void slow_check_watches(struct slow_check *check)
     }
 }
 
+static void slow_check_pollers(struct slow_check *check)
+{
+    struct sim_checker *checker = &check->cluster->checker;
+    time_ns recently = check->cluster->world->now - LOCKOUT_TIME;
+    if (slow_links_carry_log(check) && check->pinned_poller.sent_at < recently)
+        sim_checker_violated(checker, "a client that polls only the slow node-%u is locked out", check->victim + 1);
+    if (check->fault.part == SIM_SLOW_DELAY && is_very_slow(check) && check->roaming_poller.late_at > recently)
+        sim_checker_violated(checker, "a client that polls without a deadline stays on the slow node-%u",
+                             check->victim + 1);
+}
+
+/* Without writes, all logs become equally long, and only health speaks against the slow member. */
+static void slow_check_last_handover(struct slow_check *check)
+{
+    struct sim_cluster *cluster = check->cluster;
+    sim_workload_quiet(check->workload);
+    slow_check_run_until(check, cluster->world->now + 2 * TIME_NS_PER_S);
+    unsigned leader = sim_cluster_leader(cluster);
+    if (leader >= cluster->node_count) return;
+    check->began_at = 0;
+    sim_cluster_stop(cluster, leader, TIME_NS_PER_S);
+    slow_check_run_until(check, cluster->world->now + TIME_NS_PER_S / 2);
+    if (sim_cluster_leader(cluster) == check->victim && leader != check->victim)
+        sim_checker_violated(&cluster->checker, "node-%u has handed over to the slow node-%u", leader + 1,
+                             check->victim + 1);
+}
+
 /* ---- the run ---- */
+
+static void slow_down_each_leader(struct slow_check *check)
+{
+    struct sim_world *world = check->cluster->world;
+    struct sim_slow_fault fault = {.part = SIM_SLOW_DELAY, .degree = VERY_SLOW_DEGREE};
+    for (time_ns end = world->now + FUTILE_TIME; world->now < end && !slow_check_has_failed(check);) {
+        unsigned leader = sim_cluster_leader(check->cluster);
+        if (leader < check->cluster->node_count && fault.nodes != 1u << leader) {
+            fault.nodes = 1u << leader;
+            sim_slowness_begin(&check->nemesis->slowness, &fault, end - world->now);
+        }
+        slow_check_run_until(check, world->now + TIME_NS_PER_S);
+    }
+    slow_check_run_until(check, world->now + AFTER_FUTILE_TIME);
+}
+
+static void slow_check_start_nodes(struct slow_check *check)
+{
+    struct member_config *config = &check->cluster->config.member;
+    sim_cluster_start(check->cluster, check->victim);
+    if (check->pattern == SLOW_ALIKE && check->fault.part == SIM_SLOW_DISK && random_chance(&check->random, 500))
+        config->snapshot_log_bytes_min = config->snapshot_state_percent = 1;
+    for (unsigned i = 0; i < check->cluster->node_count; i++) {
+        if (i != check->victim) sim_cluster_start(check->cluster, i);
+    }
+}
 
 static void slow_check_draw(struct slow_check *check)
 {
-    static const enum slow_pattern patterns[] = {SLOW_STEADY, SLOW_STEADY,    SLOW_STEADY,
-                                                 SLOW_BURSTS, SLOW_WANDERING, SLOW_ALIKE};
+    static const enum slow_pattern patterns[] = {SLOW_STEADY,    SLOW_STEADY,    SLOW_STEADY, SLOW_BURSTS,
+                                                 SLOW_THROTTLED, SLOW_WANDERING, SLOW_ALIKE};
     struct sim_cluster *cluster = check->cluster;
     struct random *random = &check->random;
     check->pattern = patterns[random_below(random, ARRAY_COUNT(patterns))];
@@ -234,6 +345,10 @@ static void slow_check_draw(struct slow_check *check)
         check->fault.burst = (time_ns)random_between(random, 3000, 6000) * TIME_NS_PER_MS;
         check->fault.gap = (time_ns)random_between(random, 1000, 6000) * TIME_NS_PER_MS;
     }
+    if (check->pattern == SLOW_THROTTLED || (check->pattern == SLOW_ALIKE && random_chance(random, 300))) {
+        check->fault.burst = TIME_NS_PER_S;
+        check->fault.gap = (time_ns)random_between(random, 2000, 4000) * TIME_NS_PER_MS;
+    }
 
     for (unsigned i = 0; i < cluster->node_count; i++) cluster->nodes[i].priority = 0;
     /* A narrow or lossy link may be good enough for a follower. Then only the priorities' own pause keeps leadership away. */
@@ -248,16 +363,21 @@ static void slow_check_begin(struct slow_check *check)
     struct sim_cluster *cluster = check->cluster;
     struct sim_workload *workload = check->workload;
     struct sim_world *world = cluster->world;
-    for (unsigned i = 0; i < cluster->node_count; i++) sim_cluster_start(cluster, i);
+    slow_check_start_nodes(check);
     slow_check_run_until(check, QUIET_TIME);
+    if (check->pattern == SLOW_STEADY && random_chance(&check->random, 200)) slow_down_each_leader(check);
 
-    bool keeps_sessions = check->pattern == SLOW_STEADY || check->pattern == SLOW_BURSTS;
+    bool keeps_sessions = check->pattern <= SLOW_THROTTLED;
     check->session_count = keeps_sessions ? SESSION_COUNT : 0;
     for (unsigned i = 0; i < check->session_count; i++) {
         sim_session_init(&check->sessions[i], cluster->network, &cluster->checker,
                          SIM_NODES_MAX + workload->options.client_count + i, workload->endpoints,
                          workload->endpoint_count, i % 2 == 0);
     }
+    unsigned process = SIM_NODES_MAX + workload->options.client_count + SESSION_COUNT;
+    poller_init(&check->roaming_poller, cluster->network, process, workload->endpoints, workload->endpoint_count);
+    poller_init(&check->pinned_poller, cluster->network, process + 1,
+                &workload->endpoints[check->victim % workload->endpoint_count], 1);
     sim_workload_run(workload);
     slow_check_run_until(check, world->now + QUIET_TIME / 2 + sim_up_to(&check->random, TIME_NS_PER_S));
 
@@ -266,7 +386,7 @@ static void slow_check_begin(struct slow_check *check)
     check->first_term = status.raft.term;
     check->began_at = check->minority_shed_at = world->now;
     check->nemesis->counts[SIM_FAULT_SLOW_ONLY]++;
-    static const char *const patterns[] = {"steady", "in bursts", "wandering", "all alike"};
+    static const char *const patterns[] = {"steady", "in bursts", "throttled", "wandering", "all alike"};
     sim_world_note(world, SIM_NO_PROCESS, "fault: %s (%s)", sim_fault_text(SIM_FAULT_SLOW_ONLY),
                    patterns[check->pattern]);
     sim_slowness_begin(&check->nemesis->slowness, &check->fault, FAULT_TIME);
@@ -289,11 +409,17 @@ void sim_slow_check_run(struct sim_nemesis *nemesis)
     slow_check_run_until(&check, end);
 
     const struct sim_workload_options *options = &check.workload->options;
-    if (check.pattern == SLOW_STEADY && !slow_check_has_failed(&check)) {
+    bool is_hidden = check.pattern == SLOW_STEADY || (check.pattern == SLOW_THROTTLED && is_very_slow(&check));
+    if (is_hidden && !slow_check_has_failed(&check)) {
         slow_check_latency(&check, options->go_clients & ~options->pinned_clients, "the Go");
         slow_check_latency(&check, ~options->go_clients & ~options->pinned_clients, "Coracle's");
         slow_check_watches(&check);
+        slow_check_pollers(&check);
     }
     if (check.session_count > 0 && !slow_check_has_failed(&check)) slow_check_pinned_clients(&check);
     for (unsigned i = 0; i < check.session_count; i++) sim_session_free(&check.sessions[i]);
+    poller_free(&check.roaming_poller);
+    poller_free(&check.pinned_poller);
+    if (is_hidden && is_very_slow(&check) && check.workload->endpoint_count > 2 && !slow_check_has_failed(&check))
+        slow_check_last_handover(&check);
 }

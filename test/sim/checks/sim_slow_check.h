@@ -6,8 +6,9 @@
  *      pattern      who is slow                      what must hold
  *      steady       one member                       all of the list below
  *      bursts       one member, for seconds          all but 1
+ *      throttled    one member, for 1 s in 3 to 5    as above; and 1 from 25 s on, if its links have a long delay
  *      wandering    one member after another         5
- *      alike        all members                      the term stays the same, and nobody sheds clients
+ *      alike        all members, perhaps throttled   the term stays the same, and nobody sheds clients
  *
  * 1. From 10 s on, clients that know all endpoints get 99 % of their responses within 100 ms. That holds for the Go
  *    client and for Coracle's, each by itself. In the end, their watches are at most 2 s behind.
@@ -16,6 +17,12 @@
  * 4. There are few new terms. Once a member that is very slow has lost leadership, it doesn't get it back, although it
  *    has the highest priority in some runs.
  * 5. At most a minority sheds clients.
+ * 6. A Go client that repeats one read without a deadline leaves a member whose links have a delay, if it knows others.
+ *    If it doesn't, it isn't locked out.
+ * 7. A leader that is stopped at the end passes over a member that is very slow.
+ *
+ * Some steady runs begin with minutes in which each new leader becomes slow, so that moves are futile. If all disks are
+ * slow alike, all members but one may keep writing snapshots.
  *
  * The exemption `uneven-links` lowers the 99 % to 80 %, and treats the pattern `alike` as 4 and 5 do.
  */

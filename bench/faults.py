@@ -18,6 +18,7 @@ A row is GOAL VICTIM FAULTS [OPTION]... The victim is leader, follower or all. C
   kill, stop   it gets SIGKILL or SIGTERM                 mtu=1400     they drop larger packets
   failover     the leader gets SIGKILL after 1 s          deaf         it receives nothing from the other members
   none                                                    link         only one link is cut, between the leader and a follower
+  vanish       all its packets are lost, also to clients
 
 The goals:
 
@@ -93,7 +94,11 @@ def add_row_options(parser):
     group.add_argument("--clients", choices=("all", "pinned", "mixed", "healthy"), default="all",
                        help="each client knows all members; only one; half of the clients only one; all but the victim [all]")
     group.add_argument("--shared-address", action="store_true", help="all clients have the same source address, as behind NAT")
-    group.add_argument("--flap", type=positive, default=0, metavar="SECONDS", help="the faults are alternately on and off for this time")
+    group.add_argument("--on", type=positive, default=0, metavar="SECONDS", help="the faults come and go: they last this long,")
+    group.add_argument("--off", type=positive, default=3, metavar="SECONDS", help="and pause this long [3]")
+    group.add_argument("--ttl", type=positive, default=10, metavar="SECONDS", help="of the clients' leases [10]")
+    group.add_argument("--keepalive", type=positive, default=30, metavar="SECONDS", help="the clients' DialKeepAliveTime [30]")
+    group.add_argument("--keepalive-timeout", type=positive, default=10, metavar="SECONDS", help="their DialKeepAliveTimeout [10]")
     group.add_argument("--rate", type=positive, default=150, metavar="N", help="puts per second, and as many gets [150]")
     group.add_argument("--size", type=positive, default=8192, metavar="BYTES", help="the size of a value [8192]")
     group.add_argument("--settle", type=positive, default=10, metavar="SECONDS", help="the length of the early phase [10]")
@@ -137,7 +142,7 @@ def why_not():
 
 def command(mode, row, store, logs):
     flags = [f"-{name}={getattr(row, name)}" for name in ("victim", "fault", "members", "clients", "rate", "size")]
-    flags += [f"-{name}={getattr(row, name)}s" for name in ("flap", "settle", "length")]
+    flags += [f"-{name.replace('_', '-')}={getattr(row, name)}s" for name in ("on", "off", "ttl", "keepalive", "keepalive_timeout", "settle", "length")]
     if logs:
         os.makedirs(logs, exist_ok=True)
     return [*ISOLATED, draw.ROOT / "build/etcd-programs/faultbench", *flags, f"-shared-address={row.shared_address}", f"-logs={logs or ''}", mode, *store]

@@ -159,8 +159,8 @@ func newClient(sourceByte int, members []*member) (*clientv3.Client, error) {
 		return dialer.DialContext(ctx, "tcp", target)
 	}
 	config := clientv3.Config{
-		DialKeepAliveTime:    30 * time.Second,
-		DialKeepAliveTimeout: 10 * time.Second,
+		DialKeepAliveTime:    *pingInterval,
+		DialKeepAliveTimeout: *pingTimeout,
 		DialOptions:          []grpc.DialOption{grpc.WithContextDialer(dial)},
 		Logger:               zap.NewNop(),
 	}

@@ -33,7 +33,7 @@ func parseFaults(list string) (faults []fault, err error) {
 			f.duration, err = time.ParseDuration(value)
 		case "loss", "mbit", "mtu", "cpu":
 			f.number, err = strconv.ParseFloat(value, 64)
-		case "none", "stall", "link", "deaf", "kill", "stop", "failover":
+		case "none", "stall", "link", "deaf", "vanish", "kill", "stop", "failover":
 		default:
 			err = errors.New("unknown fault")
 		}
@@ -79,14 +79,14 @@ func (p *faultPlan) healthyMembers() []*member {
 	return slices.DeleteFunc(slices.Clone(p.members), func(m *member) bool { return slices.Contains(p.victims, m) })
 }
 
-// inject keeps up the faults until the context ends. With -flap, they are alternately on and off for that time.
+// inject keeps up the faults until the context ends. With -on and -off, they come and go.
 func (p *faultPlan) inject(ctx context.Context) {
-	if *flapPeriod == 0 {
+	if *onTime == 0 {
 		p.injectOnce(ctx)
 		return
 	}
-	for again := true; again; again = pause(ctx, *flapPeriod) {
-		period, cancel := context.WithTimeout(ctx, *flapPeriod)
+	for again := true; again; again = pause(ctx, *offTime) {
+		period, cancel := context.WithTimeout(ctx, *onTime)
 		p.injectOnce(period)
 		cancel()
 	}
@@ -140,6 +140,11 @@ func (p *faultPlan) apply(ctx context.Context, f fault, victim *member) {
 		for _, peer := range p.members {
 			p.links[peer.index][victim.index].impair(cut)
 		}
+	case "vanish":
+		hosts := append(slices.Clone(p.members), &member{index: len(p.members)}) // the last is the clients' host
+		p.impairLinks(victim, hosts, cut)
+		<-ctx.Done()
+		p.impairLinks(victim, hosts, func(i *impairment) { *i = impairment{} })
 	case "cpu":
 		throttle(ctx, victim, time.Duration(f.number/100*float64(cpuPeriod)))
 	case "kill":

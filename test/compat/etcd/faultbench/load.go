@@ -21,7 +21,6 @@ import (
 const (
 	clientCount    = 12
 	keyCount       = 1000
-	leaseSeconds   = 10
 	requestTimeout = 5 * time.Second
 	noiseBytes     = 16 << 20 // values are cut from this much random data, so that they don't compress
 
@@ -73,7 +72,7 @@ func startClient(ctx context.Context, plan *faultPlan, index int) (*client, erro
 
 	granting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	lease, err := c.Grant(granting, leaseSeconds)
+	lease, err := c.Grant(granting, int64(leaseTTL.Seconds()))
 	if err != nil {
 		return nil, err
 	}

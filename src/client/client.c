@@ -429,9 +429,6 @@ static void client_close_connection(struct endpoint_connection *connection)
 /* `version` is the response to GET /version. */
 static bool is_pod_of(const char *stateful_set, const json_t *version)
 {
-    /* Release 0.5 doesn't name its pod, and the Jobs of an upgrade must reach it. */
-    if (strncmp(json_get_text(version, "coracle"), "0.5.", strlen("0.5.")) == 0) return true;
-
     char *pod = mem_format("%s/%s", json_get_text(version, "namespace"), json_get_text(version, "pod"));
     char *ordinal = strrchr(pod, '-');
     if (ordinal != NULL) *ordinal = '\0';

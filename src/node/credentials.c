@@ -111,8 +111,8 @@ static enum error load_join_token(const struct config *config, struct node_crede
     out->has_join_token = join_token_parse(token, &out->token);
     if (out->has_join_token) return ERR_OK;
 
-    /* Ignore a join token in release 0.4's format if this node has already joined. Release 0.5 let it stay in the
-       settings, so rejecting it would stop a rolling upgrade from there. */
+    /* Ignore a join token in release 0.4's format if this node has already joined. Each release has let it stay in the
+       settings, so rejecting it would stop a rolling upgrade. */
     bool is_of_0_4 =
         token.size == TOKEN_OF_0_4_BYTES && strspn((const char *)token.data, "0123456789abcdef") == token.size;
     if (is_of_0_4 && has_raft_state(config)) return ERR_OK;

@@ -172,18 +172,15 @@ static void cache_token(struct authenticator *authenticator, uint64_t cache_key,
 }
 
 /* A built-in token looks like "5.66a1b2c3.9f86d081884c7d65.0123456789abcdef0123456789abcdef": the user's number, the
-   Unix time in seconds, a nonce, and the signature of these. Releases before REVOCATIONS_RELEASE know no nonce. */
+   Unix time in seconds, a nonce, and the signature of these. */
 bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out)
 {
     if (authenticator->signer != NULL) return issue_jwt(authenticator, number, out);
     size_t begin = out->size;
-    buffer_append_format(out, "%" PRIx64 ".%" PRIx64, number, (uint64_t)wall_clock_s(authenticator));
-    bool has_nonce = replog_members(authenticator->api->replog)->release >= REVOCATIONS_RELEASE;
-    if (has_nonce) {
-        uint64_t nonce;
-        loop_entropy(authenticator->loop, &nonce, sizeof nonce);
-        buffer_append_format(out, ".%016" PRIx64, nonce);
-    }
+    uint64_t nonce; /* without it, whoever has a revoked secret could compute a token that is in the cache */
+    loop_entropy(authenticator->loop, &nonce, sizeof nonce);
+    buffer_append_format(out, "%" PRIx64 ".%" PRIx64 ".%016" PRIx64, number, (uint64_t)wall_clock_s(authenticator),
+                         nonce);
 
     uint8_t signature[SIGNATURE_BYTES];
     sign_with_token_secret(authenticator, "token ", bytes_of(out->data + begin, out->size - begin), signature);
@@ -191,9 +188,8 @@ bool authenticator_issue_token(struct authenticator *authenticator, uint64_t num
     hex_encode(bytes_of(signature, sizeof signature), hex);
     buffer_append_format(out, ".%s", hex);
 
-    /* Without a nonce, whoever has the secret could compute the same token. */
     struct bytes token = bytes_of(out->data + begin, out->size - begin);
-    if (has_nonce) cache_token(authenticator, token_cache_key(token, signature), number, true);
+    cache_token(authenticator, token_cache_key(token, signature), number, true);
     return true;
 }
 
@@ -228,7 +224,7 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     out->problem = ERR_BAD_AUTH_TOKEN;
     if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
         return true;
-    if (reader_left(&reader) > 2 * SIGNATURE_BYTES && !parse_token_number(&reader, &nonce)) return true;
+    if (!parse_token_number(&reader, &nonce)) return true;
     uint8_t signature[SIGNATURE_BYTES];
     if (!hex_decode(bytes_of(reader.at, reader_left(&reader)), signature, sizeof signature)) return true;
 

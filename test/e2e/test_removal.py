@@ -41,7 +41,7 @@ def forge_tokens(node, cluster_id):
     def sign(claim, secret):
         return claim + "." + hmac.new(secret, struct.pack("<Q", cluster_id) + f"token {claim}".encode(), hashlib.sha256).hexdigest()[:32]
 
-    return {sign(f"{ROOT_ID:x}.{int(time.time()):x}{nonce}", short or long) for short, long in found for nonce in ("", ".12345")}
+    return {sign(f"{ROOT_ID:x}.{int(time.time()):x}.12345", short or long) for short, long in found}
 
 
 class RemovalTest(e2e.TestCase):

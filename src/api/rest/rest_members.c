@@ -139,7 +139,6 @@ static void append_survives_removal(const struct api *api, struct buffer *out)
         {"address", members->policy == ADMISSION_ADDRESSES},
         {"cluster_secret", !public_key_is_none(&members->secret_key)},
         {"certificate", api->host->has_peer_ca},
-        {"token_secret", has_users && !uses_jwt && members->release < REVOCATIONS_RELEASE},
         {"jwt_key", has_users && uses_jwt},
         {"password_hashes", has_users},
     };

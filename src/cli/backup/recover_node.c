@@ -162,7 +162,7 @@ static void await_response(struct surviving_node *node, uint64_t id)
             SAY(node,
                 has_stopped ? "%s has stopped. Its log says how far it got.\n"
                             : "%s didn't take the request, so nothing was changed.\nEither it has a leader, and "
-                              "there is nothing to recover, or it is still starting, or it runs release 0.5.\n",
+                              "there is nothing to recover, or it is still starting.\n",
                 name);
             return;
         }

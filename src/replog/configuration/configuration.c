@@ -413,11 +413,6 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     return decode_vouchers(reader, &out->vouchers) && (out->revocation_count > 0 || out->vouchers.count > 0);
 }
 
-void configuration_count_revocation(struct configuration *members)
-{
-    if (members->release >= REVOCATIONS_RELEASE) members->revocation_count++;
-}
-
 void configuration_remove(struct configuration *members, member_id id)
 {
     struct key_id key = key_id_of(&configuration_find(members, id)->key);
@@ -433,7 +428,7 @@ void configuration_remove(struct configuration *members, member_id id)
             (members->removed_count - 1) * sizeof members->removed_keys[0]);
     members->removed[0] = id;
     members->removed_keys[0] = key;
-    configuration_count_revocation(members);
+    members->revocation_count++;
 }
 
 bool configuration_has_removed(const struct configuration *members, member_id id)
@@ -488,7 +483,6 @@ struct entry *configuration_entry(const struct configuration *members)
 
 struct entry *configuration_recovery_entry(const struct configuration *members, time_ns wall_clock)
 {
-    if (members->release < MEMBERSHIP_RECOVERY_RELEASE) return configuration_entry(members);
     uint8_t head[RECOVERY_HEAD_BYTES] = {MEMBERSHIP_RECOVERY};
     put_u64(head + 1, wall_clock > 0 ? (uint64_t)wall_clock : 0);
     return membership_entry(bytes_of(head, sizeof head), members);
@@ -508,7 +502,7 @@ bool configuration_of_entry(const struct entry *entry, struct configuration *out
     uint8_t head[RECOVERY_HEAD_BYTES];
     bool is_recovery = configuration_entry_is_recovery(entry, &(time_ns){0});
     if (!membership_entry_read(entry, head, is_recovery ? sizeof head : 1, out) || out->count == 0) return false;
-    if (is_recovery ? out->release < MEMBERSHIP_RECOVERY_RELEASE : head[0] != MEMBERSHIP_CONFIGURATION) return false;
+    if (!is_recovery && head[0] != MEMBERSHIP_CONFIGURATION) return false;
     out->index = entry_index(entry);
     return true;
 }

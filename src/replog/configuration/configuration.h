@@ -119,11 +119,6 @@ struct join_token {
     uint32_t member_count;
 };
 
-/* The first release whose configurations count revocations. */
-#define REVOCATIONS_RELEASE 6u
-/* The first release whose configurations have vouchers. */
-#define VOUCHERS_RELEASE 6u
-
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
@@ -133,15 +128,14 @@ struct configuration {
     struct key_id removed_keys[MEMBERS_REMOVED_MAX];
     uint32_t removed_count;
     /* How often a machine has lost its membership while keeping its files: a member was removed, or its key was
-       replaced. Secrets in the replicated state are valid for one value of this count (kv/users.h). It is 0 before
-       REVOCATIONS_RELEASE. */
+       replaced. Secrets in the replicated state are valid for one value of this count (kv/users.h). */
     uint32_t revocation_count;
     enum admission_policy policy;
     /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if the cluster has no
        secret. */
     struct public_key secret_key;
     /* For the keys that most recently became a voter's, oldest first. They admit those voters to a member that has
-       missed the change (join/admission.h). There are none before VOUCHERS_RELEASE. */
+       missed the change (join/admission.h). */
     struct vouchers vouchers;
     raft_index index; /* the index of the log entry that holds this configuration; 0 for the initial configuration */
     /* The cluster's format version: members write, to disk and to each other, only what this release (base/release.h)
@@ -193,14 +187,13 @@ bool configuration_read(struct reader *reader, struct configuration *out);
 /* The header of a configuration that `coracle recover` has forced, so that later entries may have been lost. This byte
    is followed by the time of the recovery: an i64 of nanoseconds since the Unix epoch, which isn't negative. */
 #define MEMBERSHIP_RECOVERY 255u
-#define MEMBERSHIP_RECOVERY_RELEASE 6u
 struct entry *membership_entry(struct bytes head, const struct configuration *members);
 bool membership_entry_read(const struct entry *entry, uint8_t *head, size_t head_bytes, struct configuration *out);
 /* These encode and decode an entry that holds a new configuration. configuration_of_entry sets out->index to the
    entry's index, and returns false for any other kind of entry. */
 struct entry *configuration_entry(const struct configuration *members);
 bool configuration_of_entry(const struct entry *entry, struct configuration *out);
-/* Like configuration_entry, with the header MEMBERSHIP_RECOVERY if the configuration's release has it. */
+/* Like configuration_entry, with the header MEMBERSHIP_RECOVERY. */
 struct entry *configuration_recovery_entry(const struct configuration *members, time_ns wall_clock);
 /* `entry` must be one that configuration_of_entry accepts. If the result is true, *wall_clock is the recovery's time. */
 bool configuration_entry_is_recovery(const struct entry *entry, time_ns *wall_clock);
@@ -216,10 +209,8 @@ const struct configured_member *configuration_successor(const struct configurati
 /* Returns the member's index in `items`, or MEMBERS_MAX if it isn't a member. */
 uint32_t configuration_slot(const struct configuration *members, member_id id);
 
-/* Removes a member, which must be in the configuration. */
+/* Removes a member, which must be in the configuration, and counts that as a revocation. */
 void configuration_remove(struct configuration *members, member_id id);
-/* Counts a revocation, if the cluster's release can record it. configuration_remove does this itself. */
-void configuration_count_revocation(struct configuration *members);
 bool configuration_has_removed(const struct configuration *members, member_id id);
 /* Takes a member off the list of removed ones, if it is there. */
 void configuration_forget_removal(struct configuration *members, member_id id);

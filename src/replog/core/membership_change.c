@@ -147,11 +147,11 @@ static enum error apply_member_update(const struct configured_member *from, stru
     bool has_pinned_key = configured_member_has_started(&member) && !public_key_is_none(&member.key);
     if (from->node_id[0] != 0) memcpy(member.node_id, from->node_id, sizeof member.node_id);
     bool has_moved = from->peer_urls.count > 0 && member_urls_find_common(&member.peer_urls, &from->peer_urls) == NULL;
-    if (has_moved && members->count == 1) configuration_count_revocation(members); /* it may be a clone */
+    if (has_moved && members->count == 1) members->revocation_count++; /* it may be a clone */
     if (from->peer_urls.count > 0) member.peer_urls = from->peer_urls;
     if (from->client_urls.count > 0) member.client_urls = from->client_urls;
     if (!public_key_is_none(&from->key)) {
-        if (has_pinned_key && !public_key_equal(&member.key, &from->key)) configuration_count_revocation(members);
+        if (has_pinned_key && !public_key_equal(&member.key, &from->key)) members->revocation_count++;
         member.key = from->key;
         member.join_token_expiry_s = from->join_token_expiry_s;
     }
@@ -182,17 +182,8 @@ static enum error apply_addresses(const struct member_change *change, struct con
         member->peer_urls = (struct member_urls){1, {change->addresses[i].url}};
         if (!configured_member_has_address(member)) member->client_urls.count = 0;
     }
-    configuration_count_revocation(members); /* clones must not sign tokens that their originals accept */
+    members->revocation_count++; /* clones must not sign tokens that their originals accept */
     return ERR_OK;
-}
-
-static void apply_release_change(uint32_t release, struct configuration *members)
-{
-    if (release <= members->release) return; /* the release never decreases */
-
-    bool has_uncounted_revocations = members->release < REVOCATIONS_RELEASE;
-    members->release = release;
-    if (has_uncounted_revocations) configuration_count_revocation(members);
 }
 
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max, struct configuration *members)
@@ -201,7 +192,7 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
     if (change->kind == MEMBERS_SET_POLICY) return apply_policy_change(change, members);
     if (change->kind == MEMBER_ADD) return apply_member_add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
-        apply_release_change(change->release, members);
+        if (change->release > members->release) members->release = change->release; /* it never decreases */
         return ERR_OK;
     }
     uint32_t number = configuration_slot(members, change->member.id);
@@ -402,7 +393,7 @@ static void vouch_for_new_voters(const struct replog *log, struct configuration 
 {
     const struct configuration *now = raft_members(log->raft);
     struct vouchers *vouchers = &next->vouchers;
-    for (uint32_t i = 0; i < next->count && next->release >= VOUCHERS_RELEASE && log->config.vouch != NULL; i++) {
+    for (uint32_t i = 0; i < next->count && log->config.vouch != NULL; i++) {
         const struct configured_member *member = &next->items[i], *before = configuration_find(now, member->id);
         bool was_voter = before != NULL && before->role == MEMBER_VOTER && public_key_equal(&before->key, &member->key);
         if (member->role != MEMBER_VOTER || was_voter || public_key_is_none(&member->key)) continue;

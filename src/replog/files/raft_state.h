@@ -62,9 +62,6 @@
 #define RAFT_STATE_UPGRADE_SECONDS (1u << 25) /* exclusive upper bound of upgrade_waited_s; more than a year */
 #define RAFT_STATE_UPGRADE_RELEASES (1u << 7)
 
-/* The first release (configuration.release) in which a member may be suspected. */
-#define SUSPICION_RELEASE 6u
-
 enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
 
 struct raft_state {

@@ -428,8 +428,7 @@ static void member_begin_incarnation(struct member *member, const struct peer_id
                      "missing=\"%s\"", comparison->forgotten);
     }
     /* Clones that were made one after the other remember starts and terms of each other's originals. */
-    bool are_copies = peer->hello.has_moved && peers_own_location(member->peers).state == LOCATION_MOVED &&
-                      member->state.members.release >= SUSPICION_RELEASE;
+    bool are_copies = peer->hello.has_moved && peers_own_location(member->peers).state == LOCATION_MOVED;
     uint64_t known = comparison->known_incarnation, now = member->state.incarnation, random;
     loop_entropy(member->ports.loop, &random, sizeof random);
     struct replog_event event = {REPLOG_NEW_INCARNATION,

@@ -217,7 +217,7 @@ static enum recover_state recovery_check_peers(struct member *member, member_set
     if (recovery_objects(member, ~gone & sets[PRESENCE_SILENT], "Members that may have newer data don't respond",
                          "Start them. If they are gone for good, add them to --gone.") ||
         recovery_objects(member, unconnected, "Members respond, but don't say which data they have",
-                         "Their logs say why; release 0.5 never does. Fix that, or stop them and add them to --gone."))
+                         "Their logs say why. Fix that, or stop them and add them to --gone."))
         return RECOVER_UNACCOUNTED;
 
     struct peer_log own = member_own_log(member);
@@ -292,7 +292,7 @@ static void make_sole_voter(const struct member *member, struct configuration *n
     own->role = MEMBER_VOTER;
     own->key = member->membership.key;
     own->join_token_expiry_s = 0;
-    configuration_count_revocation(next);
+    next->revocation_count++;
 }
 
 /* Records this node's address if it has moved. It may then be a copy, which must never dial an original again
@@ -331,11 +331,8 @@ static void recovery_explain_result(struct member *member, member_set gone, cons
     } else {
         recovery_explain(member, "No acknowledged write is lost: each one reached at least one survivor.\n");
     }
-    recovery_explain(member,
-                     members->release >= MEMBERSHIP_RECOVERY_RELEASE
-                         ? "The revision jumps and the history is compacted, so watching clients start over.\n"
-                           "An archiver stops until it is started with the --new-timeline that it names.\n"
-                         : "Restart the clients that watch keys or hold locks: they may have seen lost writes.\n");
+    recovery_explain(member, "The revision jumps and the history is compacted, so watching clients start over.\n"
+                             "An archiver stops until it is started with the --new-timeline that it names.\n");
 
     member_set others = ~gone & ~configuration_set_of(members, member->state.member) & ((1u << members->count) - 1);
     recovery_objects(member, gone, "Removed",

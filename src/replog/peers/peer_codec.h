@@ -12,7 +12,7 @@
  *                    raw entry records (replog/entry/entry.h) or the snapshot chunk
  *
  * A fragment has no protobuf message. The data of all fragments, in order, is another sequence of message frames. So
- * small frames can be sent in the middle of a large one. Release 0.5 doesn't know fragments.
+ * small frames can be sent in the middle of a large one.
  *
  * Messages are on the hot path, so they are encoded by hand. handshake_codec.h encodes the content of handshake frames.
  */

@@ -3,7 +3,6 @@
  */
 #include "base/mem.h"
 #include "base/probe.h"
-#include "base/release.h"
 #include "replog/peers/handshake.h"
 #include "replog/peers/peers_internal.h"
 
@@ -359,8 +358,7 @@ static bool must_queue_as_bulk(const struct peer *peer, const struct peer_messag
     if (!message->is_bulk && message->entry_count == 0 && message->type != PEER_SNAPSHOT) return false;
     if (connection->bulk.size > 0) return true;
     size_t ahead_bytes = connection->out.size + net_queued_bytes(connection->peers->ports->net, connection->stream);
-    return ahead_bytes + peer_message_trailer_bytes(message) > 2 * PEER_FRAGMENT_BYTES &&
-           release_of(peer->version) >= PEER_FRAGMENTS_RELEASE;
+    return ahead_bytes + peer_message_trailer_bytes(message) > 2 * PEER_FRAGMENT_BYTES;
 }
 
 void peers_send(struct peers *peers, const struct peer_message *message)

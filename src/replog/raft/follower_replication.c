@@ -200,16 +200,14 @@ static bool is_wiped(const struct raft *raft)
  * - One without a name has never started, so it can't have been a candidate (membership_change.c).
  * - The member that this one is to replace is usually dead. Until the promotion, this member's vote counts only for a
  *   candidate with a configuration that the leader has overwritten, and such a candidate can't win anymore. The read
- *   index covers the leader's latest configuration, so a promotion that is in progress ends the exemption in time. A
- *   leader of release 0.5 doesn't ensure that.
+ *   index covers the leader's latest configuration, so a promotion that is in progress ends the exemption in time.
  */
 static bool recovering_needs_term(const struct raft *raft, const struct progress *peer)
 {
     const struct configuration *members = raft_members(raft);
     if (peer->term_known || !progress_is_member(peer)) return false;
     const struct configured_member *self = configuration_find(members, raft->config.self);
-    bool is_predecessor =
-        self != NULL && self->role != MEMBER_VOTER && self->replaces == peer->id && members->release >= 6;
+    bool is_predecessor = self != NULL && self->role != MEMBER_VOTER && self->replaces == peer->id;
     return configured_member_has_started(&members->items[peer->number]) && !is_predecessor;
 }
 

@@ -228,7 +228,7 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     logger_warn(startup->ports->logger,
                 "the data directory was copied while the member was running; catching up before voting", "file=%s",
                 config->raft_state_file);
-    if (!state->recovering) state->suspected = state->members.release >= SUSPICION_RELEASE;
+    if (!state->recovering) state->suspected = true;
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }

@@ -668,7 +668,7 @@ class BaselineTest(OwnReleasesTest):
         directory = self.directory()
         self.assertEqual(baseline.git("archive", f"--output={directory}/chart.tar", baseline.COMMIT, "deploy/helm/coracle").returncode, 0)
         run("tar", "-xf", directory / "chart.tar", "-C", directory)
-        release = Release(self.namespace, "coracle", image=images[baseline.binary()], users=[GENERATED_APP], **values)
+        release = Release(self.namespace, "coracle", image=images[baseline.binary()], users=[GENERATED_APP], ignoreGlobal=["storageClass"], **values)
         release.values["global"], release.chart = {"storageClass": "ignored"}, directory / "deploy/helm/coracle"
         return release
 
@@ -687,6 +687,7 @@ class BaselineTest(OwnReleasesTest):
     def test_helm_upgrades_and_rolls_back(self):
         release = self.old_release(archive={"enabled": True})
         release.install()
+        del release.values["ignoreGlobal"]  # with `lookup`, the chart sees the claim template, and keeps its class
         writer = self.assert_upgrades(release, release.upgrade)
         release.helm("rollback", "--wait")
         self.assertEqual({view["version"] for view in writer.verify("rollback").values()}, {version(baseline.binary())})
@@ -695,7 +696,6 @@ class BaselineTest(OwnReleasesTest):
         release = self.old_release()
         argo = ArgoCd(release)
         argo.sync()
-        release.values["ignoreGlobal"] = ["storageClass"]  # without `lookup`, the chart can't see the claim template
         self.assert_upgrades(release, argo.sync)
 
 

@@ -224,34 +224,28 @@ static enum peer_message_type take_message(struct bytes *received, struct buffer
     return 0;
 }
 
-TEST(test_a_vote_overtakes_bulk_data_unless_the_peer_is_old)
+TEST(test_a_vote_overtakes_bulk_data)
 {
-    for (int is_old = 0; is_old <= 1; is_old++) {
-        begin(&sim_keys);
-        snprintf(member.hello.version, sizeof member.hello.version, "%s", is_old ? "0.5.0" : "0.6.0");
-        struct fake_peer *fake = connect_and_settle(&member);
-        struct peer_message bulk = {.type = PEER_PING,
-                                    .from = fixture.hello.member,
-                                    .to = member.hello.member,
-                                    .total = 200000,
-                                    .is_bulk = true};
-        peers_send(fixture.peers, &bulk);
-        bulk.total = 0; /* however small, it stays behind the first */
-        peers_send(fixture.peers, &bulk);
-        peers_send(fixture.peers, &(struct peer_message){.type = PEER_VOTE, .to = member.hello.member});
-        peer_fixture_settle(&fixture);
+    begin(&sim_keys);
+    struct fake_peer *fake = connect_and_settle(&member);
+    struct peer_message bulk = {
+        .type = PEER_PING, .from = fixture.hello.member, .to = member.hello.member, .total = 200000, .is_bulk = true};
+    peers_send(fixture.peers, &bulk);
+    bulk.total = 0; /* however small, it stays behind the first */
+    peers_send(fixture.peers, &bulk);
+    peers_send(fixture.peers, &(struct peer_message){.type = PEER_VOTE, .to = member.hello.member});
+    peer_fixture_settle(&fixture);
 
-        struct bytes received = buffer_bytes(&fake->received);
-        struct buffer fragments = {0}, none = {0};
-        assert_int_equal(take_message(&received, &fragments), is_old ? PEER_PING : PEER_VOTE);
-        assert_int_equal(fragments.size, 0);
-        while (take_message(&received, &fragments) != 0) continue;
-        struct bytes reassembled = buffer_bytes(&fragments);
-        for (int i = 0; i < 2 && !is_old; i++) assert_int_equal(take_message(&reassembled, &none), PEER_PING);
-        assert_int_equal(reassembled.size, 0);
-        buffer_free(&fragments);
-        peer_fixture_free(&fixture);
-    }
+    struct bytes received = buffer_bytes(&fake->received);
+    struct buffer fragments = {0}, none = {0};
+    assert_int_equal(take_message(&received, &fragments), PEER_VOTE);
+    assert_int_equal(fragments.size, 0);
+    while (take_message(&received, &fragments) != 0) continue;
+    struct bytes reassembled = buffer_bytes(&fragments);
+    for (int i = 0; i < 2; i++) assert_int_equal(take_message(&reassembled, &none), PEER_PING);
+    assert_int_equal(reassembled.size, 0);
+    buffer_free(&fragments);
+    peer_fixture_free(&fixture);
 }
 
 TEST(test_fragments_are_reassembled_and_checked)

@@ -117,7 +117,7 @@ TEST(test_the_largest_configuration)
     struct configuration *members = &sent.members;
     members->policy = ADMISSION_CREDENTIALS;
     members->removed_count = MEMBERS_REMOVED_MAX;
-    members->release = VOUCHERS_RELEASE;
+    members->release = 6;
     for (; members->vouchers.count < VOUCHERS_MAX; members->vouchers.count++)
         members->vouchers.items[members->vouchers.count] = (struct voucher){VOUCHER_BYTES_MAX, {1}};
     for (; members->count < MEMBERS_MAX; members->count++) {

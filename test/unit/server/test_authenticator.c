@@ -21,7 +21,14 @@ static time_ns on_now(struct loop *loop)
     return now;
 }
 
-static const struct loop_operations loop_operations = {.now = on_now, .wall_clock = on_now};
+static void on_entropy(struct loop *loop, void *data, size_t size)
+{
+    (void)loop;
+    memset(data, 1, size);
+}
+
+static const struct loop_operations loop_operations = {.now = on_now, .wall_clock = on_now, .entropy = on_entropy};
+static struct authenticator *issuer; /* another member's, so that a new token isn't in the cache */
 static struct loop loop = {.operations = &loop_operations};
 
 static struct bytes text(const char *string)
@@ -56,6 +63,7 @@ static int begin_with(struct signer *signer)
     change(USERS_ENABLE, "", "", "");
     change(USERS_SECRET, "", "", "the cluster's secret");
     authenticator = authenticator_new(&fixture.api, &loop, signer, TTL);
+    issuer = authenticator_new(&fixture.api, &loop, signer, TTL);
     return 0;
 }
 
@@ -69,6 +77,7 @@ static int finish(void **state)
 {
     (void)state;
     authenticator_free(authenticator);
+    authenticator_free(issuer);
     fixture_close(&fixture);
     buffer_free(&token);
     return 0;
@@ -90,7 +99,7 @@ static struct caller identify_by_token(void)
 static void make_token(const char *name)
 {
     buffer_clear(&token);
-    assert_true(authenticator_issue_token(authenticator, number_of(name), &token));
+    assert_true(authenticator_issue_token(issuer, number_of(name), &token));
 }
 
 TEST_WITH(a_token_identifies_its_user, begin, finish)
@@ -169,7 +178,7 @@ TEST_WITH(a_token_is_invalid_after_its_user_changes, begin, finish)
 TEST_WITH(a_token_from_the_future_needs_a_read_barrier, begin, finish)
 {
     buffer_clear(&token);
-    buffer_append_string(&token, "ffff.3e8.00000000000000000000000000000000");
+    buffer_append_string(&token, "ffff.3e8.1.00000000000000000000000000000000");
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     assert_int_equal(awaited_request.wait, API_READ);
 }

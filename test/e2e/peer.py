@@ -14,6 +14,7 @@ import cluster as e2e
 
 PROTOCOL_VERSION = 4
 ALPN = b"coracle-peer"
+VERSION = b"99.0.0"  # never too old
 KINDS = {1: "authenticate", 2: "hello", 3: "members", 4: "last_seen", 6: "status", 7: "reject", 8: "located"}
 PURPOSES = {3: b"member key", 4: b"cluster secret", 5: b"join token"}  # by their field in Authenticate
 
@@ -117,12 +118,12 @@ def handshake(kind, body):
     return frame(field(next(number for number, name in KINDS.items() if name == kind), body))
 
 
-def hello(member, name, port, cluster_id=None):
-    """Returns the Hello of a member of this cluster, or of a node that asks to join as a learner."""
+def hello(member, name, port, cluster_id=None, version=VERSION):
+    """Returns the Hello and the Located of a member of this cluster, or of a node that asks to join as a learner."""
     cluster_state = field(8, field(1, 1)) if cluster_id is None else field(9, fixed(3, cluster_id) + field(4, 2**40))
     url = field(1, b"127.0.0.1") + field(2, port)
-    body = fixed(1, member) + field(2, name.encode()) + field(3, 1) + field(4, b"0.5.0") + field(5, url) + cluster_state
-    return handshake("hello", body)
+    body = fixed(1, member) + field(2, name.encode()) + field(3, 1) + field(4, version) + field(5, url) + cluster_state
+    return handshake("hello", body) + (b"" if version == b"0.5.0" else handshake("located", b""))
 
 
 # ---- connections ----

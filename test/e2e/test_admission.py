@@ -31,9 +31,9 @@ def ids_of(node):
     return int(status["cluster_id"], 16), int(status["member_id"], 16)
 
 
-def forged_members(rows):
+def forged_members(rows, release=0):
     """Returns a Members message with a very high index and the Addresses policy. Each row is (member ID, node, key)."""
-    encoded = struct.pack("<QIB", 2**40, 5, len(rows))
+    encoded = struct.pack("<QIB", 2**40, release, len(rows))
     for member, node, _ in rows:
         encoded += struct.pack("<QBQB", member, 0, 0, len(node.name)) + node.name.encode()
         encoded += struct.pack("<BBH", 1, 0, len(node.rpc_host)) + node.rpc_host.encode() + struct.pack("<HB", node.rpc_port, 0)
@@ -115,6 +115,29 @@ class AdmissionCase(e2e.TestCase):
 
     def assert_rejected(self, link):
         self.assertLessEqual(set(link.receive_until("reject")), {"authenticate", "reject"})
+
+
+class OldClusterTest(AdmissionCase):
+    """An empty node is to join a cluster that is too old for it. The test plays that cluster's member."""
+
+    def assert_exits(self, version, message):
+        secret = secrets.token_hex(32)
+        secret_key = peer.Key.of_secret(secret)
+        self.begin(secret, size=0, settings=PATIENT)
+        old, new = self.machines.nodes[:2]
+        listener = self.enterContext(socket.create_server((old.rpc_host, old.rpc_port)))
+        self.machines.join(new, "new", [old]).exit_expected = True
+        with self.attacker.accept(listener) as link:
+            link.send(link.authenticate(self.attacker.key, secret_key), peer.hello(1, old.name, old.rpc_port, 7, version))
+            link.send(forged_members([(1, old, self.attacker.key.public)], release=5))
+            self.assertEqual(new.wait(), 1)
+        self.assertRegex(new.log(), f"fatal error.*{message} is at release 0.5, .* first run release")
+
+    def test_it_runs_0_5(self):
+        self.assert_exits(b"0.5.0", "nobody")
+
+    def test_its_upgrade_from_0_5_is_not_finished(self):
+        self.assert_exits(peer.VERSION, "the cluster")
 
 
 class AttackTest(AdmissionCase):

@@ -692,7 +692,7 @@ class WrongPeersTest(e2e.TestCase):
 
     def bootstrap_hello(self, cluster_token, port=1):
         url = peer.field(1, b"127.0.0.1") + peer.field(2, port)
-        identity = peer.fixed(1, 12345) + peer.field(2, b"node-7") + peer.field(3, 1) + peer.field(4, b"0.5.0") + peer.field(5, url)
+        identity = peer.fixed(1, 12345) + peer.field(2, b"node-7") + peer.field(3, 1) + peer.field(4, peer.VERSION) + peer.field(5, url)
         return peer.handshake("hello", identity + peer.field(7, peer.fixed(1, 1) + peer.fixed(2, cluster_token)))
 
     def first_frame(self):
@@ -704,7 +704,7 @@ class WrongPeersTest(e2e.TestCase):
         """The forged member list is newer than the node's own, and replaces the first member's ID."""
         with socket.create_server(("127.0.0.1", 0)) as listener, self.attacker.dial(self.target) as link:
             hello = self.bootstrap_hello(cluster_token=0, port=listener.getsockname()[1])
-            link.send(link.authenticate(self.attacker.key, self.secret), hello)
+            link.send(link.authenticate(self.attacker.key, self.secret), hello, peer.handshake("located", b""))
             with self.attacker.accept(listener) as dialed_back:
                 dialed_back.send(dialed_back.authenticate(self.attacker.key, self.secret), hello)
                 self.assertEqual(link.receive_until("members")[-1], "members")

@@ -30,30 +30,33 @@ uint32_t member_config_release(const struct member_config *config)
     return release_of(config->version);
 }
 
-static uint32_t member_config_oldest_release(const struct member_config *config)
+bool member_config_upgrades_from(const struct member_config *config, const char *subject, uint32_t release,
+                                 char text[static ERROR_TEXT_BYTES])
 {
-    uint32_t oldest = release_of(config->oldest_release), own = member_config_release(config);
-    return oldest < own ? oldest : own;
+    if (release == 0 || release >= release_of(config->oldest_release)) return true;
+    char name[RELEASE_TEXT_BYTES];
+    release_format(release, name);
+    snprintf(text, ERROR_TEXT_BYTES,
+             "%s is at release %s, but version %s only upgrades clusters at %s or later: first run "
+             "release %s on all nodes, and then `coracle upgrade finish`",
+             subject, name, config->version, config->oldest_release, config->oldest_release);
+    return false;
 }
 
 bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
                                  member_id self, char text[static ERROR_TEXT_BYTES])
 {
-    char release[RELEASE_TEXT_BYTES], oldest[RELEASE_TEXT_BYTES];
+    if (!member_config_upgrades_from(config, "the cluster", members->release, text)) return false;
+
+    char release[RELEASE_TEXT_BYTES];
     const struct configured_member *listed = configuration_find(members, self);
     bool is_witness = member_config_self(config)->witness;
     release_format(members->release, release);
-    release_format(member_config_oldest_release(config), oldest);
     if (members->release > member_config_release(config)) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "the cluster was upgraded to release %s, but this binary is version %s and cannot read all of its "
                  "data: start %s or a later release",
                  release, config->version, release);
-    } else if (members->release != 0 && members->release < member_config_oldest_release(config)) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "the cluster is at release %s, but version %s only upgrades clusters at %s or later: first run "
-                 "release %s on all nodes, and then `coracle upgrade finish`",
-                 release, config->version, oldest, oldest);
     } else if (listed != NULL && listed->witness && !is_witness) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "this node is the cluster's witness and has no data: start it with --witness. To replace it with a "

@@ -18,7 +18,8 @@ struct member_config {
     /* The initial members, including this node. Once the cluster is bootstrapped, the log defines the membership, and
        this list only provides additional addresses to try. */
     struct configuration members;
-    bool may_join; /* request to join if the cluster was bootstrapped without this node */
+    bool may_join;      /* request to join if the cluster was bootstrapped without this node */
+    bool follows_moves; /* nobody can run `member update`, so a member may move alone (join/address_rule.h) */
     /* Take no part in any cluster: open no file and no peer port, and never have a log. Such a node doesn't log its
        obstacle, so the caller says why it stands by. */
     bool stands_by;
@@ -93,6 +94,9 @@ void member_config_set_initial_policy(const struct member_config *config, const 
 
 /* Returns the newest cluster release that this binary supports (configuration.h). */
 uint32_t member_config_release(const struct member_config *config);
+/* Returns false if `release` is too old for this binary. `text` then begins with `subject`, and says what to run. */
+bool member_config_upgrades_from(const struct member_config *config, const char *subject, uint32_t release,
+                                 char text[static ERROR_TEXT_BYTES]);
 /* Checks that this node can run with the configuration `members`. Returns false, with an explanation in `text`, if:
    - this binary is too old or too new for the cluster's release;
    - the configuration and the settings disagree on whether `self` is a witness;

@@ -29,11 +29,6 @@ time_ns replog_upgrade_waited(const struct replog *log)
     return log->config.upgrade_waited;
 }
 
-void replog_hold_upgrade(struct replog *log, bool is_held)
-{
-    log->is_upgrade_held = is_held;
-}
-
 void finish_upgrade(struct replog *log, struct replog_effects *effects)
 {
     time_ns step = log->upgrade_counted_at != 0 ? log->current.now - log->upgrade_counted_at : 0;

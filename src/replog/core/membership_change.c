@@ -317,7 +317,7 @@ bool release_may_rise(struct replog *log, uint32_t release)
     for (uint32_t i = 0; i < members->count; i++) {
         if (!replog_member_is_active(log, members->items[i].id)) return false;
     }
-    return !log->is_upgrade_held && release_is_read_by_all(log, release);
+    return release_is_read_by_all(log, release);
 }
 
 /* Checks that the requester may change the membership, using the state machine's latest committed state. Returns

@@ -506,8 +506,6 @@ uint64_t replog_incarnation(const struct replog *replog);
 /* Returns how much of replog_config.upgrade_wait has elapsed. The caller saves this value periodically, and passes it
    in replog_config.upgrade_waited at the next start. */
 time_ns replog_upgrade_waited(const struct replog *replog);
-/* While `is_held`, this member doesn't finish an upgrade, because the new release's rules would keep a member out. */
-void replog_hold_upgrade(struct replog *replog, bool is_held);
 /* While this is set, the leader defers every membership change except MEMBERS_SET_ADDRESSES (join/address_rule.h). */
 void replog_set_unrecorded_move(struct replog *replog, bool has_unrecorded_move);
 /* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */

@@ -283,7 +283,6 @@ struct replog {
     bool load_dedup_seen;
 
     uint64_t proposals_applied, proposals_failed, entries_skipped, leader_changes, reads, read_rounds;
-    bool is_upgrade_held;        /* see replog_hold_upgrade */
     bool has_unrecorded_move;    /* see replog_set_unrecorded_move */
     uint64_t wanted_incarnation; /* a new incarnation number, which takes effect once it is saved; 0 if none */
 };

@@ -181,8 +181,6 @@ struct member {
     /* Don't propose to change the admission policy, or to record a member's public key, before this time. */
     time_ns policy_after;
     time_ns addresses_after; /* likewise, for the addresses of members that have moved */
-    time_ns hold_log_at;     /* when to warn that an address holds up the upgrade */
-    bool holds_upgrade;      /* as in struct peer_log */
     /* This member's name, addresses and key in the configuration are up to date, so member_correct_own_entry has
        nothing to propose. */
     bool corrected;

@@ -91,11 +91,20 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     member_propose_change(member, &change, requester);
 }
 
+static void member_require_compatible(struct member *member, const struct configuration *members)
+{
+    char text[ERROR_TEXT_BYTES];
+    if (!member_config_is_compatible(member->config, members, member->state.member, text)) member_fail(member, text);
+}
+
 /* Adopts a peer's configuration if it is newer than this node's. Returns true if it was adopted. */
 static bool member_adopt_members(struct member *member, const struct configuration *members)
 {
     if (!membership_receive_configuration(&member->membership, members)) return false;
-    if (member->replog == NULL) return true;
+    if (member->replog == NULL) {
+        member_require_compatible(member, members);
+        return true;
+    }
     PROBE(MEMBERS_LEARNED);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = members}});
     return true;
@@ -291,38 +300,6 @@ void member_update_peers(struct member *member)
     peers_check_location(member->peers, replog_status(member->replog).members);
 }
 
-/* The interval between warnings that an address holds up the upgrade. */
-#define UPGRADE_HOLD_LOG_INTERVAL (60 * TIME_NS_PER_S)
-
-/* Keeps the leader from finishing the upgrade that enables the address rule, while that rule would part two members. */
-static void member_check_upgrade(struct member *member)
-{
-    const struct configuration *members = replog_members(member->replog);
-    const struct configured_member *violator = NULL;
-    bool is_held_by_peer = false;
-    if (members->release < ADDRESS_RULE_RELEASE) {
-        struct peer_survey survey;
-        peers_survey(member->peers, &survey);
-        violator = address_rule_find_violation(members, member->state.member, &survey);
-        for (uint32_t i = 0; i < survey.count; i++) {
-            const struct peer_identity *peer = survey.items[i].identity;
-            is_held_by_peer |=
-                peer != NULL && peer->log.holds_upgrade && configuration_find(members, survey.items[i].id) != NULL;
-        }
-    }
-    member->holds_upgrade = violator != NULL;
-    replog_hold_upgrade(member->replog, member->holds_upgrade || is_held_by_peer);
-
-    time_ns now = member_now(member);
-    if (violator == NULL) member->hold_log_at = now + 5 * member->config->rpc_timeout;
-    if (violator == NULL || now < member->hold_log_at) return;
-    member->hold_log_at = now + UPGRADE_HOLD_LOG_INTERVAL;
-    logger_warn(member->ports.logger,
-                "the upgrade can't be finished: this member and another can't both dial each other's listed address",
-                "node=%s advice=\"open the peer port in both directions, or run `coracle member update`\"",
-                violator->node_id);
-}
-
 void member_record_addresses(struct member *member)
 {
     time_ns now = member_now(member);
@@ -349,13 +326,10 @@ void member_record_addresses(struct member *member)
 void member_sync_membership(struct member *member)
 {
     struct membership *membership = &member->membership;
-    char text[ERROR_TEXT_BYTES];
     member_advance_verification(member);
     if (member->replog == NULL) {
         if (!membership->has_changed) return;
         membership->has_changed = false;
-        if (!member_config_is_compatible(member->config, &membership->members, member->state.member, text))
-            member_fail(member, text);
         struct configuration contacts;
         membership_contacts(membership, &contacts);
         peers_set_members(member->peers, member->state.member, &contacts, true);
@@ -363,12 +337,10 @@ void member_sync_membership(struct member *member)
         return;
     }
     member_sync_auth_state(member);
-    member_check_upgrade(member);
     struct replog_status status = replog_status(member->replog);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
-    if (!member_config_is_compatible(member->config, replog_members(member->replog), member->state.member, text))
-        member_fail(member, text);
+    member_require_compatible(member, replog_members(member->replog));
     member_update_peers(member);
     const struct configured_member *committed = configuration_find(status.members, member->state.member);
     if (committed == NULL && configuration_find(replog_members(member->replog), member->state.member) == NULL)
@@ -443,6 +415,10 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 {
     struct member *member = user;
     enum handshake_state state = membership_evaluate_peer(&member->membership, peer, rejection);
+    /* An empty node gets no configuration from a cluster that is too old, so it goes by the member that it has found. */
+    bool is_contact =
+        member->replog == NULL && peer->hello.cluster_state == PEER_IN_CLUSTER && peer->found_at.host[0] != 0;
+    if (is_contact && rejection->reason == ERR_OLD_MEMBERS) member_fail(member, rejection->detail);
     if (state == HANDSHAKE_CLOSED || member->failed || !peer->is_located) return state;
     if (member_peer_is_unverified(member, peer)) return HANDSHAKE_WAITING;
     if (member_learn_members(member, peer)) state = membership_evaluate_peer(&member->membership, peer, rejection);

@@ -134,8 +134,7 @@ struct peer_log member_own_log(const struct member *member)
         .is_removed = member->removed,
         .has_leader = status.leader != 0 && replog_current(member->replog)->applied_term == status.term,
         .is_corrupt = (status.recovering && lost_entries) || replog_current(member->replog)->diverged,
-        .has_recover_request = quorum_recovery_is_requested(&member->recovery),
-        .holds_upgrade = member->holds_upgrade};
+        .has_recover_request = quorum_recovery_is_requested(&member->recovery)};
 }
 
 /* Returns true if `a` has the newer log (Raft dissertation §3.6.1). */

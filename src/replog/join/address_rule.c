@@ -73,50 +73,81 @@ static const struct member_url *find_in_settings(const struct admission_rules *r
     return NULL;
 }
 
-static bool believes_claimed_address(const struct admission_rules *rules, const struct own_location *own,
-                                     const struct peer_identity *peer, const struct dial_records *dialed)
+/* Returns true if the peer takes itself for moved only because it has missed its own `member update`. It would then
+   accept any node that has moved. If this node has, without such an update, it is a clone, and must stay away. */
+static bool have_moved_apart(const struct admission_rules *rules, const struct own_location *own,
+                             const struct peer_hello *hello)
+{
+    if (own->state != LOCATION_MOVED || is_listed_at(rules->latest, own->member, &own->url)) return false;
+    return hello->has_moved && hello->listed_index == 0 && is_listed_at(rules->latest, hello->member, &hello->peer_url);
+}
+
+/* Clones and originals both keep changing their configurations, so each side may find the other's newer than its
+   committed one. The side that has forgotten the other asks for more. */
+static bool is_listed_by_newer(const struct admission_rules *rules, const struct peer_hello *hello, bool is_forgotten)
+{
+    if (is_forgotten && hello->cluster.members_index <= rules->latest->index) return false;
+    return hello->listed_index > rules->committed->index;
+}
+
+static bool has_swapped(const struct admission_rules *rules, const struct own_location *own,
+                        const struct peer_hello *hello, const struct dial_records *dialed)
+{
+    const struct configured_member *entry = configuration_find(rules->latest, hello->member);
+    if (entry == NULL || !hello->has_moved || !is_members_address(rules, &hello->peer_url)) return false;
+    if (own->state == LOCATION_MOVED) {
+        if (member_urls_contain(&entry->peer_urls, &own->url)) return true; /* with this node */
+        if (!is_members_address(rules, &own->url)) return false;            /* this node may be a clone */
+    }
+    return was_address_taken(rules->latest, entry, dialed);
+}
+
+enum address_row address_rule_match(const struct admission_rules *rules, const struct own_location *own,
+                                    const struct peer_identity *peer, const struct dial_records *dialed)
 {
     const struct peer_hello *hello = &peer->hello;
     const struct configured_member *entry = configuration_find(rules->latest, hello->member);
-    bool is_forgotten = entry != NULL && !configured_member_has_address(entry);
-    if (hello->cluster_state != PEER_IN_CLUSTER && (entry == NULL || is_forgotten)) return true;
-
-    /* Clones and originals both keep changing their configurations, so each side may find the other's newer than its
-       committed one. The side that has forgotten the other asks for more. */
-    bool is_news = hello->listed_index > rules->committed->index &&
-                   (!is_forgotten || hello->cluster.members_index > rules->latest->index);
-    if (is_news) return true;
-    if (!hello->has_moved && hello->cluster_state == PEER_IN_CLUSTER) return false; /* an empty node can't tell */
-    if (rules->committed->release < ADDRESS_RULE_RELEASE) return true;
-
+    bool has_address = entry != NULL && configured_member_has_address(entry);
+    bool is_forgotten = entry != NULL && !has_address;
+    bool peer_has_log = hello->cluster_state == PEER_IN_CLUSTER;
     bool is_introduced = peer->has_us_in_settings || find_in_settings(rules, peer, dialed) != NULL;
-    if (is_introduced && (own->state == LOCATION_MOVED || is_forgotten)) return true;
-    if (entry == NULL || !hello->has_moved || !is_members_address(rules, &hello->peer_url)) return false;
 
-    /* A swap. A node at a new address may be a clone, and takes no part in it. */
-    if (own->state != LOCATION_MOVED) return was_address_taken(rules->latest, entry, dialed);
-    return member_urls_contain(&entry->peer_urls, &own->url) ||
-           (is_members_address(rules, &own->url) && was_address_taken(rules->latest, entry, dialed));
+    if (!rules->has_log) return ADDRESS_NO_LOG;
+    if (rules->follows_moves) return ADDRESS_FOLLOWED;
+    if (have_moved_apart(rules, own, hello)) return ADDRESS_MOVED_APART;
+    if (!peer_has_log && !has_address) return ADDRESS_NEW_NODE;
+    if (is_listed_by_newer(rules, hello, is_forgotten)) return ADDRESS_MISSED_UPDATE;
+    if (peer_has_log && !hello->has_moved) return ADDRESS_STAYED;
+    if (is_introduced && own->state == LOCATION_MOVED) return ADDRESS_MOVED_TOGETHER;
+    if (is_introduced && is_forgotten) return ADDRESS_FORGOTTEN;
+    if (has_swapped(rules, own, hello, dialed)) return ADDRESS_SWAPPED;
+    return ADDRESS_UNEXPLAINED;
 }
 
-/* Returns true if the peer takes itself for moved only because it has missed its own `member update`. It would then
-   accept any node that has moved. If this node has, without such an update, it is a clone, and must stay away. */
-static bool has_moved_separately(const struct admission_rules *rules, const struct own_location *own,
-                                 const struct peer_hello *hello)
-{
-    return own->state == LOCATION_MOVED && !is_listed_at(rules->latest, own->member, &own->url) && hello->has_moved &&
-           hello->listed_index == 0 && is_listed_at(rules->latest, hello->member, &hello->peer_url);
-}
+static const struct {
+    const char *name;
+    bool believes_claim;
+} address_rows[] = {
+    [ADDRESS_NO_LOG] = {"no_log", false},
+    [ADDRESS_FOLLOWED] = {"followed", true},
+    [ADDRESS_MOVED_APART] = {"moved_apart", false},
+    [ADDRESS_NEW_NODE] = {"new_node", true},
+    [ADDRESS_MISSED_UPDATE] = {"missed_update", true},
+    [ADDRESS_STAYED] = {"stayed", false},
+    [ADDRESS_MOVED_TOGETHER] = {"moved_together", true},
+    [ADDRESS_FORGOTTEN] = {"forgotten", true},
+    [ADDRESS_SWAPPED] = {"swapped", true},
+    [ADDRESS_UNEXPLAINED] = {"unexplained", false},
+};
 
 struct expected_addresses address_rule_expect(const struct admission_rules *rules, const struct own_location *own,
                                               const struct peer_identity *peer, const struct dial_records *dialed)
 {
     const struct peer_hello *hello = &peer->hello;
     const struct member_url *in_settings = find_in_settings(rules, peer, dialed);
-    struct expected_addresses expected = {
-        .is_required = rules->has_log ? rules->committed->release >= ADDRESS_RULE_RELEASE : hello->locates,
-        .is_in_settings = in_settings != NULL};
-    if (has_moved_separately(rules, own, hello)) return expected;
+    enum address_row row = address_rule_match(rules, own, peer, dialed);
+    struct expected_addresses expected = {.row = address_rows[row].name, .is_in_settings = in_settings != NULL};
+    if (row == ADDRESS_MOVED_APART) return expected;
 
     /* The latest configuration may yet be rolled back, so the committed one counts, too. But clones must not use the
        address that they are about to forget. */
@@ -126,8 +157,8 @@ struct expected_addresses address_rule_expect(const struct admission_rules *rule
         expect_as_listed(&expected, configuration_find(rules->committed, hello->member));
     if (expected.count == 0) expect_as_listed(&expected, configuration_find(rules->latest, peer->admitted.member));
 
-    if (!rules->has_log && in_settings != NULL) expect_at(&expected, in_settings);
-    if (rules->has_log && believes_claimed_address(rules, own, peer, dialed)) expect_at(&expected, &hello->peer_url);
+    if (row == ADDRESS_NO_LOG && in_settings != NULL) expect_at(&expected, in_settings);
+    if (address_rows[row].believes_claim) expect_at(&expected, &hello->peer_url);
     return expected;
 }
 
@@ -184,25 +215,12 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
                      configuration_find(members, own->member) != NULL && !is_listed_at(members, own->member, &own->url);
     if (has_moved) add_address(out, own->member, &own->url);
 
-    bool may_be_clones = has_moved && !has_voter_stayed && !is_members_address(rules, &own->url) &&
-                         rules->committed->release >= ADDRESS_RULE_RELEASE;
+    bool may_be_clones = has_moved && !has_voter_stayed && !is_members_address(rules, &own->url);
+    bool forgets = may_be_clones && !rules->follows_moves;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
-        if (may_be_clones && !(located >> i & 1)) add_address(out, member->id, &member_url_unknown);
+        if (forgets && !(located >> i & 1)) add_address(out, member->id, &member_url_unknown);
         if (displaces(out, member)) return false; /* a swap is recorded once it is complete */
     }
     return out->address_count > 0;
-}
-
-const struct configured_member *address_rule_find_violation(const struct configuration *members, member_id self,
-                                                            const struct peer_survey *survey)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct configured_member *member = &members->items[i];
-        const struct peer_identity *peer = find_identity(survey, member->id);
-        if (peer == NULL || !peer->hello.locates) continue;
-        if (!is_listed_at(members, member->id, &peer->found_at) || !is_listed_at(members, self, &peer->found_us_at))
-            return member;
-    }
-    return NULL;
 }

@@ -10,16 +10,22 @@
  * its own settings has moved, and so has a member whose machine got a new address. Nothing tells these two apart, so a
  * single moved node stays out until an operator changes its listed address. That two nodes have both moved doesn't show
  * that they have moved together: it takes the operator's word, in the settings of one of them, which *introduce* the
- * other. A peer is expected at the address that it claims only if:
+ * other. The first row that applies says where a peer is expected, besides its listed address:
  *
- *      the peer                                          for example
- *      has no log yet, and no listed address             a node that joins
- *      is listed there by a newer configuration          this node missed a `member update`, or an addition
- *      has moved, is introduced, and this node has moved all addresses have changed; or clones of several members meet
- *      has moved, is introduced, and was forgotten       it starts after the others have recorded their move
- *      has a member's address, and a member has its own  two machines have swapped their addresses
+ *      row              if                                                 also at     for example
+ *      NO_LOG           this node has no log, so it believes no claim      settings    it joins, or was wiped
+ *      FOLLOWED         nobody can run `member update`                     its claim   libreplog
+ *      MOVED_APART      both have moved, but only the peer by an update    (nowhere)   this node is a clone
+ *      NEW_NODE         the peer has no log, and no listed address         its claim   it joins
+ *      MISSED_UPDATE    a newer configuration lists it there               its claim   this node was down
+ *      STAYED           it has a log, and hasn't moved                     -           the normal case
+ *      MOVED_TOGETHER   it is introduced, and this node has moved          its claim   a new network; or clones meet
+ *      FORGOTTEN        it is introduced, and its address was forgotten    its claim   it starts after such a move
+ *      SWAPPED          it has a member's address, and a member has its    its claim   DHCP has mixed them up
+ *      UNEXPLAINED      otherwise                                          -           a clone, or a lone move
  *
- * A node without a log believes no claim. It goes by its settings, and by the configuration that these have led it to.
+ * With MOVED_APART, not even the listed address counts. STAYED needs a log, because a wiped node doesn't know its listed
+ * address, and so never says that it has moved.
  *
  * The leader of nodes that have moved to new addresses records them. In the same entry, it forgets the addresses of all
  * members that it hasn't found: if the nodes are clones, those lead to the originals. So clones and originals never talk.
@@ -38,20 +44,27 @@
 #include "replog/join/admission.h"
 #include "replog/peers/peer_identity.h"
 
-/* The first release (configuration.release) in which the rule keeps a peer out. */
-#define ADDRESS_RULE_RELEASE 6u
+enum address_row {
+    ADDRESS_NO_LOG,
+    ADDRESS_FOLLOWED,
+    ADDRESS_MOVED_APART,
+    ADDRESS_NEW_NODE,
+    ADDRESS_MISSED_UPDATE,
+    ADDRESS_STAYED,
+    ADDRESS_MOVED_TOGETHER,
+    ADDRESS_FORGOTTEN,
+    ADDRESS_SWAPPED,
+    ADDRESS_UNEXPLAINED,
+};
 
-/* Returns where the peer may be found. `dialed` is what this node has found so far. */
+/* These return the row that applies, and where the peer may thus be found. `dialed` is what this node has found so far. */
+enum address_row address_rule_match(const struct admission_rules *rules, const struct own_location *own,
+                                    const struct peer_identity *peer, const struct dial_records *dialed);
 struct expected_addresses address_rule_expect(const struct admission_rules *rules, const struct own_location *own,
                                               const struct peer_identity *peer, const struct dial_records *dialed);
 
 /* Returns true, and the change in `out`, if the leader has new addresses to record. */
 bool address_rule_build_change(const struct admission_rules *rules, const struct own_location *own,
                                const struct peer_survey *survey, struct member_change *out);
-
-/* Returns a connected member that wasn't found at its listed address, or that hasn't found this node at its own. Such a
-   pair would stop talking once the rule applies. Returns NULL if there is none. */
-const struct configured_member *address_rule_find_violation(const struct configuration *members, member_id self,
-                                                            const struct peer_survey *survey);
 
 #endif

@@ -58,6 +58,7 @@ struct admission_rules {
     uint32_t join_token_member_count;
     bool has_log;
     bool has_users;
+    bool follows_moves; /* see member_config */
     bool stale;
     /* Admit only public keys that the configuration records; set during startup verification
        (startup_verification.h). */

@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/random.h"
-#include "replog/join/address_rule.h"
+#include "base/release.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -174,6 +174,7 @@ struct admission_rules membership_rules(const struct membership *membership)
                                     .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
                                     .has_log = membership_has_log(membership),
                                     .has_users = membership->has_users,
+                                    .follows_moves = config->follows_moves,
                                     .stale = membership->stale,
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
@@ -300,6 +301,8 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
                                               struct peer_reject *rejection)
 {
     const struct peer_hello *hello = &peer->hello;
+    if (!member_config_upgrades_from(membership->config, hello->node_id, release_of(hello->version), rejection->detail))
+        return reject_for(ERR_OLD_MEMBERS, rejection);
     if (!membership_has_log(membership)) return evaluate_peer_without_log(membership, peer, rejection);
 
     if (hello->cluster_state == PEER_IN_CLUSTER) {
@@ -359,8 +362,7 @@ bool membership_is_rejected_for(const struct membership *membership, time_ns dur
 static bool may_announce_removal(const struct membership *membership, const struct peer_identity *peer)
 {
     struct admission_rules rules = membership_rules(membership);
-    bool is_located = configuration_find_address(rules.latest, &peer->found_at) != NULL ||
-                      rules.committed->release < ADDRESS_RULE_RELEASE;
+    bool is_located = configuration_find_address(rules.latest, &peer->found_at) != NULL;
     return is_located && admission_is_voter(&rules, &peer->admitted);
 }
 

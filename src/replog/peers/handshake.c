@@ -57,7 +57,6 @@ static struct peer_hello own_hello(const struct peers *peers)
     struct peer_hello hello;
     peers->handler->hello(peers->user, &hello);
     hello.peer_url = peers->own.url;
-    hello.locates = true;
     hello.has_moved = peers->own.state == LOCATION_MOVED;
     hello.listed_index =
         member_urls_contain(&peers->listed, &hello.peer_url) && !peers->assumed ? peers->listed_index : 0;
@@ -68,7 +67,7 @@ static void send_located_if_new(struct peer_connection *connection)
 {
     const struct member_url *found_at = &connection->identity.found_at;
     bool is_new = !connection->sent.has_located || !member_url_is_same_address(&connection->sent.located, found_at);
-    if (!is_new || !connection->identity.hello.locates) return;
+    if (!is_new) return;
     struct peer_located located = {.url = *found_at, .is_in_settings = connection->is_in_settings};
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = located}, &connection->out);
     connection->sent.has_located = true;
@@ -508,6 +507,11 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
         return;
     }
 
+    const struct member_url *found_at = &connection->identity.found_at;
+    if (!peer->guest && !member_urls_contain(&peer->member.peer_urls, found_at)) {
+        logger_info(peers->ports->logger, "accepted a member that has moved", "node=%s host=%s rule=%s", hello->node_id,
+                    found_at->host, connection->address_row);
+    }
     if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
     connection->peer = peer;
     peer->connection = connection;
@@ -536,13 +540,14 @@ static void reject_for_other_reason(struct peer_connection *connection, const st
    whether the connection replaces another one. */
 static void continue_locating(struct peer_connection *connection)
 {
+    if (connection->state != HANDSHAKE_LOCATING) return;
     const struct peer_hello *hello = &connection->identity.hello;
     if (!enforce_admission(connection, decide_admission(connection, hello))) return;
     struct peer *peer = peers_find(connection->peers, hello->member);
     if (!has_valid_name(connection, peer)) return;
     bool is_found = location_find_peer(connection);
     if (is_found && !may_adopt_connection(connection, peer)) return;
-    if (is_found && (connection->has_received_located || !hello->locates)) {
+    if (is_found && connection->has_received_located) {
         adopt_connection(connection, peer);
         return;
     }
@@ -550,18 +555,6 @@ static void continue_locating(struct peer_connection *connection)
     if (handshake_is_closed(connection)) return;
     if (is_found && connection->outgoing) send_located_if_new(connection);
     if (!is_found) reject_for_other_reason(connection, peer);
-}
-
-/* Until an upgrade is finished, a peer is identified without being found. The search then goes on, so that the leader
-   can tell whether the upgrade would keep the peer out. */
-static void continue_search(struct peer_connection *connection)
-{
-    if (connection->state == HANDSHAKE_LOCATING) {
-        continue_locating(connection);
-    } else if (peer_connection_is_identified(connection) && connection->identity.found_at.host[0] == 0) {
-        location_find_peer(connection);
-        send_handshake_updates(connection);
-    }
 }
 
 /* Call it after a Hello. On an outgoing connection, it shows who is at the dialed address. The peer's own connection
@@ -572,10 +565,10 @@ static void locate_peer(struct peer_connection *connection)
         location_record_found(connection);
         struct peer_connection *other;
         LIST_FOREACH (other, &connection->peers->connections, in_peers) {
-            if (other != connection) continue_search(other);
+            if (other != connection) continue_locating(other);
         }
     }
-    continue_search(connection);
+    continue_locating(connection);
 }
 
 static void receive_first_hello(struct peer_connection *connection, const struct peer_hello *hello)
@@ -611,10 +604,9 @@ static void receive_first_hello(struct peer_connection *connection, const struct
 static void receive_located(struct peer_connection *connection, const struct peer_located *located)
 {
     connection->has_received_located = true;
-    connection->identity.found_us_at = located->url;
     connection->identity.has_us_in_settings = located->is_in_settings;
     location_found_self(connection->peers, &located->url);
-    continue_search(connection);
+    continue_locating(connection);
 }
 
 void handshake_refresh(struct peer_connection *connection)
@@ -632,7 +624,7 @@ void handshake_refresh(struct peer_connection *connection)
 void handshake_tick(struct peer_connection *connection)
 {
     connection->status_sent_at = peers_now(connection->peers);
-    continue_search(connection);
+    continue_locating(connection);
     if (!peer_connection_is_identified(connection)) return;
 
     /* Reevaluate a peer that isn't admitted by its own key, or isn't fully connected. Its join token may have expired,
@@ -659,8 +651,9 @@ void handshake_give_up(struct peer_connection *connection)
     address_format(address, sizeof address, url->host, url->port);
     struct peer_reject rejection = {.reason = ERR_WRONG_ADDRESS};
     snprintf(rejection.detail, sizeof rejection.detail,
-             "dialing %s doesn't lead to this process; it is a copy of the member, has moved, or is unreachable there",
-             address);
+             "dialing %s doesn't lead to this process; it is a copy of the member, has moved, or is unreachable there "
+             "(address rule: %s)",
+             address, connection->address_row);
     reject_peer(connection, &rejection, rejection.detail);
 }
 
@@ -773,8 +766,9 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
     } else if (state >= HANDSHAKE_LOCATING && message.kind == HANDSHAKE_LOCATED) {
         receive_located(connection, &message.located);
     } else if (state == HANDSHAKE_LOCATING) {
-        /* Any message of this release means that the peer hasn't waited for this node's Located. */
-        if (message.kind != HANDSHAKE_UNKNOWN) handshake_give_up(connection);
+        /* The peer hasn't waited for this node's Located. If it is too old for that, the evaluation says so. */
+        if (message.kind != HANDSHAKE_UNKNOWN && evaluate_peer(connection) != HANDSHAKE_CLOSED)
+            handshake_give_up(connection);
     } else if (!peer_connection_is_identified(connection) || !receive_handshake_update(connection, &message)) {
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "unexpected handshake message");
     }

@@ -94,7 +94,7 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
     to.incarnation = from->incarnation;
     to.version = binary_of_text(from->version);
     to.peer_url = pack_url(&from->peer_url, &peer_url);
-    to.locates = from->locates;
+    to.locates = true;
     to.has_moved = from->has_moved;
     to.listed_index = from->listed_index;
     to.client_urls = client_url_list;
@@ -174,7 +174,6 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
     to.is_removed = from->log.is_removed;
     to.has_recover_request = from->log.has_recover_request;
     to.has_leader = from->log.has_leader;
-    to.holds_upgrade = from->log.holds_upgrade;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
 
@@ -285,7 +284,6 @@ static bool decode_hello(const Coracle__Peer__Hello *from, struct peer_hello *ou
 {
     *out = (struct peer_hello){.member = from->member,
                                .incarnation = from->incarnation,
-                               .locates = from->locates,
                                .has_moved = from->has_moved,
                                .listed_index = from->listed_index};
     if (from->member == 0 || from->incarnation == 0 || from->n_client_urls > MEMBER_URLS_MAX) return false;
@@ -329,8 +327,7 @@ static bool decode_status(const Coracle__Peer__Status *from, struct peer_status 
                                  .is_corrupt = from->is_corrupt,
                                  .is_removed = from->is_removed,
                                  .has_recover_request = from->has_recover_request,
-                                 .has_leader = from->has_leader,
-                                 .holds_upgrade = from->holds_upgrade};
+                                 .has_leader = from->has_leader};
     out->report_bytes = (uint32_t)from->report.len;
     if (from->report.len > 0) memcpy(out->report, from->report.data, from->report.len);
     return true;

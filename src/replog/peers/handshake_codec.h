@@ -22,7 +22,7 @@ struct peer_authenticate {
     uint32_t version_min, version_max; /* the supported protocol versions */
     struct proof proofs[PROOF_PURPOSE_COUNT];
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
-    bool is_empty;            /* the sender has no log; release 0.5 doesn't say so */
+    bool is_empty;            /* the sender has no log */
 };
 
 enum peer_cluster_state {
@@ -40,7 +40,6 @@ struct peer_hello {
     uint64_t incarnation;
     char version[PEER_VERSION_BYTES]; /* of the sender's binary, such as "0.5.0" */
     struct member_url peer_url;       /* where the sender claims to be (join/address_rule.h) */
-    bool locates;                     /* the sender sends Located, and waits for it; false in release 0.5 */
     bool has_moved;
     raft_index listed_index; /* of the sender's latest configuration, if that lists it at peer_url; otherwise 0 */
     struct member_urls client_urls;
@@ -78,21 +77,20 @@ struct peer_last_seen {
 
 /* Says that the sender has found the receiver's process (join/address_rule.h). */
 struct peer_located {
-    struct member_url url; /* where; all zero if it accepts the receiver without having found it */
+    struct member_url url; /* where */
     bool is_in_settings;   /* the sender's settings give the receiver's address */
 };
 
 /* The end of the sender's log, from which a cluster without a leader finds its newest data (host/presence.c). */
 struct peer_log {
-    bool is_known; /* false if the sender has no log, or runs release 0.5 */
+    bool is_known; /* false if the sender has no log */
     raft_term last_term;
     raft_index last_index;
     bool is_recovering;
     bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
     bool has_leader; /* one that has committed an entry of its term */
     bool has_recover_request;
-    bool is_removed;    /* it believes that it was removed, and so doesn't vote */
-    bool holds_upgrade; /* finishing the upgrade would part it from a member (address_rule_find_violation) */
+    bool is_removed; /* it believes that it was removed, and so doesn't vote */
 };
 
 /* The sender's status report (member_handler.report). It also serves as a keep-alive. */

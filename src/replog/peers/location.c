@@ -124,6 +124,7 @@ bool location_find_peer(struct peer_connection *connection)
     struct peers *peers = connection->peers;
     struct peer_identity *peer = &connection->identity;
     struct expected_addresses expected = peers->handler->expect(peers->user, &peers->own, peer, &peers->dialed);
+    connection->address_row = expected.row;
     connection->is_in_settings = expected.is_in_settings;
     for (uint32_t i = 0; i < expected.count; i++) {
         if (!was_found_at(peers, peer, &expected.items[i])) continue;
@@ -132,10 +133,8 @@ bool location_find_peer(struct peer_connection *connection)
     }
 
     peer->found_at = (struct member_url){0};
-    time_ns since = peer_connection_is_identified(connection) ? peers_now(peers) : connection->since;
-    for (uint32_t i = 0; i < expected.count && (expected.is_required || peer->hello.locates); i++)
-        dial_back(peers, &expected.items[i], since);
-    return !expected.is_required;
+    for (uint32_t i = 0; i < expected.count; i++) dial_back(peers, &expected.items[i], connection->since);
+    return false;
 }
 
 /* ---- copies ---- */

@@ -33,10 +33,9 @@ struct peer_identity {
     /* The keys and credentials that the handshake has verified. Startup verification rechecks them against the
        configurations that other peers report. */
     const struct admission_evidence *evidence;
-    /* Where this node has dialed the peer and found it, and the reverse. All zero if that hasn't happened. */
-    struct member_url found_at, found_us_at;
-    bool has_us_in_settings; /* from the last Located: the peer's settings give this node's address */
-    bool is_located;         /* both sides have accepted each other's address */
+    struct member_url found_at; /* where this node has dialed the peer and found it; all zero if it hasn't */
+    bool has_us_in_settings;    /* from the last Located: the peer's settings give this node's address */
+    bool is_located;            /* both sides have accepted each other's address */
 };
 
 /* What was at an address when this node last dialed it. */
@@ -58,7 +57,7 @@ static inline bool dial_record_shows(const struct dial_record *record, const str
 
 /* Where a peer may be found (join/address_rule.h). */
 struct expected_addresses {
-    bool is_required;    /* if false, the peer is accepted even if it isn't found */
+    const char *row;     /* the name of the rule's row that applied; a static string */
     bool is_in_settings; /* this node's settings give the peer's address */
     uint32_t count;
     struct member_url items[2 * MEMBER_URLS_MAX + 1];

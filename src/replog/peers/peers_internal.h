@@ -34,10 +34,11 @@ struct peer_connection {
     bool reported;            /* peers_handler.connected was called, so `lost` must follow */
     uint32_t address_changes; /* by later Hello messages */
     bool has_received_located;
-    bool is_in_settings;   /* as in struct expected_addresses */
-    bool goodbye;          /* the peer has announced a graceful shutdown */
-    struct member_url url; /* the dialed address; for an accepted connection, `host` is the remote address */
-    uint64_t origin;       /* the remote host of an accepted connection (address_origin) */
+    const char *address_row; /* as in struct expected_addresses */
+    bool is_in_settings;     /* likewise */
+    bool goodbye;            /* the peer has announced a graceful shutdown */
+    struct member_url url;   /* the dialed address; for an accepted connection, `host` is the remote address */
+    uint64_t origin;         /* the remote host of an accepted connection (address_origin) */
     struct admission_evidence evidence;
     struct peer_identity identity;
     struct configuration *members; /* owns the storage of identity.members */
@@ -148,7 +149,7 @@ void location_record_found(const struct peer_connection *connection);
 struct member_urls location_addresses_of_key(const struct peers *peers, const struct public_key *key);
 /* Returns false for the unknown address, and for the original's pods if this pod runs on a copy of a volume. */
 bool location_may_dial(const struct peers *peers, const struct member_url *url);
-/* Updates identity.found_at, and dials back if the peer hasn't been found yet. Returns true if the peer may stay. */
+/* Updates identity.found_at, and dials back if the peer hasn't been found yet. Returns true if it has. */
 bool location_find_peer(struct peer_connection *connection);
 void location_record_copy(struct copy_sighting *sighting, const struct peer_connection *connection);
 /* Call it with each new latest configuration. */

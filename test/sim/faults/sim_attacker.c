@@ -209,6 +209,8 @@ static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind,
         break;
     case HANDSHAKE_HELLO:
         forge_hello(attacker, victim, &message.hello);
+        handshake_encode(&message, out); /* without a Located, the victim would read no further */
+        message = (struct handshake_message){.kind = HANDSHAKE_LOCATED, .located.url = own_url()};
         break;
     case HANDSHAKE_MEMBERS:
         forge_members(attack, &message.members);

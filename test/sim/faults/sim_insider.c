@@ -94,7 +94,6 @@ static void forge_hello(const struct sim_stolen_key *key, const struct replog_st
                                                   .node_id = "insider",
                                                   .incarnation = UINT64_C(1) << 60,
                                                   .peer_url = member_urls_of("insider", SIM_RPC_PORT).items[0],
-                                                  .locates = true,
                                                   .listed_index = victim->raft.last_index + INDEX_LEAD,
                                                   .cluster_state = PEER_IN_CLUSTER,
                                                   .cluster = {.nonce = key->bootstrap_nonce,

@@ -185,7 +185,8 @@ static void configure(struct script_node *node)
     member_config_defaults(config);
     snprintf(config->node_id, sizeof config->node_id, "%s", name);
     config->listen = member_urls_of(node->host, PEER_PORT);
-    config->version = "0.6.0";
+    config->follows_moves = option("follows") != NULL;
+    config->version = "0.7.0";
     config->log_directory = "/data/log";
     config->log_metadata_file = "/data/log/metadata";
     config->raft_state_file = "/data/state";

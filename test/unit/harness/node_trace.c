@@ -185,6 +185,7 @@ void node_trace_log(struct node_trace *trace, const struct script_node *node, en
     if ((level < LOGGER_LEVEL_WARN && !is_of_joining) || !is_shown(trace, "log", node->host[0], node->host[0])) return;
     buffer_append_format(&trace->text, "%s logs: %s", node->host, event);
     append_field(&trace->text, fields, "what=\"", "\"");
+    append_field(&trace->text, fields, "rule=", " ");
     append_field(&trace->text, fields, "missing=\"", "\"");
     buffer_append_byte(&trace->text, '\n');
 }

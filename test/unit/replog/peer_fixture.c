@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/join/address_rule.h"
+#include "replog/peers/peers_internal.h"
 
 #include <stdio.h>
 
@@ -42,7 +43,14 @@ static struct admission_decision on_admit(void *user, const struct admission_evi
 static struct expected_addresses on_expect(void *user, const struct own_location *own, const struct peer_identity *peer,
                                            const struct dial_records *dialed)
 {
-    return address_rule_expect(&((struct peer_fixture *)user)->rules, own, peer, dialed);
+    struct peer_fixture *fixture = user;
+    if (fixture->checks_addresses) return address_rule_expect(&fixture->rules, own, peer, dialed);
+
+    /* Pretends that a dial has found the peer, but too long ago to admit it by that address. */
+    struct member_url url = member_urls_of("anywhere", PEER_FIXTURE_PORT).items[0];
+    fixture->peers->dialed.items[ARRAY_COUNT(dialed->items) - 1] = (struct dial_record){
+        .url = url, .key = peer->key, .incarnation = peer->hello.incarnation, .found_at = INT64_MIN};
+    return (struct expected_addresses){.row = "fixture", .count = 1, .items = {url}};
 }
 
 static void on_hello(void *user, struct peer_hello *out)
@@ -251,6 +259,8 @@ void fake_send(struct fake_peer *fake, const struct handshake_message *message)
 {
     struct buffer frame = {0};
     handshake_encode(message, &frame);
+    if (message->kind == HANDSHAKE_HELLO && !fake->fixture->checks_addresses)
+        handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED}, &frame);
     fake_send_bytes(fake, buffer_bytes(&frame));
     buffer_free(&frame);
 }

@@ -54,6 +54,8 @@ struct peer_fixture {
     struct admission_rules rules;
     struct peer_hello hello;
     enum handshake_state verdict; /* for any peer that isn't in another cluster */
+    /* Applies the address rule. Otherwise every peer counts as found, and fake peers send a Located with each Hello. */
+    bool checks_addresses;
 
     /* What the handler and the logger have seen. */
     unsigned verdict_count, connected_count, lost_count, rejected_count, message_count;

@@ -24,7 +24,7 @@ static struct member_url at(const char *host)
 static int begin(void **unused)
 {
     (void)unused;
-    latest = (struct configuration){.count = 3, .index = INDEX, .release = ADDRESS_RULE_RELEASE};
+    latest = (struct configuration){.count = 3, .index = INDEX};
     for (uint8_t id = A; id <= C; id++) {
         const char name[] = {(char)('a' + id - A), 0};
         latest.items[id - A] =
@@ -47,11 +47,8 @@ static void move_self(void)
 
 static struct peer_identity *claiming(member_id id, const char *host, bool has_moved)
 {
-    identities[id] = (struct peer_identity){.hello = {.member = id,
-                                                      .peer_url = at(host),
-                                                      .locates = true,
-                                                      .has_moved = has_moved,
-                                                      .cluster_state = PEER_IN_CLUSTER}};
+    identities[id] = (struct peer_identity){
+        .hello = {.member = id, .peer_url = at(host), .has_moved = has_moved, .cluster_state = PEER_IN_CLUSTER}};
     return &identities[id];
 }
 
@@ -66,7 +63,8 @@ static const char *expected(const struct peer_identity *peer)
 {
     static char text[2048];
     struct expected_addresses addresses = address_rule_expect(&rules, &own, peer, &dialed);
-    int size = snprintf(text, sizeof text, "%s", addresses.is_required ? "" : "optional:");
+    int size = 0;
+    text[0] = 0;
     for (uint32_t i = 0; i < addresses.count; i++)
         size += snprintf(text + size, sizeof text - (size_t)size, "%s%s", size > 0 ? " " : "", addresses.items[i].host);
     return text;
@@ -177,10 +175,75 @@ TEST_WITH(an_empty_node_follows_no_clone_that_its_settings_lack, begin, NULL)
     assert_string_equal(expected(claiming(B, "new-b", true)), "b new-b");
 }
 
-TEST_WITH(nobody_is_kept_out_before_the_upgrade_is_finished, begin, NULL)
+/* The peer is B, and claims to be at "new-b" unless a fact says otherwise. */
+enum fact {
+    WE_ARE_EMPTY = 1 << 0,
+    WE_FOLLOW = 1 << 1,
+    WE_MOVED = 1 << 2,
+    EMPTY = 1 << 3,
+    MOVED = 1 << 4,
+    INTRODUCED = 1 << 5,
+    FORGOTTEN = 1 << 6,
+    HAS_NEWS = 1 << 7,
+    AT_B = 1 << 8,
+    AT_C = 1 << 9,
+    C_IS_AT_B = 1 << 10,
+};
+
+static const struct peer_identity *arrange(unsigned facts)
 {
-    committed.release--;
-    assert_string_equal(expected(claiming(B, "new-b", true)), "optional: b new-b");
+    begin(NULL);
+    rules.has_log = !(facts & WE_ARE_EMPTY);
+    rules.follows_moves = facts & WE_FOLLOW;
+    if (facts & WE_MOVED) move_self();
+    if (facts & FORGOTTEN) latest.items[1].peer_urls.items[0] = member_url_unknown;
+    if (facts & C_IS_AT_B) dialed.items[0] = (struct dial_record){.url = at("b"), .key = latest.items[2].key};
+
+    struct peer_identity *peer = claiming(B, facts & AT_B ? "b" : facts & AT_C ? "c" : "new-b", facts & MOVED);
+    peer->has_us_in_settings = facts & INTRODUCED;
+    if (facts & HAS_NEWS) peer->hello.listed_index = peer->hello.cluster.members_index = INDEX + 1;
+    if (facts & EMPTY) peer->hello.cluster_state = PEER_BOOTSTRAPPING;
+    return peer;
+}
+
+TEST(the_first_row_that_applies_decides)
+{
+    static const struct {
+        unsigned facts;
+        enum address_row row;
+        const char *hosts;
+    } cases[] = {
+        {WE_ARE_EMPTY | WE_FOLLOW | MOVED | INTRODUCED | HAS_NEWS, ADDRESS_NO_LOG, "b"},
+        {WE_FOLLOW | MOVED, ADDRESS_FOLLOWED, "b new-b"},
+        {WE_FOLLOW | WE_MOVED | MOVED | AT_B, ADDRESS_FOLLOWED, "b"},
+        {WE_MOVED | MOVED | INTRODUCED | AT_B, ADDRESS_MOVED_APART, ""},
+        {EMPTY | FORGOTTEN, ADDRESS_NEW_NODE, "new-b"},
+        {HAS_NEWS, ADDRESS_MISSED_UPDATE, "b new-b"},
+        {HAS_NEWS | FORGOTTEN, ADDRESS_MISSED_UPDATE, "new-b"},
+        {AT_B, ADDRESS_STAYED, "b"},
+        {WE_MOVED | INTRODUCED, ADDRESS_STAYED, "b"},
+        {FORGOTTEN | INTRODUCED | AT_B, ADDRESS_STAYED, ""},
+        {WE_MOVED | MOVED | INTRODUCED, ADDRESS_MOVED_TOGETHER, "b new-b"},
+        {WE_MOVED | EMPTY | INTRODUCED, ADDRESS_MOVED_TOGETHER, "b new-b"},
+        {MOVED | INTRODUCED | FORGOTTEN, ADDRESS_FORGOTTEN, "new-b"},
+        {MOVED | AT_C | C_IS_AT_B, ADDRESS_SWAPPED, "b c"},
+        {MOVED | AT_C, ADDRESS_UNEXPLAINED, "b"},
+        {MOVED | C_IS_AT_B, ADDRESS_UNEXPLAINED, "b"},
+        {EMPTY | AT_C | C_IS_AT_B, ADDRESS_UNEXPLAINED, "b"},
+        {WE_MOVED | MOVED | AT_C | C_IS_AT_B, ADDRESS_UNEXPLAINED, "b"},
+        {MOVED | INTRODUCED, ADDRESS_UNEXPLAINED, "b"},
+        {MOVED | FORGOTTEN, ADDRESS_UNEXPLAINED, ""},
+        {WE_MOVED | MOVED, ADDRESS_UNEXPLAINED, "b"},
+    };
+    unsigned seen = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct peer_identity *peer = arrange(cases[i].facts);
+        enum address_row row = address_rule_match(&rules, &own, peer, &dialed);
+        if (row != cases[i].row) fail_msg("case %zu has row %d", i, row);
+        assert_string_equal(expected(peer), cases[i].hosts);
+        seen |= 1u << row;
+    }
+    assert_int_equal(seen, (2u << ADDRESS_UNEXPLAINED) - 1);
 }
 
 /* ---- the leader ---- */
@@ -189,7 +252,6 @@ static struct peer_identity *connect_from(member_id id, const char *host, bool h
 {
     struct peer_identity *peer = claiming(id, host, has_moved);
     peer->found_at = at(host);
-    peer->found_us_at = own.url;
     survey.items[survey.count++] = (struct surveyed_peer){.id = id, .identity = peer};
     return peer;
 }
@@ -218,9 +280,9 @@ TEST_WITH(nodes_that_have_moved_forget_the_absent_members, begin, NULL)
     move_self();
     connect_from(B, "new-b", true);
     assert_string_equal(recorded(), "new-a new-b unknown.invalid");
-    committed.release--;
+    rules.follows_moves = true;
     assert_string_equal(recorded(), "new-a new-b c");
-    committed.release++;
+    rules.follows_moves = false;
     connect_from(C, "new-c", true);
     assert_string_equal(recorded(), "new-a new-b new-c");
 }
@@ -260,15 +322,4 @@ TEST_WITH(outdated_flags_move_nobody, begin, NULL)
     survey.count = 0;
     own.was_found = true;
     assert_string_equal(recorded(), "new-a unknown.invalid unknown.invalid");
-}
-
-TEST_WITH(an_address_that_fails_in_either_direction_holds_the_upgrade, begin, NULL)
-{
-    struct peer_identity *peer = connect_from(B, "b", false);
-    assert_null(address_rule_find_violation(&latest, A, &survey));
-    peer->found_us_at = (struct member_url){0};
-    assert_int_equal(address_rule_find_violation(&latest, A, &survey)->id, B);
-    peer->found_us_at = at("a");
-    peer->found_at = at("elsewhere");
-    assert_int_equal(address_rule_find_violation(&latest, A, &survey)->id, B);
 }

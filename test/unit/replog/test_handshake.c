@@ -91,8 +91,7 @@ TEST(test_both_ends_prove_their_keys)
 
         const struct fake_peer *fake = fixture.fakes[0];
         for (enum handshake_kind kind = 0; kind < HANDSHAKE_UNKNOWN; kind++)
-            assert_int_equal(fake_received(fake, kind, NULL) > 0,
-                             kind != HANDSHAKE_REJECT && kind != HANDSHAKE_LOCATED);
+            assert_int_equal(fake_received(fake, kind, NULL) > 0, kind != HANDSHAKE_REJECT);
         struct handshake_message message;
         fake_received(fake, HANDSHAKE_AUTHENTICATE, &message);
         struct proof_binding binding = {.signer_is_client = dials};

@@ -448,6 +448,9 @@ TEST(test_who_may_announce_a_removal)
     struct peer_reject of_another = removal, outdated = removal;
     of_another.removed_member = 3;
     outdated.members_index = 8;
+    peer.found_at = member_urls_of("clone", 6666).items[0];
+    assert_false(membership_receive_rejection(&membership, &peer, &removal));
+    peer.found_at = configuration_find(replog_members(membership.replog), 2)->peer_urls.items[0];
     assert_true(membership_receive_rejection(&membership, &peer, &removal));
     assert_false(membership_receive_rejection(&membership, &peer, &of_another));
     assert_false(membership_receive_rejection(&membership, &peer, &outdated));

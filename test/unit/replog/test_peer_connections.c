@@ -3,7 +3,6 @@
 
 #include "../unit.h"
 #include "peer_fixture.h"
-#include "replog/join/address_rule.h"
 #include "test/sim/ports/sim_keys.h"
 
 static struct peer_fixture fixture;
@@ -282,8 +281,7 @@ TEST(a_new_connection_of_the_same_process_replaces_the_old_one)
 static void begin_locating(void)
 {
     begin(false);
-    fixture.members.release = ADDRESS_RULE_RELEASE;
-    member.hello.locates = true;
+    fixture.checks_addresses = true;
     peer_fixture_start(&fixture);
     peer_fixture_settle(&fixture);
 }

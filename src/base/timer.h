@@ -51,4 +51,9 @@ static inline time_ns timer_deadline(struct timer timer)
     return timer.is_set ? timer.at : TIME_NS_NEVER;
 }
 
+static inline time_ns time_earlier(time_ns a, time_ns b)
+{
+    return a < b ? a : b;
+}
+
 #endif

@@ -113,13 +113,13 @@ static void measure_if_due(struct disk_reserve *reserve, const struct replog *re
     uint64_t epoch = snapshot_store_current(reserve->snapshots)->epoch;
     bool has_changed = segment_count != reserve->segment_count || epoch != reserve->epoch;
     bool is_watched = reserve->is_tight || wal_is_full(reserve->wal);
-    if (!has_changed && !(is_watched && now >= reserve->measure_at)) return;
+    if (!has_changed && (!is_watched || timer_is_running(reserve->measure, now))) return;
     /* While there are two snapshots, the free space says nothing about the next one. */
     if (snapshot_store_is_replacing(reserve->snapshots)) return;
 
     reserve->segment_count = segment_count;
     reserve->epoch = epoch;
-    reserve->measure_at = now + WAL_SPACE_RETRY;
+    timer_set(&reserve->measure, now + WAL_SPACE_RETRY);
     /* The ballast must not take the space of the next segment or the next snapshot. */
     const struct member_config *config = reserve->config;
     uint64_t from_bytes = full_ballast_bytes(config) + config->segment_bytes + replog_snapshot_estimate(replog).bytes;
@@ -164,7 +164,7 @@ void disk_reserve_reclaim(struct disk_reserve *reserve, struct replog *replog, t
     uint64_t snapshot_bytes = replog_snapshot_estimate(replog).bytes;
     bool fits = snapshot_space_bytes(reserve) >= snapshot_bytes;
     reserve->lacks_snapshot_space = !fits && !snapshot_store_has_superseded(reserve->snapshots);
-    if (!fits || now < reserve->retry_at || !snapshot_frees_space(reserve, replog)) return;
+    if (!fits || timer_is_running(reserve->backoff, now) || !snapshot_frees_space(reserve, replog)) return;
     if (!replog_can_begin_snapshot(replog) || snapshot_store_is_replacing(reserve->snapshots)) return;
 
     /* Both jobs are ordinary ones, so the ballast is empty before the snapshot's first write. */
@@ -176,7 +176,7 @@ void disk_reserve_reclaim(struct disk_reserve *reserve, struct replog *replog, t
 
 void disk_reserve_snapshot_ended(struct disk_reserve *reserve, bool is_saved, time_ns now)
 {
-    reserve->retry_at = is_saved ? now : now + (WAL_SPACE_RETRY << reserve->failed_count);
+    timer_set(&reserve->backoff, is_saved ? now : now + (WAL_SPACE_RETRY << reserve->failed_count));
     reserve->failed_count = is_saved ? 0 : MIN(reserve->failed_count + 1, FAILED_COUNT_MAX);
 }
 

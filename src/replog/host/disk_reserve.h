@@ -21,6 +21,7 @@
 #ifndef CORACLE_REPLOG_HOST_DISK_RESERVE_H
 #define CORACLE_REPLOG_HOST_DISK_RESERVE_H
 
+#include "base/timer.h"
 #include "replog/configuration/member_config.h"
 #include "replog/log/wal.h"
 #include "replog/snapshot/snapshot_store.h"
@@ -37,10 +38,10 @@ struct disk_reserve {
 
     bool is_tight;
     bool lacks_snapshot_space;
-    time_ns measure_at;     /* while the disk is tight */
+    struct timer measure;   /* until the next measurement, while the disk is tight */
     uint32_t segment_count; /* of the WAL, at the last measurement */
     uint64_t epoch;         /* of the current snapshot, likewise */
-    time_ns retry_at;       /* no snapshot is created before this time, because the last one failed */
+    struct timer backoff;   /* no snapshot is created while it runs, because the last one failed */
     uint32_t failed_count;  /* snapshots that failed in a row */
     uint64_t ballast_bytes; /* the results of the last job */
     uint64_t log_free_bytes, snapshot_free_bytes;

@@ -544,27 +544,21 @@ void member_tick(struct member *member)
 
 time_ns member_deadline(const struct member *member)
 {
-    time_ns deadlines[8] = {peers_deadline(member->peers)};
-    size_t count = 1;
-    bool is_collecting = member->verification.phase == VERIFICATION_COLLECTING && !member->closing && !member->failed;
-    if (is_collecting) deadlines[count++] = member->verification.deadline;
-    if (member->replog == NULL || member->started_removed) {
-        if (!member->failed) deadlines[count++] = member->obstacle_log.check_at;
-    } else {
-        deadlines[count++] = replog_deadline(member->replog);
-        deadlines[count++] = scrub_deadline(member->scrub);
-        deadlines[count++] = repair_deadline(&member->repair, member_now(member));
-        if (member->reserve.is_tight || wal_is_full(member->wal))
-            deadlines[count++] = member_now(member) + WAL_SPACE_RETRY;
-        if (member_is_forcing(member)) deadlines[count++] = member->forced_wait_until;
-        if (!member->corrected && replog_current(member->replog)->leader != 0)
-            deadlines[count++] = member->correct_after;
-    }
-    time_ns earliest = deadlines[0];
-    for (size_t i = 1; i < count; i++) {
-        if (deadlines[i] < earliest) earliest = deadlines[i];
-    }
-    return earliest;
+    time_ns now = member_now(member), next = peers_deadline(member->peers);
+    if (member->failed) return next;
+    if (member->verification.phase == VERIFICATION_COLLECTING && !member->closing)
+        next = time_earlier(next, timer_deadline(member->verification.timeout));
+    if (member->replog == NULL || member->started_removed)
+        return time_earlier(next, timer_deadline(member->obstacle_log.check));
+
+    next = time_earlier(next, replog_deadline(member->replog));
+    next = time_earlier(next, scrub_deadline(member->scrub));
+    next = time_earlier(next, repair_deadline(&member->repair, now));
+    if (member->reserve.is_tight || wal_is_full(member->wal)) next = time_earlier(next, now + WAL_SPACE_RETRY);
+    if (member_is_forcing(member)) next = time_earlier(next, timer_deadline(member->timers.forced_wait));
+    if (replog_current(member->replog)->leader != 0)
+        next = time_earlier(next, timer_deadline(member->timers.own_entry));
+    return next;
 }
 
 /* ---- lifecycle ---- */
@@ -666,7 +660,6 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     text[0] = 0;
     if (member->config->stands_by) {
         member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, NULL);
-        member->obstacle_log.check_at = TIME_NS_NEVER; /* the pod logs what it waits for */
         return ERR_OK;
     }
 
@@ -682,6 +675,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     if (member->state.cluster_id != 0) member_start_replog(member);
     if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
     if (member->replog != NULL) member_update_peers(member);
+    timer_set(&member->obstacle_log.check, member_now(member));
     member->started = true;
     return ERR_OK;
 }

@@ -83,7 +83,7 @@ void member_forced_start_begin(struct member *member)
         return;
     }
     time_ns duration = FORCED_START_WAIT_TIMEOUTS * member->config->rpc_timeout;
-    member->forced_wait_until = member_now(member) + duration;
+    timer_set(&member->timers.forced_wait, member_now(member) + duration);
     member->forced_members_index = replog_members(member->replog)->index;
     logger_warn(member->ports.logger, "force_new_cluster: removing all other members unless a leader appears",
                 "wait_ms=%lld", (long long)(duration / TIME_NS_PER_MS));
@@ -119,7 +119,7 @@ void member_forced_start_step(struct member *member)
         forced_start_ignore(member->config, &member->state, member->ports.logger, SPENT_FORCE_NEW_CLUSTER,
                             is_stale ? "another member has newer data" : "the cluster has a leader");
         forced_start_save(member);
-    } else if (member_now(member) >= member->forced_wait_until) {
+    } else if (!timer_is_running(member->timers.forced_wait, member_now(member))) {
         remove_other_members(member);
     }
 }

@@ -95,7 +95,8 @@ struct quorum_recovery {
     } phase;
     bool has_looked;               /* this process has looked for a request at least once */
     uint64_t previous_incarnation; /* the one in the files when this process started */
-    time_ns poll_at, checks_since;
+    struct timer poll;
+    time_ns checks_since;
     raft_index entry_index; /* of the new configuration, in RECOVERY_COMMITTING */
 
     struct disk_job job;
@@ -120,12 +121,12 @@ static inline bool quorum_recovery_has_job(const struct quorum_recovery *recover
 
 /* What member_obstacle.c has logged. */
 struct obstacle_log {
-    time_ns check_at;
-    time_ns since; /* when the node was first found with an obstacle; 0 if it has none */
-    bool had_log;  /* it had a log then */
+    struct timer check;
+    struct timer delay; /* starts when the node is first found with an obstacle; stopped if it has none */
+    bool had_log;       /* it had a log then */
     enum obstacle_reason reason;
     uint64_t command_hash;
-    time_ns repeat_at;
+    struct timer repeat;
 };
 
 struct member {
@@ -168,29 +169,26 @@ struct member {
     uint64_t write_number; /* of the WAL write in flight; 0 if there is none */
     time_ns write_began;
     time_ns save_began;
-    time_ns slow_warned;
     bool install_waits; /* a received snapshot waits for the WAL write in flight */
 
-    time_ns forced_wait_until;       /* when a pending force_new_cluster takes effect */
     raft_index forced_members_index; /* index of the configuration that force_new_cluster replaces */
 
     uint64_t members_version; /* raft_status.members_version when `peers` was last updated */
-    time_ns added_at;         /* when this member last proposed to add a joining node */
     member_id joining_member; /* the last node that asked to be added */
-    time_ns correct_after;    /* don't propose an update of this member's entry in the configuration before this time */
-    /* Don't propose to change the admission policy, or to record a member's public key, before this time. */
-    time_ns policy_after;
-    time_ns addresses_after; /* likewise, for the addresses of members that have moved */
-    /* This member's name, addresses and key in the configuration are up to date, so member_correct_own_entry has
-       nothing to propose. */
-    bool corrected;
     bool removed;
     /* The member was already removed when it started. It then connects to its peers, so that `coracle recover` can undo
        a false removal, but takes no part in Raft. */
     bool started_removed;
 
+    struct {
+        struct timer forced_wait;    /* until a pending force_new_cluster takes effect */
+        struct timer own_entry;      /* until member_correct_own_entry runs; stopped once the entry is up to date */
+        struct timer unknown_member; /* runs after a node with data has shown an unknown key */
+        /* While one of these runs, the member doesn't repeat that proposal or warning. */
+        struct timer add_node, update_admission, record_addresses, warn_slow;
+    } timers;
+
     struct sighting sightings[MEMBERS_MAX];
-    time_ns unknown_member_seen_at; /* when a node with data last showed an unknown key; 0 if none has */
     struct quorum_recovery recovery;
     struct obstacle_log obstacle_log;
 };

@@ -140,9 +140,7 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
                              bootstrap_missing(&membership->others, &membership->members, &member->state));
     }
     bool has_contact = membership_has_contact(membership);
-    bool distrusts =
-        membership->distrusted_at != 0 &&
-        member_now(member) < membership->distrusted_at + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout);
+    bool distrusts = timer_is_running(membership->distrust, member_now(member));
     if (distrusts && !has_contact && (config->secret != NULL || config->token != NULL)) {
         ADVISE(out, "%s. Correct that, and restart this node. Or, if the cluster is running, run this command, and %s",
                config->token != NULL ? "Their keys aren't listed in this node's join token"
@@ -278,30 +276,32 @@ void member_log_obstacle(struct member *member)
 {
     struct obstacle_log *log = &member->obstacle_log;
     time_ns now = member_now(member);
-    if (now < log->check_at) return;
-    log->check_at = now + CHECK_INTERVAL;
+    if (timer_is_running(log->check, now)) return;
+    timer_set(&log->check, now + CHECK_INTERVAL);
 
     struct obstacle obstacle;
     member_get_obstacle(member, &obstacle);
     if (obstacle.reason == OBSTACLE_NONE) {
         if (log->reason != OBSTACLE_NONE && obstacle_log_level(log->reason) == LOGGER_LEVEL_ERROR)
             logger_info(member->ports.logger, "the cluster has a leader again", "");
-        *log = (struct obstacle_log){.check_at = log->check_at};
+        *log = (struct obstacle_log){.check = log->check};
         return;
     }
 
     /* A node that has just joined gets the delay again. */
     bool has_log = member->replog != NULL;
-    if (log->since == 0 || log->had_log != has_log)
-        *log = (struct obstacle_log){.check_at = log->check_at, .since = now, .had_log = has_log};
-    if (obstacle_log_is_delayed(obstacle.reason) && now < log->since + (has_log ? LOG_DELAY : LOG_INTERVAL_WITHOUT_LOG))
-        return;
+    if (!log->delay.is_set || log->had_log != has_log) {
+        *log = (struct obstacle_log){.check = log->check, .had_log = has_log};
+        timer_set(&log->delay, now + (has_log ? LOG_DELAY : LOG_INTERVAL_WITHOUT_LOG));
+    }
+    if (obstacle_log_is_delayed(obstacle.reason) && timer_is_running(log->delay, now)) return;
     uint64_t command_hash = name_hash(obstacle.command);
-    if (obstacle.reason == log->reason && command_hash == log->command_hash && now < log->repeat_at) return;
+    if (obstacle.reason == log->reason && command_hash == log->command_hash && timer_is_running(log->repeat, now))
+        return;
 
     log->reason = obstacle.reason;
     log->command_hash = command_hash;
-    log->repeat_at = now + (has_log ? LOG_INTERVAL : LOG_INTERVAL_WITHOUT_LOG);
+    timer_set(&log->repeat, now + (has_log ? LOG_INTERVAL : LOG_INTERVAL_WITHOUT_LOG));
     bool has_names = obstacle.member_count > 0;
     logger_line(member->ports.logger, obstacle_log_level(obstacle.reason), obstacle_sentence(obstacle.reason),
                 "reason=%s%s%s%s advice=\"%s\" command=\"%s\"", obstacle_code(obstacle.reason),

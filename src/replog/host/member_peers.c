@@ -17,7 +17,8 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     presence_record(member, evidence, decision.error);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
-        member->membership.distrusted_at = member_now(member);
+        timer_set(&member->membership.distrust,
+                  member_now(member) + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout));
     decision.wants_vouchers = rules.has_log && replog_current(member->replog)->leader == 0;
     if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
         return decision;
@@ -80,9 +81,9 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     /* Don't propose adding the node while there is no leader. The proposal would be queued, and the node's credential
        might be revoked before it is processed. */
     if (replog_current(member->replog)->leader == 0) return;
-    if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
+    if (timer_is_running(member->timers.add_node, now)) return;
     if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
-    member->added_at = now;
+    timer_set(&member->timers.add_node, now + member->config->rpc_timeout);
     if (peer->hello.member != member->joining_member) {
         logger_info(member->ports.logger, "a new node requests to join the cluster", "node=%s member=%016" PRIx64,
                     peer->hello.node_id, peer->hello.member);
@@ -169,7 +170,7 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
     }
 }
 
-/* If startup verification still distrusts a peer this many times rpc_timeout after verification.deadline, that is
+/* If startup verification still distrusts a peer this many times rpc_timeout after verification.timeout, that is
    an obstacle (obstacle.h). */
 #define DISPUTE_TIMEOUTS 3
 
@@ -184,9 +185,8 @@ static bool member_peer_is_unverified(struct member *member, const struct peer_i
     startup_verification_record(&member->verification, peer, &rules);
     if (!startup_verification_blocks(&member->verification, &survey, peer, &rules)) return false;
 
-    bool is_lasting =
-        member_now(member) >= member->verification.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
-    member->verification.has_blocked_long |= is_lasting;
+    time_ns long_ago = member_now(member) - DISPUTE_TIMEOUTS * member->config->rpc_timeout;
+    member->verification.has_blocked_long |= timer_has_expired(member->verification.timeout, long_ago);
     return true;
 }
 
@@ -249,7 +249,9 @@ void member_update_admission(struct member *member)
 {
     const struct replog_current *current = replog_current(member->replog);
     time_ns now = member_now(member);
-    if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
+    if (current->leader != member->state.member || member->is_witness ||
+        timer_is_running(member->timers.update_admission, now))
+        return;
     struct raft_status status = replog_consensus(member->replog);
     /* Wait until this leader has applied all entries from earlier terms. One of them may turn client authentication on,
        which requires a stricter admission policy. */
@@ -265,7 +267,7 @@ void member_update_admission(struct member *member)
     member_set known = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
     struct member_change change;
     if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
-    member->policy_after = now + member->config->rpc_timeout;
+    timer_set(&member->timers.update_admission, now + member->config->rpc_timeout);
     member_propose_change(member, &change, 0);
 }
 
@@ -277,7 +279,7 @@ static void member_sync_auth_state(struct member *member)
     bool has_users = !member->is_witness && handler->has_users != NULL && handler->has_users(member->user);
     if (has_users == member->membership.has_users) return;
     member->membership.has_users = has_users;
-    member->policy_after = 0;
+    timer_stop(&member->timers.update_admission);
     peers_refresh(member->peers);
     member_update_admission(member);
 }
@@ -312,10 +314,10 @@ void member_record_addresses(struct member *member)
     /* A follower notes it too, because it may be elected and get a change before its next tick. */
     replog_set_unrecorded_move(member->replog, has_unrecorded_move);
     bool leads = replog_current(member->replog)->leader == member->state.member;
-    if (!has_unrecorded_move || !leads || now < member->addresses_after) return;
+    if (!has_unrecorded_move || !leads || timer_is_running(member->timers.record_addresses, now)) return;
 
     PROBE(ADDRESSES_RECORDED);
-    member->addresses_after = now + member->config->rpc_timeout;
+    timer_set(&member->timers.record_addresses, now + member->config->rpc_timeout);
     logger_info(member->ports.logger, "recording the addresses of members that have moved", "members=%u",
                 change.address_count);
     member_propose_change(member, &change, 0);
@@ -353,7 +355,8 @@ void member_sync_membership(struct member *member)
     /* If the configuration doesn't have this member's public key, the log entry that recorded the key may have been
        truncated. Have member_correct_own_entry propose it again. */
     const struct configured_member *own = configuration_find(replog_members(member->replog), member->state.member);
-    if (own != NULL && !public_key_equal(&own->key, &membership->key)) member->corrected = false;
+    bool lacks_key = own != NULL && !public_key_equal(&own->key, &membership->key);
+    if (lacks_key && !member->timers.own_entry.is_set) timer_set(&member->timers.own_entry, member_now(member));
 
     if (status.members->index != member->state.members.index) {
         log_policy_change(member, status.members);
@@ -377,15 +380,16 @@ void member_correct_own_entry(struct member *member)
     time_ns now = member_now(member);
     const struct replog_current *current = replog_current(member->replog);
     struct member_change change;
-    if (member->corrected || current->leader == 0 || now < member->correct_after) return;
+    if (current->leader == 0 || !timer_has_expired(member->timers.own_entry, now)) return;
     struct own_location location = peers_own_location(member->peers);
-    if (!membership_build_self_update(&member->membership, &location, &change)) {
-        member->corrected = location.state == LOCATION_LISTED;
-        member->correct_after = member->corrected ? 0 : now + member->config->rpc_timeout;
-        return;
+    if (membership_build_self_update(&member->membership, &location, &change)) {
+        timer_set(&member->timers.own_entry, now + member->config->request_timeout);
+        member_propose_change(member, &change, 0);
+    } else if (location.state == LOCATION_LISTED) {
+        timer_stop(&member->timers.own_entry);
+    } else {
+        timer_set(&member->timers.own_entry, now + member->config->rpc_timeout);
     }
-    member->correct_after = now + member->config->request_timeout;
-    member_propose_change(member, &change, 0);
 }
 
 /* Switches this member to a new incarnation number (configuration/incarnation.h). This is needed when a peer has seen an
@@ -448,6 +452,7 @@ void member_start_replog(struct member *member)
     membership_attach_log(&member->membership, member->replog);
     last_seen_open_log(&member->last_seen, member->replog);
     member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
+    timer_set(&member->timers.own_entry, member_now(member));
     scrub_start(member->scrub, member_now(member));
     if (member->started_removed) return;
     member_forced_start_begin(member);
@@ -487,7 +492,7 @@ static void member_on_peer_connected(void *user, const struct peer_identity *pee
                                      .peer_release = release_of(peer->hello.version)};
         member_step(member, &event);
         if (peer->admitted.credential == ADMITTED_BY_KEY) return;
-        member->policy_after = 0;
+        timer_stop(&member->timers.update_admission);
         member_update_admission(member);
     }
 }

@@ -33,8 +33,8 @@ const char *member_failure(const struct member *member)
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration)
 {
     time_ns now = member_now(member);
-    if (duration < member->config->election_timeout / 4 || now < member->slow_warned + SLOW_WARNING_INTERVAL) return;
-    member->slow_warned = now;
+    if (duration < member->config->election_timeout / 4 || timer_is_running(member->timers.warn_slow, now)) return;
+    timer_set(&member->timers.warn_slow, now + SLOW_WARNING_INTERVAL);
     logger_warn(member->ports.logger, event, "what=\"%s\" ms=%lld", what, (long long)(duration / TIME_NS_PER_MS));
 }
 

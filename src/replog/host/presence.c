@@ -35,7 +35,8 @@ static struct sighting *sighting_slot(struct member *member, member_id id)
 void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission)
 {
     if (member->replog == NULL) return;
-    if (admission == ERR_PEER_UNAUTHENTICATED && evidence->has_log) member->unknown_member_seen_at = member_now(member);
+    if (admission == ERR_PEER_UNAUTHENTICATED && evidence->has_log)
+        timer_set(&member->timers.unknown_member, member_now(member) + UNKNOWN_MEMBER_LIFETIME);
 
     const struct configuration *members = replog_members(member->replog);
     bool is_unknown = !is_key_of_any_member(members, &evidence->key);
@@ -62,8 +63,7 @@ bool presence_has_unknown_members(const struct member *member, const struct pres
     /* Anybody can make that claim, so it counts only if this node has no evidence about a majority. */
     member_set unaccounted = presences->sets[PRESENCE_SILENT] | presences->sets[PRESENCE_REPLACED];
     if (configuration_is_quorum(replog_members(member->replog), ~unaccounted)) return false;
-    time_ns seen_at = member->unknown_member_seen_at;
-    return seen_at != 0 && member_now(member) < seen_at + UNKNOWN_MEMBER_LIFETIME;
+    return timer_is_running(member->timers.unknown_member, member_now(member));
 }
 
 /* Returns true if a connected node without data has this member's name, or its successor has its address. */

@@ -477,9 +477,9 @@ void quorum_recovery_tick(struct member *member)
     time_ns now = member_now(member);
     if (member->closing) return;
     if (recovery->phase == RECOVERY_COMMITTING) recovery_continue_committing(member);
-    if (now < recovery->poll_at) return;
+    if (timer_is_running(recovery->poll, now)) return;
 
-    recovery->poll_at = now + POLL_INTERVAL;
+    timer_set(&recovery->poll, now + POLL_INTERVAL);
     if (recovery->phase == RECOVERY_CHECKING) {
         recovery_continue_checking(member);
     } else if (recovery->phase == RECOVERY_IDLE &&

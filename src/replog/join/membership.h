@@ -71,7 +71,7 @@ struct membership {
     } rejected; /* The current run of consecutive rejections by members. The reason is ERR_OK if there is none. */
 
     struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
-    time_ns distrusted_at; /* when this node last failed to authenticate a peer found at a listed address; 0 if never */
+    struct timer distrust;   /* runs after this node has failed to authenticate a peer found at a listed address */
 };
 
 static inline bool membership_is_joining(const struct membership *membership)

@@ -12,7 +12,7 @@ void startup_verification_begin(struct startup_verification *verification, time_
 {
     if (verification->phase != VERIFICATION_IDLE) return;
     verification->phase = VERIFICATION_COLLECTING;
-    verification->deadline = deadline;
+    timer_set(&verification->timeout, deadline);
 }
 
 void startup_verification_free(struct startup_verification *verification)
@@ -187,7 +187,8 @@ bool startup_verification_advance(struct startup_verification *verification, con
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) has_news |= report_counts(verification, verification->reports[i], rules);
     verification->disputed = verification->phase == VERIFICATION_CHECKING && has_news;
 
-    if (verification->phase == VERIFICATION_COLLECTING && (!awaits_any || now >= verification->deadline)) {
+    if (verification->phase == VERIFICATION_COLLECTING &&
+        (!awaits_any || timer_has_expired(verification->timeout, now))) {
         verification->phase = VERIFICATION_CHECKING;
     } else if (verification->phase == VERIFICATION_CHECKING && rules->has_log && !has_news) {
         verification->phase = VERIFICATION_DONE;

@@ -39,8 +39,8 @@ struct startup_verification {
     struct voter_report *reports[MEMBERS_MAX]; /* the last one of each voter; unused ones are NULL */
     bool disputed;                             /* voters contradict each other, so that CHECKING can't end */
     enum verification_phase phase;
-    time_ns deadline;      /* when the COLLECTING phase times out */
-    bool has_blocked_long; /* not used by this module; the caller notes that a peer stayed blocked after the deadline */
+    struct timer timeout;  /* of the COLLECTING phase */
+    bool has_blocked_long; /* not used by this module; the caller notes that a peer stayed blocked after the timeout */
 };
 
 /* Returns true if this peer must be cross-checked against the other peers before it is trusted. If this node has no

@@ -33,11 +33,11 @@ static void schedule_dial_backs(struct peers *peers)
         struct peer *peer = peers->peers[i];
         time_ns allowed = peer->dialed_at + PEERS_DIAL_BACK_INTERVAL;
         time_ns at = allowed > soon ? allowed : soon;
-        if (peer->connection == NULL && !peer->guest && at < peer->retry_at) peer->retry_at = at;
+        if (peer->connection == NULL && !peer->guest && at < timer_deadline(peer->retry)) timer_set(&peer->retry, at);
     }
-    if (peers->config->expected_nodes == NULL || peers->dial_expected_at != TIME_NS_NEVER) return;
+    if (peers->config->expected_nodes == NULL || peers->dial_expected.is_set) return;
     time_ns allowed = peers->dialed_expected_at + peers->config->rpc_timeout;
-    peers->dial_expected_at = allowed > soon ? allowed : soon;
+    timer_set(&peers->dial_expected, allowed > soon ? allowed : soon);
 }
 
 /* ---- sending updates ---- */
@@ -286,9 +286,9 @@ static void mark_peer_reachable(struct peer_connection *connection)
     struct peer *peer = connection->peer;
     peer->failures = 0;
     peer->rejection.reason = ERR_OK;
-    if (public_key_equal(&peers->deferred.key, &connection->identity.key)) peers->deferred.log_at = TIME_NS_NEVER;
+    if (public_key_equal(&peers->deferred.key, &connection->identity.key)) timer_stop(&peers->deferred.delay);
     if (connection->state == HANDSHAKE_ESTABLISHED) {
-        peer->duplicate_since = 0;
+        timer_stop(&peer->duplicate_grace);
         peer->duplicate_logged = false;
     }
     if (peer->unreachable_logged)
@@ -448,7 +448,6 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
     peer->id = peer->member.id = hello->member;
     peer->guest = true;
     peer->lost_at = peers_now(peers);
-    peer->retry_at = TIME_NS_NEVER;
     memcpy(peer->member.node_id, hello->node_id, sizeof peer->member.node_id);
     peers->peers[peers->count++] = peer;
     return peer;
@@ -515,7 +514,7 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
     if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
     connection->peer = peer;
     peer->connection = connection;
-    peer->retry_at = TIME_NS_NEVER;
+    timer_stop(&peer->retry);
     if (peer->copy.incarnation == hello->incarnation) peer->copy.seen_at = 0;
     memcpy(peer->version, hello->version, sizeof peer->version);
     peer->client_urls = hello->client_urls;
@@ -689,9 +688,9 @@ static void receive_later_hello(struct peer_connection *connection, const struct
 static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
 {
     time_ns now = peers_now(peers);
-    if (peer->duplicate_since == 0) peer->duplicate_since = now;
-    if (now < peer->duplicate_since + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout || peer->duplicate_logged)
-        return;
+    if (!peer->duplicate_grace.is_set)
+        timer_set(&peer->duplicate_grace, now + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout);
+    if (timer_is_running(peer->duplicate_grace, now) || peer->duplicate_logged) return;
     peer->duplicate_logged = true;
     logger_error(peers->ports->logger, "another process is already connected as this member; stop one of the two",
                  "node=%s refused_by=%s", peers->config->node_id, peer->member.node_id);
@@ -719,7 +718,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
 
     time_ns earliest = peers_now(peers) + PEERS_BACKOFF_MAX / 2;
-    if (peer != NULL && had_succeeded && peer->retry_at < earliest) peer->retry_at = earliest;
+    if (peer != NULL && had_succeeded && timer_deadline(peer->retry) < earliest) timer_set(&peer->retry, earliest);
 }
 
 /* Handles a message from an identified peer. Returns false if the message isn't allowed in the current state. */

@@ -101,10 +101,9 @@ static void dial_back(struct peers *peers, const struct member_url *url, time_ns
     if (!location_may_dial(peers, url)) return;
     struct dial_record *record = dial_record_of(peers, url);
     if (record->found_at > unless_found_since) return;
-    bool is_recent =
-        record->dialed_back_at != 0 && peers_now(peers) < record->dialed_back_at + PEERS_DIAL_BACK_INTERVAL;
-    if (is_recent || is_being_dialed(peers, url)) return;
-    record->dialed_at = record->dialed_back_at = peers_now(peers);
+    if (timer_is_running(record->backoff, peers_now(peers)) || is_being_dialed(peers, url)) return;
+    record->dialed_at = peers_now(peers);
+    timer_set(&record->backoff, record->dialed_at + PEERS_DIAL_BACK_INTERVAL);
     peer_connection_dial(peers, url);
 }
 
@@ -256,7 +255,7 @@ void location_dial_unlisted(struct peers *peers, const struct configuration *nod
 /* Returns true if this node has dialed its listed address, and the attempt has ended without leading here. */
 static bool has_missed_self(const struct peers *peers)
 {
-    return peers->own.state == LOCATION_CHECKING && peers->search_at != 0 &&
+    return peers->own.state == LOCATION_CHECKING && peers->search.is_set &&
            !is_being_dialed(peers, &peers->listed.items[0]);
 }
 
@@ -264,15 +263,16 @@ time_ns location_deadline(const struct peers *peers)
 {
     if (!peers->started) return TIME_NS_NEVER;
     if (peers->has_location_changed || has_missed_self(peers)) return peers_now(peers);
-    return must_search(peers) ? peers->search_at : TIME_NS_NEVER;
+    if (!must_search(peers)) return TIME_NS_NEVER;
+    return peers->search.is_set ? timer_deadline(peers->search) : peers_now(peers);
 }
 
 void location_tick(struct peers *peers, time_ns now)
 {
     if (has_missed_self(peers)) set_location(peers, LOCATION_MOVED);
-    if (!peers->started || !must_search(peers) || now < peers->search_at) return;
+    if (!peers->started || !must_search(peers) || timer_is_running(peers->search, now)) return;
 
-    peers->search_at = now + peers->config->rpc_timeout;
+    timer_set(&peers->search, now + peers->config->rpc_timeout);
     const struct member_url *listed = &peers->listed.items[0];
     if (peers->own.state != LOCATION_LISTED && !member_urls_contain(configured_addresses(peers), listed))
         dial_back(peers, listed, now);

@@ -98,7 +98,7 @@ void peer_schedule_retry(struct peers *peers, struct peer *peer)
     if (backoff > PEERS_BACKOFF_MAX) backoff = PEERS_BACKOFF_MAX;
     if (peer_should_dial_us(peers, peer)) backoff = 2 * PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout;
     time_ns jitter = (time_ns)random_below(&peers->random, (uint64_t)backoff / 2 + 1);
-    peer->retry_at = peers_now(peers) + backoff / 2 + jitter;
+    timer_set(&peer->retry, peers_now(peers) + backoff / 2 + jitter);
 }
 
 void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
@@ -171,9 +171,10 @@ static void log_peer_rejection(struct peers *peers, member_id member, const char
 {
     struct peer *peer = peers_find(peers, member);
     struct logged_rejection *logged = peer != NULL ? &peer->rejection : &peers->unknown_rejection;
-    if (logged->reason == reason || peers_now(peers) < logged->next_at) return;
+    if (logged->reason == reason || timer_is_running(logged->pause, peers_now(peers))) return;
 
-    *logged = (struct logged_rejection){.reason = reason, .next_at = peers_now(peers) + PEERS_REJECTION_INTERVAL};
+    logged->reason = reason;
+    timer_set(&logged->pause, peers_now(peers) + PEERS_REJECTION_INTERVAL);
     bool is_named = peer != NULL && configured_member_has_started(&peer->member);
     logger_warn(peers->ports->logger, event, "node=%s address=%s code=%s what=\"%s\"",
                 is_named ? peer->member.node_id : "unknown", host, error_code(reason), detail);
@@ -191,12 +192,9 @@ void peer_connection_log_rejection(const struct peer_connection *connection, con
     struct deferred_rejection *deferred = &peers->deferred;
     if (reason != ERR_PEER_UNAUTHENTICATED) {
         log_peer_rejection(peers, member, connection->url.host, event, reason, detail);
-    } else if (deferred->log_at == TIME_NS_NEVER) {
-        *deferred =
-            (struct deferred_rejection){.log_at = peers_now(peers) + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout,
-                                        .key = connection->evidence.key,
-                                        .member = member,
-                                        .event = event};
+    } else if (!deferred->delay.is_set) {
+        *deferred = (struct deferred_rejection){.key = connection->evidence.key, .member = member, .event = event};
+        timer_set(&deferred->delay, peers_now(peers) + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout);
         memcpy(deferred->host, connection->url.host, sizeof deferred->host);
         snprintf(deferred->detail, sizeof deferred->detail, "%s", detail);
     }
@@ -207,7 +205,7 @@ void peers_log_deferred_rejection(struct peers *peers)
     struct deferred_rejection *deferred = &peers->deferred;
     log_peer_rejection(peers, deferred->member, deferred->host, deferred->event, ERR_PEER_UNAUTHENTICATED,
                        deferred->detail);
-    deferred->log_at = TIME_NS_NEVER;
+    timer_stop(&deferred->delay);
 }
 
 void peer_connection_drop(struct peer_connection *connection, enum error reason, const char *detail)

@@ -4,6 +4,7 @@
 #ifndef CORACLE_REPLOG_PEERS_PEER_IDENTITY_H
 #define CORACLE_REPLOG_PEERS_PEER_IDENTITY_H
 
+#include "base/timer.h"
 #include "replog/peers/handshake_codec.h"
 #include "replog/peers/peer_evidence.h"
 
@@ -44,7 +45,8 @@ struct dial_record {
     struct public_key key; /* all zero if nobody has responded yet */
     uint64_t incarnation;  /* 0 if no Hello followed */
     member_id member;      /* from the same Hello */
-    time_ns found_at, dialed_at, dialed_back_at;
+    time_ns found_at, dialed_at;
+    struct timer backoff; /* no dial-back while it runs */
 };
 struct dial_records {
     struct dial_record items[4 * MEMBERS_MAX];

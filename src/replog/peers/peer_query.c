@@ -1,6 +1,7 @@
 #include "replog/peers/peer_query.h"
 
 #include "base/mem.h"
+#include "base/timer.h"
 #include "replog/peers/handshake_codec.h"
 #include "replog/peers/peer_codec.h"
 
@@ -11,7 +12,7 @@ struct peer_query {
 
     enum peer_query_result result;
     struct net_stream *stream; /* NULL once there is a result */
-    time_ns deadline;
+    struct timer timeout;
     struct proof_binding binding;
     bool is_authenticated; /* the node has proved that it has the secret */
     struct buffer in;
@@ -34,7 +35,7 @@ static struct proof query_sign(const struct peer_query *query, const struct priv
 static void query_on_connected(void *user)
 {
     struct peer_query *query = user;
-    query->deadline = loop_now(query->ports.loop) + PEER_QUERY_TIMEOUT;
+    timer_set(&query->timeout, loop_now(query->ports.loop) + PEER_QUERY_TIMEOUT);
     query->binding.signer_is_client = true;
     if (!net_exporter(query->ports.net, query->stream, query->binding.exporter)) {
         query_finish(query, PEER_QUERY_FAILED);
@@ -113,7 +114,7 @@ struct peer_query *peer_query_start(const struct member_ports *ports, const stru
     static const struct net_stream_handler handler = {
         .connected = query_on_connected, .received = query_on_received, .closed = query_on_closed};
     struct peer_query *query = mem_alloc(sizeof *query);
-    *query = (struct peer_query){.ports = *ports, .secret = secret, .node = node, .deadline = TIME_NS_NEVER};
+    *query = (struct peer_query){.ports = *ports, .secret = secret, .node = node};
     const struct member_url *url = &node->peer_urls.items[0];
     query->stream = net_connect(ports->net, url->host, url->port, &handler, query);
     return query;
@@ -121,7 +122,7 @@ struct peer_query *peer_query_start(const struct member_ports *ports, const stru
 
 enum peer_query_result peer_query_poll(struct peer_query *query)
 {
-    if (query->result == PEER_QUERY_PENDING && loop_now(query->ports.loop) >= query->deadline)
+    if (query->result == PEER_QUERY_PENDING && timer_has_expired(query->timeout, loop_now(query->ports.loop)))
         query_finish(query, PEER_QUERY_FAILED);
     return query->result;
 }

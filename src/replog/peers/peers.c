@@ -7,7 +7,6 @@
 #include "replog/peers/peers_internal.h"
 
 #include <stdio.h>
-#include <sys/param.h>
 
 static const struct net_stream_handler stream_handler;
 
@@ -20,7 +19,6 @@ struct peers *peers_new(const struct member_config *config, const struct member_
     peers->handler = handler;
     peers->user = user;
     peers->stream_handler = &stream_handler;
-    peers->dial_expected_at = peers->deferred.log_at = TIME_NS_NEVER;
 
     const struct private_key *private_keys[PROOF_PURPOSE_COUNT] = {
         [PROOF_OF_MEMBER_KEY] = key,
@@ -120,7 +118,7 @@ static struct peer *peer_of(const struct peer_connection *connection)
 static void record_stall(const struct peer_connection *connection)
 {
     struct peer *peer = peer_of(connection);
-    if (peer != NULL) peer->stalled_at = peers_now(connection->peers);
+    if (peer != NULL) timer_set(&peer->stall_memory, peers_now(connection->peers) + PEERS_STALL_MEMORY);
 }
 
 static void peers_on_received(void *user, struct bytes bytes)
@@ -237,7 +235,7 @@ static void dial_peer(struct peers *peers, struct peer *peer)
         peer_record_failure(peers, peer, false);
         return;
     }
-    peer->retry_at = TIME_NS_NEVER;
+    timer_stop(&peer->retry);
     peer->connection = peer_connection_dial(peers, url);
     peer->connection->peer = peer;
 }
@@ -246,7 +244,7 @@ static void dial_peer(struct peers *peers, struct peer *peer)
    address, so that those nodes can be admitted by address. */
 static void dial_expected_nodes(struct peers *peers)
 {
-    peers->dial_expected_at = TIME_NS_NEVER;
+    timer_stop(&peers->dial_expected);
     peers->dialed_expected_at = peers_now(peers);
     location_dial_unlisted(peers, peers->config->expected_nodes);
 }
@@ -300,7 +298,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
         struct peer *peer = peers->peers[i - 1];
         if (configuration_find(members, peer->id) != NULL) continue;
         peer->guest = true;
-        peer->retry_at = TIME_NS_NEVER;
+        timer_stop(&peer->retry);
         if (!peer_connection_is_identified(peer->connection)) remove_peer(peers, i - 1);
     }
     for (uint32_t i = 0; i < members->count; i++) {
@@ -310,7 +308,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
         bool is_new = peer == NULL || peer->guest;
         if (peer == NULL) {
             peer = peers->peers[peers->count++] = mem_alloc_zero(sizeof *peer);
-            *peer = (struct peer){.id = member->id, .lost_at = peers_now(peers), .retry_at = TIME_NS_NEVER};
+            *peer = (struct peer){.id = member->id, .lost_at = peers_now(peers)};
         }
         peer->member = *member;
         peer->hints = configured_hints_of(peers, member);
@@ -423,8 +421,7 @@ static time_ns peer_connection_deadline(const struct peer_connection *connection
 {
     if (connection->state == HANDSHAKE_CLOSED || connection->state == HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
     const struct peer *peer = peer_of(connection);
-    bool has_stalled =
-        peer != NULL && peer->stalled_at != 0 && connection->last_received < peer->stalled_at + PEERS_STALL_MEMORY;
+    bool has_stalled = peer != NULL && timer_is_running(peer->stall_memory, connection->last_received);
     time_ns timeout = connection->peers->config->rpc_timeout * (has_stalled ? PEERS_STALL_TIMEOUTS : 1);
     if (peer_connection_is_identified(connection)) return connection->last_received + timeout;
     /* If only the peer is still searching, wait for its rejection, which says why. */
@@ -455,27 +452,22 @@ void peers_tick(struct peers *peers, time_ns now)
     if (peers->has_location_changed) peers_refresh(peers);
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
-        if (peer->connection == NULL && now >= peer->retry_at) dial_peer(peers, peer);
+        if (peer->connection == NULL && timer_has_expired(peer->retry, now)) dial_peer(peers, peer);
     }
-    if (now >= peers->dial_expected_at) dial_expected_nodes(peers);
-    if (now >= peers->deferred.log_at) peers_log_deferred_rejection(peers);
+    if (timer_has_expired(peers->dial_expected, now)) dial_expected_nodes(peers);
+    if (timer_has_expired(peers->deferred.delay, now)) peers_log_deferred_rejection(peers);
 }
 
 time_ns peers_deadline(const struct peers *peers)
 {
     if (peers->stopped) return TIME_NS_NEVER;
-    time_ns deadline = MIN(MIN(peers->dial_expected_at, peers->deferred.log_at), location_deadline(peers));
+    time_ns next = time_earlier(timer_deadline(peers->dial_expected), timer_deadline(peers->deferred.delay));
     const struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        time_ns timeout = peer_connection_deadline(connection), status = next_status_time(connection);
-        if (timeout < deadline) deadline = timeout;
-        if (status < deadline) deadline = status;
+        next = time_earlier(next, time_earlier(peer_connection_deadline(connection), next_status_time(connection)));
     }
-    for (uint32_t i = 0; i < peers->count; i++) {
-        const struct peer *peer = peers->peers[i];
-        if (peer->connection == NULL && peer->retry_at < deadline) deadline = peer->retry_at;
-    }
-    return deadline;
+    for (uint32_t i = 0; i < peers->count; i++) next = time_earlier(next, timer_deadline(peers->peers[i]->retry));
+    return time_earlier(next, location_deadline(peers));
 }
 
 void peers_survey(const struct peers *peers, struct peer_survey *out)

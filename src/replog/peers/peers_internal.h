@@ -67,14 +67,14 @@ struct peer_connection {
 /* The last rejection that was logged. */
 struct logged_rejection {
     enum error reason;
-    time_ns next_at; /* the earliest time to log another rejection */
+    struct timer pause; /* no other rejection is logged while it runs */
 };
 
 /* A rejection whose log message is deferred. A peer that is admitted by its address is normally rejected once first,
    because its public key is unknown until this node has dialed that address. To avoid a false alarm, such a rejection
    is logged only if no connection with the same key succeeds soon afterward. */
 struct deferred_rejection {
-    time_ns log_at; /* when to log the rejection; TIME_NS_NEVER if none is deferred */
+    struct timer delay; /* stopped if no rejection is deferred */
     struct public_key key;
     member_id member; /* 0 if unknown */
     const char *event;
@@ -93,17 +93,17 @@ struct peer {
     struct member_urls client_urls;   /* as the member announced them */
     struct peer_status status;        /* the last status received from this member */
     uint32_t failures;                /* consecutive failed connection attempts */
-    time_ns retry_at;                 /* when to dial next; TIME_NS_NEVER while there is a connection */
+    struct timer retry;               /* until the next dial; stopped while there is a connection */
     time_ns dialed_at;
     enum dial_result last_dial;
-    bool is_unresolved;      /* the last dial found no address for its name */
-    time_ns duplicate_since; /* when the peer first rejected this node as a duplicate process; 0 if it hasn't */
-    time_ns round_trip;      /* as in struct peer_stats */
+    bool is_unresolved;           /* the last dial found no address for its name */
+    struct timer duplicate_grace; /* starts when the peer first rejects this node as a duplicate process */
+    time_ns round_trip;           /* as in struct peer_stats */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
     time_ns lost_at; /* when the connection to the peer was last lost; initially, when this record was created */
     time_ns disconnected_time; /* total time without a connection before `lost_at` */
-    time_ns stalled_at;        /* when one of its connections was last silent for too long; 0 if never */
+    struct timer stall_memory; /* runs after one of its connections was silent for too long */
     struct logged_rejection rejection;
     bool unreachable_logged;
     bool second_process_logged; /* a duplicate process of this peer was logged during the current connection */
@@ -128,14 +128,14 @@ struct peers {
     bool has_location_changed; /* own.state has, and the connections don't know yet */
     struct member_urls listed; /* this node's addresses in the latest configuration, which has listed_index */
     raft_index listed_index;
-    time_ns search_at; /* when to dial the listed address and those in the settings again; 0 at first */
+    struct timer search; /* until the listed address and those in the settings are dialed again; stopped at first */
     struct copy_sighting own_copy;
     bool started;
     LIST_HEAD(, peer_connection) connections;  /* newest first */
     struct logged_rejection unknown_rejection; /* for peers that aren't members */
     struct deferred_rejection deferred;
     struct dial_records dialed;
-    time_ns dial_expected_at; /* when to dial the expected nodes (member_config); TIME_NS_NEVER if not scheduled */
+    struct timer dial_expected; /* until the expected nodes (member_config) are dialed */
     time_ns dialed_expected_at;
     const struct net_stream_handler *stream_handler; /* shared by all connections */
     struct random random;

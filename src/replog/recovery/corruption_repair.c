@@ -64,7 +64,7 @@ void repair_snapshot_failed(struct repair *repair, time_ns now)
     if (wait < REPAIR_RETRY_MIN) wait = REPAIR_RETRY_MIN;
     if (wait > REPAIR_RETRY_MAX) wait = REPAIR_RETRY_MAX;
     repair->retry_wait = wait;
-    repair->retry_at = now + wait;
+    timer_set(&repair->retry, now + wait);
 }
 
 void repair_member_recovered(struct repair *repair)
@@ -87,7 +87,7 @@ static void count_finished_repairs(struct repair *repair, uint32_t segments, boo
         count_repaired(repair, 1, "WAL metadata");
     }
     if (segments == 0 && !renewing) {
-        repair->retry_at = 0;
+        timer_stop(&repair->retry);
         repair->retry_wait = 0;
     }
 }
@@ -103,7 +103,7 @@ enum repair_action repair_next(struct repair *repair, const struct replog *replo
     raft_index covered = snapshot_store_current(repair->snapshots)->index;
     if (status.raft.applied < covered) return REPAIR_NOTHING; /* a snapshot from the leader is being installed */
     if (!renewing && covered >= until) return REPAIR_REMOVE_LOG;
-    if (now < repair->retry_at || snapshot_store_is_creating(repair->snapshots)) return REPAIR_NOTHING;
+    if (timer_is_running(repair->retry, now) || snapshot_store_is_creating(repair->snapshots)) return REPAIR_NOTHING;
     bool state_is_complete = !status.raft.recovering && !status.diverged && status.raft.applied >= until;
     return state_is_complete && status.raft.applied > 0 ? REPAIR_MAKE_SNAPSHOT : REPAIR_NOTHING;
 }
@@ -111,5 +111,5 @@ enum repair_action repair_next(struct repair *repair, const struct replog *replo
 time_ns repair_deadline(const struct repair *repair, time_ns now)
 {
     bool pending = repair->segments > 0 || repair->renewals > 0;
-    return pending && repair->retry_at > now ? repair->retry_at : TIME_NS_NEVER;
+    return pending && timer_is_running(repair->retry, now) ? timer_deadline(repair->retry) : TIME_NS_NEVER;
 }

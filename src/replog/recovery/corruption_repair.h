@@ -17,6 +17,7 @@
 #ifndef CORACLE_REPLOG_RECOVERY_CORRUPTION_REPAIR_H
 #define CORACLE_REPLOG_RECOVERY_CORRUPTION_REPAIR_H
 
+#include "base/timer.h"
 #include "replog/recovery/file_scrub.h"
 
 struct corruption_counts {
@@ -43,7 +44,8 @@ struct repair {
        Creating one new snapshot repairs them all. */
     uint32_t renewals;
     bool resaving; /* the WAL metadata is being rewritten */
-    time_ns retry_at, retry_wait;
+    struct timer retry;
+    time_ns retry_wait;
 };
 
 /* These record corruption that the scrub found, and start its repair. `text` names the file and the offset. */

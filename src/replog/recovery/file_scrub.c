@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/timer.h"
 #include "replog/log/wal_format.h"
 
 _Static_assert(SCRUB_READ_BYTES % WAL_BATCH_ALIGNMENT == 0, "a read ends at a batch boundary");
@@ -42,8 +43,7 @@ struct scrub {
     void *user;
     bool started, stopped;
     time_ns now;
-    time_ns due;      /* when the next read is due */
-    time_ns pass_due; /* when the next pass begins */
+    struct timer next_read, next_pass;
     bool running;
     time_ns began;
 
@@ -55,7 +55,7 @@ struct scrub {
 
     bool suspected; /* an on-demand snapshot scrub was requested */
     bool checking;  /* an on-demand snapshot scrub is in progress */
-    time_ns next_on_demand;
+    struct timer next_on_demand;
 
     struct scrub_job job;
     uint64_t passes, bytes;
@@ -68,7 +68,6 @@ struct scrub *scrub_new(const struct scrub_config *config, const struct scrub_ha
     scrub->config = *config;
     scrub->handler = *handler;
     scrub->user = user;
-    scrub->pass_due = TIME_NS_NEVER;
     return scrub;
 }
 
@@ -274,7 +273,7 @@ static void end_scrub_pass(struct scrub *scrub)
     scrub->running = false;
     scrub->passes++;
     scrub->last_pass = scrub->now;
-    scrub->pass_due = scrub->began + scrub->config.interval;
+    timer_set(&scrub->next_pass, scrub->began + scrub->config.interval);
     mem_free(scrub->job.data);
     scrub->job.data = NULL;
     logger_debug(scrub->config.logger, "scrub pass finished", "passes=%" PRIu64 " bytes=%" PRIu64, scrub->passes,
@@ -373,7 +372,7 @@ static void scrub_job_done(struct disk_job *disk_job)
         break;
     }
     time_ns pause = (time_ns)(job->bytes * (uint64_t)TIME_NS_PER_S / scrub->config.bytes_per_second);
-    scrub->due = scrub->checking || scrub->suspected ? scrub->now : scrub->now + pause;
+    timer_set(&scrub->next_read, scrub->checking || scrub->suspected ? scrub->now : scrub->now + pause);
 }
 
 /* ---- Scheduling ---- */
@@ -382,11 +381,12 @@ void scrub_start(struct scrub *scrub, time_ns now)
 {
     CHECK(scrub->config.bytes_per_second > 0);
     scrub->started = true;
+    timer_set(&scrub->next_read, now);
     scrub->now = now;
     scrub->began = now;
     time_ns delay = scrub->config.interval / SCRUB_FIRST_PASS_DIVISOR;
     if (delay > SCRUB_FIRST_PASS_DELAY_MAX) delay = SCRUB_FIRST_PASS_DELAY_MAX;
-    if (scrub->config.interval > 0) scrub->pass_due = now + delay;
+    if (scrub->config.interval > 0) timer_set(&scrub->next_pass, now + delay);
 }
 
 void scrub_stop(struct scrub *scrub)
@@ -396,23 +396,25 @@ void scrub_stop(struct scrub *scrub)
 
 void scrub_suspect_snapshot(struct scrub *scrub, time_ns now)
 {
-    if (!scrub->started || scrub->stopped || scrub->checking || scrub->suspected || now < scrub->next_on_demand) return;
-    scrub->next_on_demand = now + SCRUB_ON_DEMAND_INTERVAL;
+    if (!scrub->started || scrub->stopped || scrub->checking || scrub->suspected ||
+        timer_is_running(scrub->next_on_demand, now))
+        return;
+    timer_set(&scrub->next_on_demand, now + SCRUB_ON_DEMAND_INTERVAL);
     scrub->suspected = true;
-    scrub->due = now;
+    timer_set(&scrub->next_read, now);
 }
 
 time_ns scrub_deadline(const struct scrub *scrub)
 {
     if (!scrub->started || scrub->stopped || scrub->job.active) return TIME_NS_NEVER;
-    return scrub->running || scrub->suspected || scrub->checking ? scrub->due : scrub->pass_due;
+    return timer_deadline(scrub->running || scrub->suspected || scrub->checking ? scrub->next_read : scrub->next_pass);
 }
 
 void scrub_tick(struct scrub *scrub, time_ns now)
 {
     scrub->now = now;
     if (now < scrub_deadline(scrub)) return;
-    if (!scrub->running && now >= scrub->pass_due) {
+    if (!scrub->running && timer_has_expired(scrub->next_pass, now)) {
         scrub->running = true;
         scrub->began = now;
         scrub->file = CORRUPT_RAFT_STATE;

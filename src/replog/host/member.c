@@ -19,6 +19,8 @@
    size of that extra WAL is this number times the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
+#define REWRITE_STATE_INTERVAL (10 * TIME_NS_PER_S)
+
 /* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
 #define SAVE_OF_STOP UINT64_MAX
 
@@ -369,7 +371,7 @@ static void member_compact_witness(struct member *member)
     case WITNESS_NOTHING:
         break;
     case WITNESS_SAVE_STATE:
-        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+        member_request_save(member);
         break;
     case WITNESS_REMOVE_LOG:
         member_compact_log(member);
@@ -516,7 +518,18 @@ static void save_upgrade_wait_if_due(struct member *member)
                   unsaved_s * TIME_NS_PER_S > member->config->upgrade_wait / 32;
     if (!is_due) return;
     member_record_upgrade_wait(member);
-    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+    member_request_save(member);
+}
+
+/* `coracle recover` reads the Raft state of the member on which it runs. Without a leader and a scrub, nothing else
+   would rewrite that file if it became corrupt. */
+static void rewrite_state_for_recovery(struct member *member, time_ns now)
+{
+    if (!timer_has_expired(member->timers.rewrite_state, now)) return;
+    timer_set(&member->timers.rewrite_state, now + REWRITE_STATE_INTERVAL);
+    struct obstacle obstacle;
+    member_get_obstacle(member, &obstacle);
+    if (obstacle.remedy == REMEDY_RECOVER && obstacle.runs_on == member->state.member) member_request_save(member);
 }
 
 void member_tick(struct member *member)
@@ -540,6 +553,7 @@ void member_tick(struct member *member)
     member_record_addresses(member);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
+    rewrite_state_for_recovery(member, now);
 }
 
 time_ns member_deadline(const struct member *member)
@@ -676,6 +690,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
     if (member->replog != NULL) member_update_peers(member);
     timer_set(&member->obstacle_log.check, member_now(member));
+    timer_set(&member->timers.rewrite_state, member_now(member) + REWRITE_STATE_INTERVAL);
     member->started = true;
     return ERR_OK;
 }

@@ -18,7 +18,7 @@ static void forced_start_save_now(struct member *member)
 static void forced_start_save(struct member *member)
 {
     wal_save_identity(member->wal);
-    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+    member_request_save(member);
 }
 
 /* Makes this member the cluster's only member, overriding the configuration in the log. The new configuration, and the

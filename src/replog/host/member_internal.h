@@ -184,6 +184,7 @@ struct member {
         struct timer forced_wait;    /* until a pending force_new_cluster takes effect */
         struct timer own_entry;      /* until member_correct_own_entry runs; stopped once the entry is up to date */
         struct timer unknown_member; /* runs after a node with data has shown an unknown key */
+        struct timer rewrite_state;  /* until rewrite_state_for_recovery runs */
         /* While one of these runs, the member doesn't repeat that proposal or warning. */
         struct timer add_node, update_admission, record_addresses, warn_slow;
     } timers;
@@ -203,6 +204,8 @@ void member_fail(struct member *member, const char *text);
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration);
 /* Like member_step, but doesn't schedule a flush. */
 void member_step_replog(struct member *member, struct replog_event *event);
+/* Has the next flush save the Raft state. */
+void member_request_save(struct member *member);
 
 /* ---- presence.c; all but the first two need a log ---- */
 

@@ -307,8 +307,4 @@ void member_log_obstacle(struct member *member)
                 "reason=%s%s%s%s advice=\"%s\" command=\"%s\"", obstacle_code(obstacle.reason),
                 has_names ? " missing=\"" : "", obstacle.names, has_names ? "\"" : "", obstacle.advice,
                 obstacle.command);
-
-    /* That command reads the Raft state. Without a leader, nothing else may rewrite a file that has become corrupt. */
-    if (obstacle.remedy == REMEDY_RECOVER && obstacle.runs_on == member->state.member)
-        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }

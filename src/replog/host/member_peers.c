@@ -369,7 +369,7 @@ void member_sync_membership(struct member *member)
         }
         member->state.members = *status.members;
         wal_save_identity(member->wal);
-        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+        member_request_save(member);
     }
     peers_refresh(member->peers);
 }
@@ -435,8 +435,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 
     struct last_seen_comparison comparison = last_seen_compare(&member->last_seen, peer, member->replog);
     if (comparison.needs_new_incarnation) member_begin_incarnation(member, peer, &comparison);
-    struct replog_event save = {REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}};
-    if (comparison.save) member_step(member, &save);
+    if (comparison.save) member_request_save(member);
     return comparison.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
 

@@ -61,3 +61,8 @@ void member_step(struct member *member, struct replog_event *event)
     member_step_replog(member, event);
     member->stepped = true;
 }
+
+void member_request_save(struct member *member)
+{
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
+}

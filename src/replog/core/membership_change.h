@@ -21,6 +21,9 @@
  * Only the initial members start as voters. Every later member starts without a vote, so that a quorum never depends on
  * a member that has no data yet.
  *
+ * A removal revokes the member's key (join/admission.h), and the secret that signs auth tokens (kv/users.h). Its machine
+ * keeps its certificate, the cluster secret, a JWT key and the password hashes; SECURITY.md says what to do about those.
+ *
  * PROCESSING A CHANGE
  *
  * 1. A change request travels like a command: it is proposed on the leader or forwarded to it, and gets one response

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/files/disk_tools.h"
@@ -81,6 +82,7 @@ static void reserve_job_done(struct disk_job *disk_job)
 
 static void reserve_job_submit(struct disk_reserve *reserve, bool releases, uint64_t fills_from_bytes)
 {
+    CHECK(reserve->state != RESERVE_RUNNING); /* the writer thread would still own the job */
     reserve->state = RESERVE_RUNNING;
     reserve->job = (struct disk_reserve_job){.job = {.run = reserve_job_run, .done = reserve_job_done},
                                              .releases = releases,

@@ -7,6 +7,7 @@
  */
 #include "replog/host/member.h"
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/host/member_internal.h"
@@ -40,6 +41,7 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t uncompre
     duration_histogram_add(&member->stats.log_sync, duration);
     recent_durations_add(&member->stats.recent_log_syncs, member_now(member), duration);
     member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
+    CHECK(number == member->write_number);
     member->write_number = 0;
     if (member->failed || member->replog == NULL) return;
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
@@ -182,6 +184,7 @@ static bool witness_advance_base(struct witness_files *files, const struct replo
        the Raft state, so that it isn't lost with them. */
     if (files->state->members.index < status.members->index) return false;
     PROBE(WITNESS_DROPPED_LOG);
+    CHECK(files->next.index > files->state->base.index);
     files->state->base = files->next;
     return true;
 }
@@ -447,6 +450,7 @@ static void member_execute_effects(struct member *member)
        sends the rest. */
     if (awaited) peers_flush(member->peers);
     if (effects->write.entry_count != 0) {
+        CHECK(member->write_number == 0); /* one write at a time */
         member->write_number = effects->write.number;
         member->write_began = member_now(member);
         wal_append(member->wal, &effects->write);
@@ -750,4 +754,51 @@ void member_get_stats(const struct member *member, struct member_stats *out)
     if (scrub.last_pass != 0) {
         out->last_scrub = loop_wall_clock(member->ports.loop) - (member_now(member) - scrub.last_pass);
     }
+}
+
+/* ---- invariants ---- */
+
+static void member_check_without_log(const struct member *member)
+{
+    /* The node only looks for its cluster. It opens the log in the same event in which it enters one. */
+    CHECK(member->membership.phase <= MEMBERSHIP_JOINING && member->state.cluster_id == 0);
+    CHECK(!member->stepped && member->write_number == 0);
+    CHECK(!member->removed && !member->removal_notice.is_pending);
+    CHECK(member->verification.phase != VERIFICATION_DONE && member->recovery.phase == RECOVERY_IDLE);
+}
+
+static void member_check_with_log(const struct member *member)
+{
+    const struct raft_state *state = &member->state, *saved = state_file_saved(member->startup.state_file);
+    struct replog_status status = replog_status(member->replog);
+    CHECK(member->membership.phase == MEMBERSHIP_HAS_LOG && state->cluster_id != 0);
+    CHECK(saved->cluster_id == state->cluster_id && saved->member == state->member && status.self == state->member);
+
+    /* State flows from the log to `state`, and from there to the disk. */
+    CHECK(saved->term <= state->term && state->term <= status.raft.term);
+    CHECK(saved->incarnation <= state->incarnation && state->incarnation <= replog_incarnation(member->replog));
+    CHECK(saved->members.index <= state->members.index && state->members.index <= status.members->index);
+    /* Replaying older entries or snapshots never brings back their release, which this binary might reject. */
+    CHECK(state->members.release <= status.members->release);
+
+    /* A member follows no leader before it has asked its peers what it has missed. */
+    bool follows = status.raft.leader != 0 && status.raft.leader != state->member;
+    CHECK(!follows || member->verification.phase >= VERIFICATION_CHECKING);
+    CHECK(!member->started_removed || (member->removed && status.raft.role != RAFT_LEADER));
+    CHECK(!member_is_forcing(member) || member->timers.forced_wait.is_set || member->started_removed);
+}
+
+void member_check_invariants(const struct member *member)
+{
+    if (!member->started || member->failed) return; /* a failure leaves any step half done */
+    peers_check_invariants(member->peers);
+    CHECK(member->membership.replog == member->replog);
+    (member->replog != NULL ? member_check_with_log : member_check_without_log)(member);
+
+    const struct startup_verification *verification = &member->verification;
+    CHECK(verification->phase != VERIFICATION_COLLECTING || verification->timeout.is_set);
+    CHECK(verification->phase == VERIFICATION_CHECKING || !verification->disputed);
+    CHECK(!member->state.suspected || member->state.recovering);
+    CHECK(!member->install_waits || member->write_number != 0); /* only the end of that write continues it */
+    CHECK(!member->state.stopped || member->closing);
 }

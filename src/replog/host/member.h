@@ -131,4 +131,7 @@ struct member_stats {
 };
 void member_get_stats(const struct member *member, struct member_stats *out);
 
+/* Aborts unless the member and its peers are in a legal state. For tests, which call it after member_end_iteration. */
+void member_check_invariants(const struct member *member);
+
 #endif

@@ -442,6 +442,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 /* Replays the WAL and starts the replicated log. */
 void member_start_replog(struct member *member)
 {
+    CHECK(member->replog == NULL && member->state.cluster_id != 0);
     char text[ERROR_TEXT_BYTES] = "";
     if (!member_config_is_compatible(member->config, &member->state.members, member->state.member, text) ||
         startup_recover_log(&member->startup, &member->state, &member->replog, text) != ERR_OK) {
@@ -479,6 +480,7 @@ static void member_on_peer_connected(void *user, const struct peer_identity *pee
 {
     struct member *member = user;
     if (member->failed) return;
+    CHECK(peer->is_located);
     membership_connected(&member->membership, peer);
     if (member->replog == NULL) {
         member_try_bootstrap(member);

@@ -1,5 +1,7 @@
 #include "replog/join/address_rule.h"
 
+#include "base/check.h"
+
 static bool is_listed_at(const struct configuration *members, member_id id, const struct member_url *url)
 {
     const struct configured_member *entry = configuration_find(members, id);
@@ -19,6 +21,7 @@ static void expect_at(struct expected_addresses *expected, const struct member_u
     for (uint32_t i = 0; i < expected->count; i++) {
         if (member_url_is_same_address(&expected->items[i], url)) return;
     }
+    CHECK(expected->count < ARRAY_COUNT(expected->items));
     expected->items[expected->count++] = *url;
 }
 
@@ -174,6 +177,7 @@ static const struct peer_identity *find_identity(const struct peer_survey *surve
 
 static void add_address(struct member_change *change, member_id id, const struct member_url *url)
 {
+    CHECK(change->address_count < ARRAY_COUNT(change->addresses));
     change->addresses[change->address_count++] = (struct member_address){.member = id, .url = *url};
 }
 

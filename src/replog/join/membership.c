@@ -561,6 +561,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
 {
     const struct member_config *config = membership->config;
     struct raft_state *state = membership->state;
+    CHECK(membership->phase <= MEMBERSHIP_JOINING && state->cluster_id == 0);
     if (membership_is_joining(membership)) return try_to_join(membership, text);
     if (membership_is_excluded(membership)) return ERR_OK;
     if (is_unlisted(membership)) return switch_to_joining(membership, text);

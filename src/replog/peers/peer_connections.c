@@ -252,3 +252,62 @@ void peer_connection_flush(struct peer_connection *connection)
     if (queued_bytes + connection->bulk.size - connection->bulk_sent > PEERS_QUEUE_BYTES_MAX)
         peer_connection_reset(connection, true);
 }
+
+/* ---- invariants ---- */
+
+static void peer_connection_check_invariants(const struct peer_connection *connection)
+{
+    const struct peer_identity *identity = &connection->identity;
+    enum handshake_state state = connection->state;
+    CHECK((connection->stream == NULL) == (state == HANDSHAKE_CLOSED));
+    if (state == HANDSHAKE_CLOSED) return;
+    CHECK(!connection->peers->stopped);
+    CHECK(connection->peer == NULL || connection->peer->connection == connection);
+
+    /* Each step of the handshake adds one fact. A peer that isn't admitted doesn't even get a Hello. */
+    CHECK((identity->admitted.credential != NOT_ADMITTED) == (state >= HANDSHAKE_AWAITING_HELLO));
+    CHECK(connection->sent.incarnation == 0 || state >= HANDSHAKE_AWAITING_HELLO);
+    CHECK((identity->hello.member != 0) == (state >= HANDSHAKE_LOCATING));
+    CHECK(identity->is_located == peer_connection_is_identified(connection));
+    if (identity->is_located) {
+        CHECK(connection->peer != NULL && connection->peer->id == identity->hello.member);
+        CHECK(identity->found_at.host[0] != 0 && connection->sent.has_located && connection->has_received_located);
+    } else {
+        /* It may be a clone, so no state has passed in either direction. */
+        CHECK(!connection->sent.has_members && !connection->sent.has_last_seen);
+        CHECK(identity->members == NULL && !identity->has_last_seen && !connection->reported);
+    }
+
+    /* Only a connection that the handler knows of carries messages. */
+    CHECK(connection->reported || !peer_connection_is_up(connection));
+    CHECK(connection->reported || connection->bulk.size + connection->fragments.size == 0);
+    CHECK(connection->bulk_sent <= connection->bulk.size);
+}
+
+static void peer_check_invariants(const struct peers *peers, const struct peer *peer)
+{
+    const struct peer_connection *connection = peer->connection;
+    CHECK(peer->id == peer->member.id);
+    CHECK(connection == NULL || (connection->peer == peer && connection->state >= HANDSHAKE_CONNECTING));
+    CHECK(!peer->duplicate_logged || peer->duplicate_grace.is_set);
+    if (peer->guest) {
+        /* A guest is never dialed. */
+        CHECK(!peer->retry.is_set && (connection == NULL || peer_connection_is_identified(connection)));
+    } else if (peers->started && !peers->stopped) {
+        /* A member is never given up: it has either a connection, or a time for the next dial. */
+        CHECK(peer->retry.is_set == (connection == NULL));
+        CHECK(peer->id != peers->own.member);
+    }
+}
+
+void peers_check_invariants(const struct peers *peers)
+{
+    for (uint32_t i = 0; i < peers->count; i++) {
+        peer_check_invariants(peers, peers->peers[i]);
+        for (uint32_t j = 0; j < i; j++) CHECK(peers->peers[j]->id != peers->peers[i]->id);
+    }
+    const struct peer_connection *connection;
+    LIST_FOREACH (connection, &peers->connections, in_peers) {
+        peer_connection_check_invariants(connection);
+    }
+}

@@ -145,4 +145,7 @@ struct peer_stats {
 /* Fills in `out`, which must have MEMBERS_MAX elements. Returns the number of peers. */
 uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out);
 
+/* Aborts unless each peer and each connection is in a legal state. For tests; not from a peers_handler callback. */
+void peers_check_invariants(const struct peers *peers);
+
 #endif

@@ -73,6 +73,7 @@ static void on_iteration_end(void *user)
     member_prepare(node->member);
     while (member_flush(node->member)) continue;
     member_end_iteration(node->member);
+    member_check_invariants(node->member);
     node_trace_states(&script.trace, node);
 
     struct loop *loop = &node->loop.loop;

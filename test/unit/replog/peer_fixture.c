@@ -211,6 +211,7 @@ void peer_fixture_run(struct peer_fixture *fixture, time_ns duration)
         while (sim_world_step(&fixture->world, next)) {}
         if (fixture->world.now >= peers_deadline(fixture->peers)) peers_tick(fixture->peers, fixture->world.now);
         peers_flush(fixture->peers);
+        peers_check_invariants(fixture->peers);
     }
 }
 

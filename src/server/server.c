@@ -778,3 +778,8 @@ const struct kv *server_kv(const struct server *server)
 {
     return server->kv;
 }
+
+void server_check_invariants(const struct server *server)
+{
+    member_check_invariants(server->member);
+}

@@ -55,5 +55,7 @@ void server_free(struct server *server);
 const struct replog *server_replog(const struct server *server);
 const struct kv *server_kv(const struct server *server);
 void server_get_obstacle(const struct server *server, struct obstacle *out);
+/* Aborts unless the node is in a legal state. For tests, which call it between loop iterations. */
+void server_check_invariants(const struct server *server);
 
 #endif

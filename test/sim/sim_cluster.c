@@ -324,6 +324,7 @@ static const struct replog *replog_of(void *user, unsigned number)
 static void iteration_ended(void *user, unsigned number)
 {
     struct sim_cluster *cluster = user;
+    if (cluster->nodes[number].state == SIM_NODE_UP) server_check_invariants(cluster->nodes[number].server);
     if (number >= SIM_FIRST_CLONE) return;
     /* Also check an iteration in which the node exited, because it may have acknowledged something first. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);

@@ -7,6 +7,7 @@ import unittest
 
 import cluster as e2e
 from archiver import Archiver
+from test_members import Machines, peer_address
 from test_upgrade import THIS_RELEASE
 
 DATA = e2e.REPOSITORY / "test/e2e/data"
@@ -41,6 +42,19 @@ class Fixture:
         for node in members.nodes:
             shutil.move(self.files / node.name, node.data_dir)
         return members
+
+    def assert_rejects(self, node, release_to_run):
+        """The node says what to do, and changes no file, so that the release in between can still use them."""
+
+        def files():
+            return {path: path.read_bytes() for path in node.data.rglob("*") if path.is_file() and path.suffix != ".lock"}
+
+        before = files()
+        node.start()
+        node.exit_expected = True
+        self.assertEqual(node.wait(), 1)
+        self.assertRegex(node.log(), f"the cluster is at release {self.RELEASE}, .* first run release {release_to_run} on all nodes")
+        self.assertTrue(before and files() == before)
 
     def restored(self, name, *flags, size=1):
         members = self.new_cluster(size)
@@ -167,8 +181,7 @@ class Upgrades(Fixture):
         for node in members.start().nodes:
             self.assertEqual(self.keys(node), expected)
 
-    def test_finishing_the_upgrade_to_0_6_revokes_auth_tokens(self):
-        """A member that was removed under an earlier release still has the secret that signed them."""
+    def test_finishing_the_upgrade_keeps_auth_tokens(self):
         if not self.user:
             return
         issuer, other, _ = nodes = self.with_data_directories().start().nodes
@@ -185,26 +198,60 @@ class Upgrades(Fixture):
         request = "POST", "/v3/auth/user/list", {}, {"Authorization": token}
         self.assertEqual(self.response(other, None, *request).status, 200)
         e2e.wait_until(lambda: self.response(other, self.user, "POST", "/v1/cluster/upgrade").status == 200, "the upgrade is finished")
-        self.assertEqual(self.response(other, None, *request).status, 401 if self.RELEASE == "0.5" else 200)
+        self.assertEqual(self.response(other, None, *request).status, 200)
 
 
 class SkippedRelease(Fixture):
     """For the releases before this one."""
 
-    def test_the_next_release_rejects_the_data_directories(self):
-        """The node says what to do, and changes no file, so that the release in between can still use them."""
+    def test_a_release_that_would_skip_one_rejects_the_data_directories(self):
         node = self.with_data_directories().nodes[0]
+        is_too_old = numbers(self.RELEASE) < numbers(OLDEST_UPGRADE)
+        node.binary = e2e.BINARY if is_too_old else e2e.BINARY_NEXT
+        self.assert_rejects(node, OLDEST_UPGRADE if is_too_old else THIS_RELEASE)
 
-        def files():
-            return {path: path.read_bytes() for path in node.data.rglob("*") if path.is_file() and path.suffix != ".lock"}
 
-        before = files()
-        node.binary = e2e.BINARY_NEXT
-        node.start()
-        node.exit_expected = True
-        self.assertEqual(node.wait(), 1)
-        self.assertRegex(node.log(), f"the cluster is at release {self.RELEASE}, .* first run release {THIS_RELEASE} on all nodes")
-        self.assertTrue(files() == before)
+class UpgradedBefore(Upgrades):
+    """The directories of 0.5, after 0.6 has run on them (data/make_upgraded.py). Their snapshots and logs still have configurations of 0.5."""
+
+    RELEASE = "0.5"
+
+    def with_data_directories(self, upgrade="finished"):
+        e2e.run("tar", "--no-same-owner", "-xmf", DATA / f"upgraded/{self.NAME}.tar.xz", "-C", self.files)
+        for directory in (self.files / upgrade).iterdir():
+            shutil.rmtree(self.files / directory.name)
+            shutil.move(directory, self.files)
+        return super().with_data_directories()
+
+    def test_an_unfinished_upgrade_is_rejected(self):
+        self.assert_rejects(self.with_data_directories("unfinished").nodes[0], OLDEST_UPGRADE)
+
+    def test_a_new_member_and_a_wiped_one_receive_the_old_snapshot_and_entries(self):
+        first, _, wiped = nodes = self.with_data_directories().start().nodes
+        machines = Machines(self, 1)
+        new, expected = machines.nodes[0], self.contents["now"]["kvs"]
+
+        def add():
+            return e2e.coracle("member", "add", peer_address(new), f"--endpoints={first.endpoint()}", *self.login).stdout
+
+        machines.join(new, "node-4", nodes, e2e.wait_until(add, "the member is added").split()[-1])
+        e2e.wait_until(lambda: "installed a snapshot" in new.log(), "the new member has the snapshot")
+        wiped.kill()
+        shutil.rmtree(wiped.data_dir)
+        wiped.start()
+        for node in wiped, new:
+            self.assertEqual(self.keys(node), expected)
+            node.kill()
+            node.start()
+            self.assertEqual(self.keys(node), expected)
+
+
+class UpgradedBeforeOpen(UpgradedBefore, e2e.TestCase):
+    NAME = "open"
+
+
+class UpgradedBeforeProtected(UpgradedBefore, e2e.TestCase):
+    NAME = "protected"
 
 
 def define_cases(release, name):

@@ -54,19 +54,18 @@ static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *e
     struct bytes key = proto_bytes(event->kv->key), value = proto_bytes(event->kv->value);
     char revision[24];
     snprintf(revision, sizeof revision, "%" PRId64, event->kv->mod_revision);
-    char *variables[9] = {
+    bool has_value = value.size <= VARIABLE_BYTES_MAX;
+    char *variables[] = {
         format_variable("CORACLE_WATCH_TYPE", bytes_of_string(event_type_name(event))),
         format_variable("CORACLE_WATCH_REVISION", bytes_of_string(revision)),
         format_variable("ETCD_WATCH_REVISION", bytes_of_string(revision)),
         format_quoted_variable("ETCD_WATCH_EVENT_TYPE", bytes_of_string(event_type_name(event))),
         format_variable("CORACLE_WATCH_KEY", key),
         format_quoted_variable("ETCD_WATCH_KEY", key),
+        has_value ? format_variable("CORACLE_WATCH_VALUE", value) : NULL,
+        has_value ? format_quoted_variable("ETCD_WATCH_VALUE", value) : NULL,
+        NULL,
     };
-    size_t count = 6;
-    if (value.size <= VARIABLE_BYTES_MAX) {
-        variables[count++] = format_variable("CORACLE_WATCH_VALUE", value);
-        variables[count++] = format_quoted_variable("ETCD_WATCH_VALUE", value);
-    }
     struct subprocess child;
     int exit_code = CLI_FAILED;
     if (subprocess_start(&child, session, watch->command, variables, TIME_NS_NEVER, TIME_NS_NEVER)) {
@@ -79,7 +78,7 @@ static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *e
         os_process_free(child.process);
         if (exit_code != 0) cli_fail(CLI_FAILED, "%s exited with code %d", watch->command[0], exit_code);
     }
-    for (size_t i = 0; i < count; i++) mem_free(variables[i]);
+    for (size_t i = 0; i < ARRAY_COUNT(variables); i++) mem_free(variables[i]);
     return exit_code;
 }
 

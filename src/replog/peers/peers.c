@@ -296,7 +296,8 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
     location_set_listed(peers, members);
     for (uint32_t i = peers->count; i > 0; i--) {
         struct peer *peer = peers->peers[i - 1];
-        if (configuration_find(members, peer->id) != NULL) continue;
+        /* A joining node takes its own entry for a peer's until it adopts that ID. */
+        if (peer->id != self && configuration_find(members, peer->id) != NULL) continue;
         peer->guest = true;
         timer_stop(&peer->retry);
         if (!peer_connection_is_identified(peer->connection)) remove_peer(peers, i - 1);

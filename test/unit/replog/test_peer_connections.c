@@ -375,6 +375,18 @@ TEST(a_node_has_moved_unless_its_listed_address_leads_to_it)
 
 /* ---- dialing ---- */
 
+TEST(a_node_that_has_joined_is_not_its_own_peer)
+{
+    begin(false);
+    peer_fixture_start(&fixture);
+    struct peer_stats stats[MEMBERS_MAX];
+    peers_set_members(fixture.peers, name_hash("a provisional ID"), &fixture.members, true);
+    assert_int_equal(peers_get_stats(fixture.peers, stats), 2);
+    peer_fixture_refresh(&fixture);
+    assert_int_equal(peers_get_stats(fixture.peers, stats), 1);
+    peer_fixture_free(&fixture);
+}
+
 /* Only this member knows the other's new address. */
 TEST(the_member_with_the_larger_id_dials_in_the_end)
 {

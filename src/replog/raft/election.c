@@ -213,7 +213,7 @@ void election_on_state_saved(struct raft *raft, struct raft_effects *effects)
     /* But a stall of a minute says nothing about the next minute, in which a lost request would leave no leader. */
     time_ns wait_max = election_wait_max(raft);
     if (raft->election_timer.at > raft->now + wait_max)
-        timer_set(&raft->election_timer, raft->now + raft_random_time(raft, wait_max * 3 / 4, wait_max));
+        timer_set(&raft->election_timer, raft->now + raft_random_time(raft, wait_max * 19 / 20, wait_max));
     election_tally_votes(raft, effects);
 }
 

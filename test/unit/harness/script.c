@@ -319,12 +319,6 @@ static void do_transfer(struct script *script)
     harness_step(script->harness, id_at(script, 1), &event);
 }
 
-static void do_depose(struct script *script)
-{
-    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_DEPOSE, .target = number(script, 2)}};
-    harness_step(script->harness, id_at(script, 1), &event);
-}
-
 static struct configuration read_members(const struct script *script)
 {
     struct configuration members = {.index = number(script, 3)};
@@ -503,8 +497,6 @@ static bool do_request(struct script *script)
         harness_flush(script->harness, id_at(script, 1));
     } else if (is(script, "transfer")) {
         do_transfer(script);
-    } else if (is(script, "depose")) {
-        do_depose(script);
     } else if (is(script, "members")) {
         do_members(script);
     } else if (is(script, "learn")) {

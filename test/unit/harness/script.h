@@ -20,7 +20,6 @@
  *     hurry ID MS               like `tick`, but only this member's clock advances
  *     sleep MS                  pauses all members for this time
  *     propose ID KEY… | read ID | flush ID | save ID | write ID | read-log ID [gone] | transfer ID TO
- *     depose ID SUCCESSOR       the member learns that a majority finds its leader slow
  *     members ID 1,2,(3)        proposes the change to this configuration; learners are in parentheses
  *     learn ID 1,2 INDEX        the member learns that entry INDEX committed this configuration
  *     save-unreported ID | write-unreported ID      completes the I/O without notifying the member

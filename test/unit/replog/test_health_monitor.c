@@ -96,6 +96,24 @@ TEST(a_full_leader_does_not_hand_over_to_a_slow_member)
     requests_end(harness);
 }
 
+/* Only the leader and the witness have the last entry, so the witness wins the election. */
+TEST(a_witness_does_not_hand_back_to_the_deposed_leader)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .witness = 3, .compares_health = true});
+    member_id slow = harness_elect(harness), other = requests_third(slow, 3);
+    harness_run(harness, 10 * SECOND);
+    raft_term term = term_of(harness);
+    harness->members[slow].ping_delay = DELAY;
+    harness_run(harness, 1200 * MS);
+    harness->members[slow].cuts[other] = true;
+    harness_put(harness, slow, 1);
+    harness_run(harness, 2 * SECOND);
+    assert_int_equal(harness_leader(harness), other);
+    assert_int_equal(term_of(harness), term + 2);
+    harness_heal(harness);
+    requests_end(harness);
+}
+
 static member_id hand_over(struct harness *harness)
 {
     harness_put(harness, 1, 1);

@@ -456,9 +456,9 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
+    config->follows_moves = true;
     /* This version string is sent to peers (struct peer_hello). It must be a single word, and must not look like the
        version of a Coracle release. */
-    config->follows_moves = true;
     config->version = "replog-" REPLOG_VERSION;
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
         snprintf(text, REPLOG_TEXT_BYTES, "a cluster must have 1 to %d members, not %zu", VOTERS_MAX,

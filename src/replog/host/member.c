@@ -771,6 +771,7 @@ static void member_check_with_log(const struct member *member)
 {
     const struct raft_state *state = &member->state, *saved = state_file_saved(member->startup.state_file);
     struct replog_status status = replog_status(member->replog);
+    replog_check_invariants(member->replog);
     CHECK(member->membership.phase == MEMBERSHIP_HAS_LOG && state->cluster_id != 0);
     CHECK(saved->cluster_id == state->cluster_id && saved->member == state->member && status.self == state->member);
 

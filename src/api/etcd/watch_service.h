@@ -16,8 +16,8 @@
  * the watcher accepts them, and otherwise pieces of one message, as etcd would send it.
  *
  * A progress notification says that all events up to its revision were sent, so a watcher that lags gets none. It is
- * sent on request, for the whole stream; to a watcher with progress_notify, after an interval without events; and to each
- * watcher before its client is sent to another member.
+ * sent on request, for the whole stream; to a watcher with progress_notify, after an interval without events; and to
+ * each watcher before its client is sent to another member.
  *
  * A watcher of a short key uses less than 300 bytes, including its memory in the registry, however far it lags.
  * watch_memory_max is divided among the clients (base/shares.h). If a client has used up its share, its new watchers

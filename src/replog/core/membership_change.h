@@ -21,8 +21,8 @@
  * Only the initial members start as voters. Every later member starts without a vote, so that a quorum never depends on
  * a member that has no data yet.
  *
- * A removal revokes the member's key (join/admission.h), and the secret that signs auth tokens (kv/users.h). Its machine
- * keeps its certificate, the cluster secret, a JWT key and the password hashes; SECURITY.md says what to do about those.
+ * A removal revokes the member's key (join/admission.h), and the secret that signs auth tokens (kv/users.h). Its
+ * machine keeps its certificate, the cluster secret, a JWT key and the password hashes (SECURITY.md).
  *
  * PROCESSING A CHANGE
  *

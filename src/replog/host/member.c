@@ -119,46 +119,60 @@ static void member_on_log_read(void *user, uint64_t peer, struct entry *const *e
     member_step(member, &event);
 }
 
-/* ---- log compaction on a witness (struct witness_files) ---- */
+/*
+ * ---- log compaction on a witness (core/witness.c) ----
+ *
+ * A witness removes entire WAL segments, up to the later of two entries:
+ *
+ *     base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
+ *                segment is removed, and replay at startup begins after it.
+ *     snapshot   The last entry of a snapshot from the leader, once that is durable and verified (durability rule 5 in
+ *                raft/raft.h). If the log is later compacted beyond this entry, the snapshot is useless, and is kept
+ *                only until it is replaced.
+ *
+ * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot. The leader
+ * then sends the next snapshot that it creates. If a file is corrupt or the disk is full, the request is urgent, and
+ * the leader creates a snapshot immediately.
+ */
 
 /* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. A witness
    may also remove entries up to state.base, which it has saved after all data members received them. */
-static raft_index witness_files_covered(const struct witness_files *files)
+static raft_index member_covered_index(const struct member *member)
 {
-    raft_index base = state_file_saved(files->state_file)->base.index;
-    raft_index snapshot = snapshot_store_current(files->snapshots)->index;
+    raft_index base = state_file_saved(member->startup.state_file)->base.index;
+    raft_index snapshot = snapshot_store_current(member->snapshots)->index;
     return base > snapshot ? base : snapshot;
 }
 
 /* Returns true if the witness has a snapshot, and its log continues that snapshot without a gap. Only then may the
    witness send the snapshot to a peer. */
-static bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog)
+static bool witness_files_are_complete(const struct member *member, const struct replog *replog)
 {
     struct raft_status status = replog_consensus(replog);
-    raft_index snapshot = snapshot_store_current(files->snapshots)->index;
+    raft_index snapshot = snapshot_store_current(member->snapshots)->index;
     return snapshot > 0 && snapshot + 1 >= status.first_index;
 }
 
 /* Returns which snapshot the witness should request from the leader; index 0 means none. `oldest_end` is the last index
    of the oldest WAL segment, or 0 if that segment can't be removed yet. */
-static struct snapshot_demand witness_snapshot_demand(const struct witness_files *files, const struct replog *replog,
+static struct snapshot_demand witness_snapshot_demand(const struct member *member, const struct replog *replog,
                                                       raft_index oldest_end)
 {
-    const struct snapshot_metadata *kept = snapshot_store_current(files->snapshots);
-    raft_index covered = witness_files_covered(files), corrupt_until;
-    bool is_lost = kept->index == 0 && snapshot_store_lost(files->snapshots)->any;
-    if (is_lost || snapshot_store_needs_replacement(files->snapshots)) {
+    const struct snapshot_metadata *kept = snapshot_store_current(member->snapshots);
+    raft_index covered = member_covered_index(member), corrupt_until;
+    bool is_lost = kept->index == 0 && snapshot_store_lost(member->snapshots)->any;
+    if (is_lost || snapshot_store_needs_replacement(member->snapshots)) {
         return (struct snapshot_demand){covered > 0 ? covered : 1, .urgent = true};
     }
-    if (wal_corrupt_segments(files->wal, &corrupt_until) > 0 && corrupt_until > covered) {
+    if (wal_corrupt_segments(member->wal, &corrupt_until) > 0 && corrupt_until > covered) {
         return (struct snapshot_demand){corrupt_until, .urgent = true};
     }
     /* No snapshot is needed if all data members have the oldest segment's entries. The witness can then drop the
        segment by advancing its log base (witness_advance_base). */
     if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_demand){0};
-    uint64_t bytes = wal_bytes(files->wal);
+    uint64_t bytes = wal_bytes(member->wal);
     bool is_full = replog_current(replog)->disk_full,
-         is_long = bytes > files->log_bytes_max && bytes > kept->size_bytes;
+         is_long = bytes > member->config->witness_log_bytes_max && bytes > kept->size_bytes;
     return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
 }
 
@@ -167,38 +181,28 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
  * changed.
  *
  * A position includes the entry's term and chained checksum, which are available only for the last applied entry. So
- * this takes two stages: that entry's position is first noted in files->next, and becomes the base once all data
+ * this takes two stages: that entry's position is first noted in member->next_base, and becomes the base once all data
  * members have the entry.
  */
-static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
+static bool witness_advance_base(struct member *member, const struct replog *replog, raft_index oldest_end)
 {
     struct replog_status status = replog_status(replog);
     const struct replog_current *current = replog_current(replog);
-    if (oldest_end <= files->state->base.index || oldest_end > current->applied) return false;
-    if (files->next.index < oldest_end) {
-        files->next = (struct log_position){current->applied, current->applied_term, replog_applied_chain(replog)};
+    if (oldest_end <= member->state.base.index || oldest_end > current->applied) return false;
+    if (member->next_base.index < oldest_end) {
+        member->next_base =
+            (struct log_position){current->applied, current->applied_term, replog_applied_chain(replog)};
     }
-    if (files->next.index > replog_held_by_data_members(replog) || files->next.index > status.raft.durable_index)
+    if (member->next_base.index > replog_held_by_data_members(replog) ||
+        member->next_base.index > status.raft.durable_index)
         return false;
     /* The entries to be discarded might include the latest configuration. Wait until that configuration is stored in
        the Raft state, so that it isn't lost with them. */
-    if (files->state->members.index < status.members->index) return false;
+    if (member->state.members.index < status.members->index) return false;
     PROBE(WITNESS_DROPPED_LOG);
-    CHECK(files->next.index > files->state->base.index);
-    files->state->base = files->next;
+    CHECK(member->next_base.index > member->state.base.index);
+    member->state.base = member->next_base;
     return true;
-}
-
-enum witness_action { WITNESS_NOTHING, WITNESS_SAVE_STATE, WITNESS_REMOVE_LOG };
-
-/* Returns what the witness should do next to shrink its log. Call it at the end of each loop iteration. */
-static enum witness_action witness_files_next(struct witness_files *files, struct replog *replog)
-{
-    raft_index oldest_end = wal_oldest_segment_end(files->wal);
-    replog_fetch_snapshot(replog, witness_snapshot_demand(files, replog, oldest_end));
-    bool is_covered = oldest_end <= witness_files_covered(files) && oldest_end <= replog_current(replog)->applied;
-    if (oldest_end > 0 && is_covered) return WITNESS_REMOVE_LOG;
-    return witness_advance_base(files, replog, oldest_end) ? WITNESS_SAVE_STATE : WITNESS_NOTHING;
 }
 
 /* ---- snapshots ---- */
@@ -223,7 +227,7 @@ static uint64_t member_log_tail_bytes(const struct member *member, raft_index in
    the first remaining log index. */
 static raft_index member_compact_log(struct member *member)
 {
-    raft_index index = witness_files_covered(&member->witness);
+    raft_index index = member_covered_index(member);
     struct raft_status status = replog_consensus(member->replog);
     if (index > status.applied) index = status.applied; /* the snapshot was received, but not installed */
     raft_index first = wal_remove_before(member->wal, index, member_log_tail_bytes(member, index));
@@ -369,31 +373,23 @@ static const struct scrub_handler scrub_handler = {
 /* A witness repairs corrupt files by removing them, or by fetching the leader's snapshot. */
 static void member_compact_witness(struct member *member)
 {
-    repair_next(&member->repair, member->replog, member_now(member)); /* only updates the repair counters */
-    switch (witness_files_next(&member->witness, member->replog)) {
-    case WITNESS_NOTHING:
-        break;
-    case WITNESS_SAVE_STATE:
-        member_request_save(member);
-        break;
-    case WITNESS_REMOVE_LOG:
+    struct replog *replog = member->replog;
+    repair_next(&member->repair, replog, member_now(member)); /* only updates the repair counters */
+    raft_index oldest_end = wal_oldest_segment_end(member->wal);
+    replog_fetch_snapshot(replog, witness_snapshot_demand(member, replog, oldest_end));
+    bool is_covered = oldest_end <= member_covered_index(member) && oldest_end <= replog_current(replog)->applied;
+    if (oldest_end > 0 && is_covered) {
         member_compact_log(member);
-        break;
+    } else if (witness_advance_base(member, replog, oldest_end)) {
+        member_request_save(member);
     }
 }
 
 static void member_repair(struct member *member)
 {
-    switch (repair_next(&member->repair, member->replog, member_now(member))) {
-    case REPAIR_NOTHING:
-        break;
-    case REPAIR_MAKE_SNAPSHOT:
-        snapshot_store_create(member->snapshots, member->replog);
-        break;
-    case REPAIR_REMOVE_LOG:
-        member_compact_log(member);
-        break;
-    }
+    enum repair_action action = repair_next(&member->repair, member->replog, member_now(member));
+    if (action == REPAIR_MAKE_SNAPSHOT) snapshot_store_create(member->snapshots, member->replog);
+    if (action == REPAIR_REMOVE_LOG) member_compact_log(member);
 }
 
 /* ---- the end of a loop iteration ---- */
@@ -463,7 +459,7 @@ static void member_execute_effects(struct member *member)
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
         /* A witness doesn't send its snapshot unless it also has the entries that follow the snapshot. The next leader
            will send a snapshot instead. */
-        if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
+        if (member->is_witness && !witness_files_are_complete(member, member->replog)) break;
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
         snapshot_store_send(member->snapshots, effects->snapshot_peers[i], replog_consensus(member->replog).term);
     }
@@ -629,11 +625,6 @@ struct member *member_new(struct member_config *config, const struct member_port
     member->reserve = (struct disk_reserve){
         .config = config, .queue = ports->disk_queue, .wal = member->wal, .snapshots = member->snapshots};
     member->is_witness = member_config_self(config)->witness;
-    member->witness = (struct witness_files){.wal = member->wal,
-                                             .snapshots = member->snapshots,
-                                             .state_file = state_file,
-                                             .state = &member->state,
-                                             .log_bytes_max = config->witness_log_bytes_max};
     member->startup = (struct startup){.config = config,
                                        .members = &member->membership.members,
                                        .ports = &member->ports,

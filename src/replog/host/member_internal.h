@@ -25,33 +25,6 @@
 #include "replog/recovery/startup_recovery.h"
 #include "replog/snapshot/snapshot_store.h"
 
-/*
- * Log compaction on a witness (witness.c). A witness removes entire WAL segments, up to the later of two entries:
- *
- *     base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
- *                segment is removed, and replay at startup begins after it.
- *     snapshot   The last entry of a snapshot from the leader, once that is durable and verified (durability rule 5 in
- *                raft/raft.h). If the log is later compacted beyond this entry, the snapshot is useless, and is kept
- *                only until it is replaced.
- *
- * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot. The leader
- * then sends the next snapshot that it creates. If a file is corrupt or the disk is full, the request is urgent, and
- * the leader creates a snapshot immediately.
- */
-
-/* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
-struct witness_files {
-    struct wal *wal;
-    struct snapshot_store *snapshots;
-    struct state_file *state_file;
-    struct raft_state *state; /* compaction updates state->base */
-    uint64_t log_bytes_max;
-
-    /* The witness will next discard its log up to this entry. The entry becomes state->base once all data members have
-       stored it. */
-    struct log_position next;
-};
-
 /* What a member knows about another one (presence.c). */
 enum presence {
     PRESENCE_SILENT,
@@ -153,7 +126,7 @@ struct member {
     struct repair repair;
     struct disk_reserve reserve;
     bool is_witness;
-    struct witness_files witness;
+    struct log_position next_base; /* on a witness: becomes state.base once all data members have stored it */
     struct replog *replog;
     struct peers *peers;
     struct member_stats stats; /* only the counters that the member itself maintains */

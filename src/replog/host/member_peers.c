@@ -419,7 +419,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 {
     struct member *member = user;
     enum handshake_state state = membership_evaluate_peer(&member->membership, peer, rejection);
-    /* An empty node gets no configuration from a cluster that is too old, so it goes by the member that it has found. */
+    /* An empty node gets no configuration from a cluster that is too old, so it goes by its contact's Hello. */
     bool is_contact =
         member->replog == NULL && peer->hello.cluster_state == PEER_IN_CLUSTER && peer->found_at.host[0] != 0;
     if (is_contact && rejection->reason == ERR_OLD_MEMBERS) member_fail(member, rejection->detail);

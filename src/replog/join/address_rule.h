@@ -24,8 +24,8 @@
  *      SWAPPED          it has a member's address, and a member has its    its claim   DHCP has mixed them up
  *      UNEXPLAINED      otherwise                                          -           a clone, or a lone move
  *
- * With MOVED_APART, not even the listed address counts. STAYED needs a log, because a wiped node doesn't know its listed
- * address, and so never says that it has moved.
+ * With MOVED_APART, not even the listed address counts. STAYED needs a log, because a wiped node doesn't know its
+ * listed address, and so never says that it has moved.
  *
  * The leader of nodes that have moved to new addresses records them. In the same entry, it forgets the addresses of all
  * members that it hasn't found: if the nodes are clones, those lead to the originals. So clones and originals never talk.
@@ -57,7 +57,7 @@ enum address_row {
     ADDRESS_UNEXPLAINED,
 };
 
-/* These return the row that applies, and where the peer may thus be found. `dialed` is what this node has found so far. */
+/* These return the row that applies, and where the peer may be found. `dialed` is what this node has found so far. */
 enum address_row address_rule_match(const struct admission_rules *rules, const struct own_location *own,
                                     const struct peer_identity *peer, const struct dial_records *dialed);
 struct expected_addresses address_rule_expect(const struct admission_rules *rules, const struct own_location *own,

@@ -57,11 +57,7 @@ enum error state_file_load(struct state_file *file, struct raft_state *out, char
         char corruption[256] = "";
         uint64_t generation;
         error = raft_state_decode(content, out, &generation, corruption);
-        if (error != ERR_OK) {
-            disk_text_format(text, "%s: %s", file->slots.path, corruption[0] != 0 ? corruption : error_text(error));
-            /* The file exists but is all zeros, so a saved state was lost. */
-            if (error == ERR_NO_FILE) error = ERR_CORRUPT_FILE;
-        }
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", file->slots.path, corruption);
     }
     if (error == ERR_OK && file->slots.slots_differ) {
         PROBE(STATE_SLOT_CORRUPT);

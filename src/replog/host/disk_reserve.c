@@ -24,7 +24,8 @@ static uint64_t full_ballast_bytes(const struct member_config *config)
     return MIN(config->segment_bytes, DISK_RESERVE_BALLAST_BYTES_MAX) / DISK_ALIGNMENT * DISK_ALIGNMENT;
 }
 
-uint64_t disk_reserve_needed_bytes(const struct member_config *config, const struct replog *replog)
+/* Returns the free space below which the disk is tight. */
+static uint64_t disk_reserve_needed_bytes(const struct member_config *config, const struct replog *replog)
 {
     uint64_t snapshot_bytes = replog_snapshot_estimate(replog).bytes;
     return snapshot_bytes + snapshot_bytes / MARGIN_DIVISOR + MARGIN_SEGMENTS * config->segment_bytes;

@@ -68,8 +68,6 @@ void disk_reserve_snapshot_ended(struct disk_reserve *reserve, bool is_saved, ti
 bool disk_reserve_is_full(const struct disk_reserve *reserve);
 /* Returns true if the WAL has only the space left that is kept for elections. */
 bool disk_reserve_is_exhausted(const struct disk_reserve *reserve);
-/* Returns the free space below which the disk is tight. */
-uint64_t disk_reserve_needed_bytes(const struct member_config *config, const struct replog *replog);
 
 bool disk_reserve_idle(const struct disk_reserve *reserve);
 

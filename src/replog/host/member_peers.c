@@ -179,8 +179,7 @@ static bool member_peer_is_unverified(struct member *member, const struct peer_i
 {
     if (!startup_verification_applies(&member->verification, peer, member->replog != NULL)) return false;
     struct admission_rules rules = membership_rules(&member->membership);
-    struct peer_survey survey;
-    peers_survey(member->peers, &survey);
+    struct peer_survey survey = peers_survey(member->peers);
     startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
     startup_verification_record(&member->verification, peer, &rules);
     if (!startup_verification_blocks(&member->verification, &survey, peer, &rules)) return false;
@@ -199,7 +198,7 @@ static void member_advance_verification(struct member *member)
         struct peer_survey survey;
         for (;;) {
             struct admission_rules rules = membership_rules(membership);
-            peers_survey(member->peers, &survey);
+            survey = peers_survey(member->peers);
             struct configuration news;
             if (startup_verification_take_news(verification, &rules, &news)) {
                 member_adopt_members(member, &news);
@@ -229,12 +228,10 @@ static void member_advance_verification(struct member *member)
  * A genuine member proposes this change itself. An impostor might not, in order to go unnoticed: as long as no key is
  * recorded, the real node can still connect with its join token or by address.
  */
-static bool find_unpinned_key(const struct member *member, struct member_change *out)
+static bool find_unpinned_key(const struct member *member, const struct peer_survey *survey, struct member_change *out)
 {
-    struct peer_survey survey;
-    peers_survey(member->peers, &survey);
-    for (uint32_t i = 0; i < survey.count; i++) {
-        const struct peer_identity *peer = survey.items[i].identity;
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct peer_identity *peer = survey->items[i].identity;
         if (peer == NULL || !peer->has_last_seen || peer->admitted.credential == ADMITTED_BY_KEY) continue;
         const struct configured_member *entry = configuration_find(replog_members(member->replog), peer->hello.member);
         if (entry == NULL || public_key_equal(&entry->key, &peer->key)) continue;
@@ -259,14 +256,17 @@ void member_update_admission(struct member *member)
 
     struct admission_rules rules = membership_rules(&member->membership);
     const struct configuration *members = rules.latest;
-    struct public_key secret_keys[MEMBERS_MAX];
+    struct peer_survey survey = peers_survey(member->peers);
+    struct public_key secret_keys[MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < members->count; i++) {
-        member_id id = members->items[i].id;
-        secret_keys[i] = id == member->state.member ? rules.own_secret_key : peers_secret_key(member->peers, id);
+        const struct peer_identity *peer = peer_survey_find(&survey, members->items[i].id);
+        if (peer != NULL) secret_keys[i] = peer->evidence->secret_key;
+        if (members->items[i].id == member->state.member) secret_keys[i] = rules.own_secret_key;
     }
     member_set known = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
     struct member_change change;
-    if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
+    if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &survey, &change))
+        return;
     timer_set(&member->timers.update_admission, now + member->config->rpc_timeout);
     member_propose_change(member, &change, 0);
 }
@@ -307,9 +307,8 @@ void member_record_addresses(struct member *member)
     time_ns now = member_now(member);
     struct admission_rules rules = membership_rules(&member->membership);
     struct own_location own = peers_own_location(member->peers);
-    struct peer_survey survey;
+    struct peer_survey survey = peers_survey(member->peers);
     struct member_change change;
-    peers_survey(member->peers, &survey);
     bool has_unrecorded_move = address_rule_build_change(&rules, &own, &survey, &change);
     /* A follower notes it too, because it may be elected and get a change before its next tick. */
     replog_set_unrecorded_move(member->replog, has_unrecorded_move);

@@ -157,8 +157,7 @@ static raft_index known_members_index(const struct member *member, const struct 
 void presence_survey(const struct member *member, time_ns since, struct presences *out)
 {
     const struct configuration *members = replog_members(member->replog);
-    struct peer_survey survey;
-    peers_survey(member->peers, &survey);
+    struct peer_survey survey = peers_survey(member->peers);
 
     *out = (struct presences){.newest = member->state.member, .newest_log = member_own_log(member)};
     out->newest_can_lead = !member->is_witness && !out->newest_log.is_corrupt && out->newest_log.last_index > 0;

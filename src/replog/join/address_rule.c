@@ -167,14 +167,6 @@ struct expected_addresses address_rule_expect(const struct admission_rules *rule
 
 /* ---- recording a move ---- */
 
-static const struct peer_identity *find_identity(const struct peer_survey *survey, member_id id)
-{
-    for (uint32_t i = 0; i < survey->count; i++) {
-        if (survey->items[i].id == id) return survey->items[i].identity;
-    }
-    return NULL;
-}
-
 static void add_address(struct member_change *change, member_id id, const struct member_url *url)
 {
     CHECK(change->address_count < ARRAY_COUNT(change->addresses));
@@ -200,7 +192,7 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
     member_set located = configuration_set_of(members, own->member); /* the change leaves these a correct address */
     bool has_voter_stayed = false;
     for (uint32_t i = 0; i < members->count; i++) {
-        const struct peer_identity *peer = find_identity(survey, members->items[i].id);
+        const struct peer_identity *peer = peer_survey_find(survey, members->items[i].id);
         if (peer == NULL) continue;
         const struct peer_hello *hello = &peer->hello;
         if (is_listed_at(members, hello->member, &peer->found_at)) {

@@ -117,4 +117,13 @@ struct peer_survey {
     uint32_t count;
 };
 
+/* Returns NULL unless the survey has an identified connection to this peer. */
+static inline const struct peer_identity *peer_survey_find(const struct peer_survey *survey, member_id id)
+{
+    for (uint32_t i = 0; i < survey->count; i++) {
+        if (survey->items[i].id == id) return survey->items[i].identity;
+    }
+    return NULL;
+}
+
 #endif

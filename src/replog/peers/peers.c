@@ -471,26 +471,18 @@ time_ns peers_deadline(const struct peers *peers)
     return time_earlier(next, location_deadline(peers));
 }
 
-void peers_survey(const struct peers *peers, struct peer_survey *out)
+struct peer_survey peers_survey(const struct peers *peers)
 {
-    out->count = 0;
+    struct peer_survey survey = {0};
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
         const struct peer_identity *identity =
             peer_connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
         if (peer->guest && identity == NULL) continue;
-        out->items[out->count++] =
+        survey.items[survey.count++] =
             (struct surveyed_peer){.id = peer->id, .identity = identity, .last_dial = peer->last_dial};
     }
-}
-
-struct public_key peers_secret_key(const struct peers *peers, member_id member)
-{
-    for (uint32_t i = 0; i < peers->count; i++) {
-        const struct peer *peer = peers->peers[i];
-        if (peer->id == member && peer_connection_is_up(peer->connection)) return peer->connection->evidence.secret_key;
-    }
-    return (struct public_key){{0}};
+    return survey;
 }
 
 struct copy_sighting peers_own_copy(const struct peers *peers)

@@ -123,10 +123,7 @@ time_ns peers_deadline(const struct peers *peers);
 /* Returns the set of members that are currently connected. */
 member_set peers_connected(const struct peers *peers, const struct configuration *members);
 
-void peers_survey(const struct peers *peers, struct peer_survey *out);
-/* Returns the public key of the cluster secret that a connected member holds, as verified in the handshake. Returns all
-   zeros if the member presented no secret, or isn't connected. */
-struct public_key peers_secret_key(const struct peers *peers, member_id member);
+struct peer_survey peers_survey(const struct peers *peers);
 
 /* Connection statistics of one peer, for metrics and status responses. */
 struct peer_stats {

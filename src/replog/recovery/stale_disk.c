@@ -2,10 +2,13 @@
 
 #include <string.h>
 
-/* Adds an incarnation to this member's list of past incarnations. If the list is full, the oldest one is dropped. It is
-   marked as handled, so that a peer that still reports it isn't taken as evidence of a stale disk. */
-static void push_past_incarnation(struct raft_state *state, uint64_t incarnation)
+/* If the list of past incarnations is full, the oldest one is dropped. It is marked as handled, so that a peer that
+   still reports it isn't taken as evidence of a stale disk. */
+void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnation)
 {
+    uint64_t previous = state->incarnation;
+    state->incarnation = incarnation;
+    if (previous == 0) return;
     if (state->past_incarnation_count == RAFT_STATE_INCARNATIONS_MAX) {
         stale_disk_mark_handled(state, state->past_incarnations[RAFT_STATE_INCARNATIONS_MAX - 1]);
     } else {
@@ -13,20 +16,12 @@ static void push_past_incarnation(struct raft_state *state, uint64_t incarnation
     }
     memmove(state->past_incarnations + 1, state->past_incarnations,
             (state->past_incarnation_count - 1) * sizeof state->past_incarnations[0]);
-    state->past_incarnations[0] = incarnation;
+    state->past_incarnations[0] = previous;
 }
 
 void stale_disk_begin_incarnation(struct raft_state *state, uint64_t wall_clock_s, uint64_t random)
 {
-    uint64_t previous = state->incarnation;
-    if (previous != 0) push_past_incarnation(state, previous);
-    state->incarnation = incarnation_next(previous, wall_clock_s, random);
-}
-
-void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnation)
-{
-    push_past_incarnation(state, state->incarnation);
-    state->incarnation = incarnation;
+    stale_disk_switch_incarnation(state, incarnation_next(state->incarnation, wall_clock_s, random));
 }
 
 void stale_disk_mark_handled(struct raft_state *state, uint64_t incarnation)

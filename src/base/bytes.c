@@ -26,6 +26,40 @@ static int bytes_compare_long(const uint8_t *a, const uint8_t *b, size_t size)
     return order;
 }
 
+struct bytes bytes_trim(struct bytes text, const char *characters)
+{
+    size_t count = strlen(characters);
+    while (text.size > 0 && memchr(characters, text.data[0], count) != NULL)
+        text = bytes_of(text.data + 1, text.size - 1);
+    while (text.size > 0 && memchr(characters, text.data[text.size - 1], count) != NULL) text.size--;
+    return text;
+}
+
+bool bytes_skip_ignoring_case(struct bytes *text, const char *lower)
+{
+    size_t size = strlen(lower);
+    if (text->size < size) return false;
+    for (size_t i = 0; i < size; i++) {
+        uint8_t c = text->data[i];
+        if (c >= 'A' && c <= 'Z') c += 'a' - 'A';
+        if (c != (uint8_t)lower[i]) return false;
+    }
+    *text = bytes_of(text->data + size, text->size - size);
+    return true;
+}
+
+bool bytes_parse_decimal(struct bytes text, int64_t max, int64_t *out)
+{
+    int64_t number = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t digit = (uint8_t)(text.data[i] - '0');
+        if (digit > 9 || number > (max - digit) / 10) return false;
+        number = number * 10 + digit;
+    }
+    *out = number;
+    return text.size > 0;
+}
+
 int bytes_compare(struct bytes a, struct bytes b)
 {
     size_t common = a.size < b.size ? a.size : b.size;

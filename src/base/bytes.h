@@ -33,6 +33,18 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
+static inline bool bytes_has_prefix(struct bytes text, struct bytes prefix)
+{
+    return text.size >= prefix.size && bytes_equal(bytes_of(text.data, prefix.size), prefix);
+}
+
+/* Returns the text without any of these characters at its beginning and its end. */
+struct bytes bytes_trim(struct bytes text, const char *characters);
+/* Removes the prefix `lower` if the text begins with it in upper or lower case. Returns whether it did. */
+bool bytes_skip_ignoring_case(struct bytes *text, const char *lower);
+/* Returns false unless the text consists of decimal digits, and their value is at most `max`, which is at least 9. */
+bool bytes_parse_decimal(struct bytes text, int64_t max, int64_t *out);
+
 /* Compares in lexicographic order of unsigned bytes. If one string is a prefix of the other, the shorter one sorts
    first. */
 int bytes_compare(struct bytes a, struct bytes b);

@@ -33,6 +33,14 @@ void address_format(char *out, size_t size, const char *host, uint16_t port)
     snprintf(out, size, v6 ? "[%.*s]:%u" : "%.*s:%u", host_bytes_max, host, port);
 }
 
+bool address_parse_port(struct bytes text, uint16_t *port)
+{
+    int64_t value;
+    if (text.size > 5 || !bytes_parse_decimal(text, UINT16_MAX, &value) || value == 0) return false;
+    *port = (uint16_t)value;
+    return true;
+}
+
 bool address_is_ipv6(const char *host)
 {
     struct in6_addr address;

@@ -52,6 +52,8 @@ uint64_t name_hash(const char *name);
 /* Writes "host:port", with brackets around an IPv6 address. Truncates the host to fit `size`, which must be at least
    9. */
 void address_format(char *out, size_t size, const char *host, uint16_t port);
+/* Parses a port from 1 to 65535, of at most five digits. */
+bool address_parse_port(struct bytes text, uint16_t *port);
 /* Returns true if the host is an IPv6 address, without brackets. */
 bool address_is_ipv6(const char *host);
 /* Returns a hash that identifies the host in a "host:port" string, as written by address_format. IPv6 addresses in the

@@ -4,27 +4,6 @@
 
 #include "base/check.h"
 
-static bool parse_endpoint_port(const char *text, size_t size, uint16_t *port)
-{
-    unsigned value = 0;
-    if (size == 0 || size > 5) return false;
-    for (size_t i = 0; i < size; i++) {
-        if (text[i] < '0' || text[i] > '9') return false;
-        value = value * 10 + (unsigned)(text[i] - '0');
-    }
-    *port = (uint16_t)value;
-    return value > 0 && value <= UINT16_MAX;
-}
-
-/* Strips `scheme` from the start of the text, ignoring case. Returns false if the text doesn't start with it. */
-static bool strip_scheme(struct bytes *text, const char *scheme)
-{
-    size_t size = strlen(scheme);
-    if (text->size < size || strncasecmp((const char *)text->data, scheme, size) != 0) return false;
-    *text = bytes_of(text->data + size, text->size - size);
-    return true;
-}
-
 /* Reads the path of "unix://PATH". Adds "./" to a path without a slash. */
 static bool parse_socket(struct bytes path, struct client_endpoint *out)
 {
@@ -39,9 +18,9 @@ static bool parse_socket(struct bytes path, struct client_endpoint *out)
 /* Sets the port to 0 if it is absent. Ignores the userinfo of a URL, as etcd's clients do. */
 static bool parse_endpoint(struct bytes endpoint, struct client_endpoint *out)
 {
-    if (strip_scheme(&endpoint, "unix://")) return parse_socket(endpoint, out);
+    if (bytes_skip_ignoring_case(&endpoint, "unix://")) return parse_socket(endpoint, out);
     const char *text = (const char *)endpoint.data;
-    if (strip_scheme(&endpoint, "http://") || strip_scheme(&endpoint, "https://")) {
+    if (bytes_skip_ignoring_case(&endpoint, "http://") || bytes_skip_ignoring_case(&endpoint, "https://")) {
         const char *at = memrchr(endpoint.data, '@', endpoint.size);
         text = at != NULL ? at + 1 : (const char *)endpoint.data;
     }
@@ -67,7 +46,7 @@ static bool parse_endpoint(struct bytes endpoint, struct client_endpoint *out)
     out->host[host_size] = '\0';
     out->port = 0;
     size_t rest_size = size - (size_t)(rest - text);
-    return rest_size == 0 || (rest[0] == ':' && parse_endpoint_port(rest + 1, rest_size - 1, &out->port));
+    return rest_size == 0 || (rest[0] == ':' && address_parse_port(bytes_of(rest + 1, rest_size - 1), &out->port));
 }
 
 bool client_endpoints_split_next(const char **list, struct bytes *out)
@@ -84,7 +63,7 @@ bool client_endpoints_have_scheme(const char *text, const char *scheme)
 {
     struct bytes endpoint;
     while (client_endpoints_split_next(&text, &endpoint)) {
-        if (strip_scheme(&endpoint, scheme)) return true;
+        if (bytes_skip_ignoring_case(&endpoint, scheme)) return true;
     }
     return false;
 }

@@ -55,11 +55,6 @@ static bool is_field_value(struct bytes text)
     return nghttp2_check_header_value(text.data, text.size);
 }
 
-static bool is_optional_whitespace(uint8_t byte)
-{
-    return byte == ' ' || byte == '\t';
-}
-
 /* ---- the input ---- */
 
 static struct bytes unparsed(const struct http1_parser *parser)
@@ -165,13 +160,6 @@ static bool read_target(struct bytes target, struct http1_request *request)
 
 /* ---- header and trailer fields ---- */
 
-static struct bytes trim_whitespace(struct bytes text)
-{
-    while (text.size > 0 && is_optional_whitespace(text.data[0])) text = http_skip(text, 1);
-    while (text.size > 0 && is_optional_whitespace(text.data[text.size - 1])) text.size--;
-    return text;
-}
-
 /* Consumes a valid field line, or the empty line after the last one. */
 static enum error read_field_line(struct http1_parser *parser, struct bytes *line)
 {
@@ -204,7 +192,7 @@ static bool has_connection_close(const struct http1_request *request)
     for (size_t i = 0; i < request->header_count; i++) {
         if (!http1_equals(request->headers[i].name, "connection")) continue;
         for (struct bytes options = request->headers[i].value; options.size > 0;) {
-            if (http1_equals(trim_whitespace(http_split(&options, ',')), "close")) return true;
+            if (http1_equals(bytes_trim(http_split(&options, ','), " \t"), "close")) return true;
         }
     }
     return false;
@@ -241,7 +229,7 @@ static enum error end_head(struct http1_parser *parser)
     request->headers = incoming->headers = mem_alloc(request->header_count * sizeof *incoming->headers);
     for (size_t i = 0; i < request->header_count; i++) {
         incoming->headers[i].name = http_split(&lines, ':');
-        incoming->headers[i].value = trim_whitespace(http_split(&lines, '\n'));
+        incoming->headers[i].value = bytes_trim(http_split(&lines, '\n'), " \t");
     }
 
     /* Only HTTP/1.0 may omit the host (RFC 9112 §3.2). */

@@ -13,11 +13,6 @@
 
 /* ---- prefixes and patterns ---- */
 
-static bool key_has_prefix(struct bytes key, struct bytes prefix)
-{
-    return key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix);
-}
-
 /* Sets `end` to the first key after all keys with this prefix. It is empty if there is no such key. */
 static void prefix_end(struct bytes prefix, struct buffer *end)
 {
@@ -100,7 +95,7 @@ static const struct prefix_quota_entry *quotas_match_among(const struct prefix_q
                                                            struct bytes key)
 {
     const struct prefix_quota_entry *entry = count > 0 ? &quotas->entries[count - 1] : NULL;
-    while (entry != NULL && !key_has_prefix(key, entry->stem)) entry = entry->parent;
+    while (entry != NULL && !bytes_has_prefix(key, entry->stem)) entry = entry->parent;
     return entry;
 }
 
@@ -386,7 +381,7 @@ static bool plan_exceeds_limit(const struct write_plan *plan, uint32_t first, st
 {
     int64_t created = 0, growth_bytes = 0;
     bool has_large_growth = false;
-    for (uint32_t i = first; i < plan->put_count && key_has_prefix(plan_put(plan, i)->key, prefix); i++) {
+    for (uint32_t i = first; i < plan->put_count && bytes_has_prefix(plan_put(plan, i)->key, prefix); i++) {
         const struct planned_put *put = plan_put(plan, i);
         created += put->creates;
         growth_bytes += put->growth_bytes;
@@ -409,7 +404,7 @@ static bool plan_exceeds_quotas(const struct write_plan *plan, struct prefix_quo
         for (; entry != NULL; entry = entry->parent) {
             /* The puts of a prefix are adjacent, and are judged together with the first one. */
             struct bytes prefix = entry_limited_prefix(plan->quotas, entry, key);
-            if (prefix.size == 0 || (i > 0 && key_has_prefix(plan_put(plan, i - 1)->key, prefix))) continue;
+            if (prefix.size == 0 || (i > 0 && bytes_has_prefix(plan_put(plan, i - 1)->key, prefix))) continue;
             if (plan_exceeds_limit(plan, i, prefix, entry->quota.limit, out)) return true;
         }
     }
@@ -506,7 +501,7 @@ void prefix_survey_add(struct prefix_survey *survey, const struct prefix_quotas 
     buffer_set(&next, entry->stem);
     for (uint32_t step = 0;; step++) {
         const struct store_record *record = store_skip(store, buffer_bytes(&next), stride);
-        if (record == NULL || !key_has_prefix(store_record_key(record), entry->stem)) break;
+        if (record == NULL || !bytes_has_prefix(store_record_key(record), entry->stem)) break;
         if (step == share) {
             stride = (struct key_totals){all.keys / share, all.bytes / share};
             survey->is_sampled = true;

@@ -13,18 +13,11 @@
 /* The length of a release 0.4 join token, which consisted only of hexadecimal digits. */
 #define TOKEN_OF_0_4_BYTES 32u
 
-static bool is_ascii_whitespace(uint8_t c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
 /* Strips surrounding whitespace, and a leading byte order mark. */
 static struct bytes trim_credential(struct bytes text)
 {
     if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) text = bytes_of(text.data + 3, text.size - 3);
-    while (text.size > 0 && is_ascii_whitespace(text.data[0])) text = bytes_of(text.data + 1, text.size - 1);
-    while (text.size > 0 && is_ascii_whitespace(text.data[text.size - 1])) text.size--;
-    return text;
+    return bytes_trim(text, " \t\n\v\f\r");
 }
 
 static bool has_raft_state(const struct config *config)

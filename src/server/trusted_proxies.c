@@ -4,14 +4,6 @@
 
 #include "base/types.h"
 
-static struct bytes trim_spaces(struct bytes text)
-{
-    while (text.size > 0 && (text.data[0] == ' ' || text.data[0] == '\t'))
-        text = bytes_of(text.data + 1, text.size - 1);
-    while (text.size > 0 && (text.data[text.size - 1] == ' ' || text.data[text.size - 1] == '\t')) text.size--;
-    return text;
-}
-
 /* Returns the offset of the first `byte`, or text.size if there is none. */
 static size_t offset_of_byte(struct bytes text, uint8_t byte)
 {
@@ -97,7 +89,7 @@ const char *trusted_proxies_parse(const char *list, struct trusted_proxies *out)
     out->count = 0;
     for (uint32_t count = 0; count < TRUSTED_PROXIES_MAX; count++) {
         size_t size = strcspn(list, ",");
-        const char *problem = ip_range_parse(trim_spaces(bytes_of(list, size)), &out->ranges[count]);
+        const char *problem = ip_range_parse(bytes_trim(bytes_of(list, size), " \t"), &out->ranges[count]);
         if (problem != NULL) return problem;
         if (list[size] == '\0') {
             out->count = count + 1;
@@ -127,7 +119,7 @@ static struct bytes take_last_item(struct bytes *list, uint8_t separator)
     }
     struct bytes item = bytes_of(list->data + begin, list->size - begin);
     list->size = begin > 0 ? begin - 1 : 0;
-    return trim_spaces(item);
+    return bytes_trim(item, " \t");
 }
 
 /* Reads the parameter "for" of one element of a Forwarded header (RFC 7239 §4). It must appear exactly once. */

@@ -20,7 +20,7 @@ struct bytes usage_child_prefix(struct bytes key, size_t prefix_bytes, struct by
 static bool usage_key_has_prefix(struct bytes key, const struct buffer *prefix)
 {
     work_add_bytes(prefix->size);
-    return key.size >= prefix->size && bytes_equal(bytes_of(key.data, prefix->size), buffer_bytes(prefix));
+    return bytes_has_prefix(key, buffer_bytes(prefix));
 }
 
 static uint64_t usage_item_bytes(const struct usage_item *item)

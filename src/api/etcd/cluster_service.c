@@ -64,20 +64,11 @@ static enum api_wait member_list_begin(struct etcd_call *call)
 
 /* ---- changes ---- */
 
-static struct bytes without_spaces(const char *text)
-{
-    static const char spaces[] = " \t\n\v\f\r";
-    text += strspn(text, spaces);
-    size_t size = strlen(text);
-    while (size > 0 && strchr(spaces, text[size - 1]) != NULL) size--;
-    return bytes_of(text, size);
-}
-
 static bool cluster_read_urls(const struct api *api, size_t count, char *const *texts, struct member_urls *out)
 {
     if (count == 0 || count > MEMBER_URLS_MAX) return false;
     for (size_t i = 0; i < count; i++) {
-        struct bytes text = without_spaces(texts[i]);
+        struct bytes text = bytes_trim(bytes_of_string(texts[i]), " \t\n\v\f\r");
         struct member_url url = {0};
         bool socket = member_socket_parse(text, &url);
         if (!socket && (strstr(texts[i], "://") == NULL || !member_url_parse(text, &url))) return false;

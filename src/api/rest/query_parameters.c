@@ -92,24 +92,12 @@ bool rest_read_text(struct bytes query, const char *name, struct buffer *out, st
     return good;
 }
 
-bool rest_parse_decimal(struct bytes text, int64_t max, int64_t *out)
-{
-    int64_t number = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t digit = (uint8_t)(text.data[i] - '0');
-        if (digit > 9 || number > (max - digit) / 10) return false;
-        number = number * 10 + digit;
-    }
-    *out = number;
-    return text.size > 0;
-}
-
 bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t *out, struct buffer *why)
 {
     struct bytes text = http1_query_parameter(query, name);
     int64_t number;
     if (text.data == NULL) return true;
-    if (!rest_parse_decimal(text, max, &number) || number == 0) {
+    if (!bytes_parse_decimal(text, max, &number) || number == 0) {
         buffer_append_format(why, "the parameter \"%s\" must be a number from 1 to %" PRId64, name, max);
         return false;
     }
@@ -158,7 +146,7 @@ static bool parse_etag(struct bytes text, const char *name, struct api_etag *tag
     bool is_quoted = text.size >= 2 && text.data[0] == '"' && text.data[text.size - 1] == '"';
     if (is_quoted) text = bytes_of(text.data + 1, text.size - 2);
     bool is_plain = text.size > 0 && text.data[0] != '0';
-    if (is_plain && !is_second && rest_parse_decimal(text, INT64_MAX, &tag->revision)) return true;
+    if (is_plain && !is_second && bytes_parse_decimal(text, INT64_MAX, &tag->revision)) return true;
     buffer_append_format(why, "%s must be * or one ETag, which is a key's revision in quotes", name);
     return false;
 }
@@ -166,7 +154,7 @@ static bool parse_etag(struct bytes text, const char *name, struct api_etag *tag
 static void keep_newest_etag(struct bytes text, struct api_etag *tag)
 {
     store_revision revision;
-    if (rest_parse_decimal(text, INT64_MAX, &revision) && revision > tag->revision) tag->revision = revision;
+    if (bytes_parse_decimal(text, INT64_MAX, &revision) && revision > tag->revision) tag->revision = revision;
 }
 
 /*

@@ -28,8 +28,6 @@ void rest_explain_name(const char *noun, struct bytes name, const char *const *n
 
 /* Appends a percent-decoded parameter to `out`; '+' is a space. A missing parameter appends nothing. */
 bool rest_read_text(struct bytes query, const char *name, struct buffer *out, struct buffer *why);
-/* Parses a number from 0 to `max` that consists only of digits. */
-bool rest_parse_decimal(struct bytes text, int64_t max, int64_t *out);
 
 /* Reads a number from 1 to `max`. If the parameter is missing, *out is unchanged. */
 bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t *out, struct buffer *why);

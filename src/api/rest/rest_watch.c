@@ -145,9 +145,9 @@ static bool sse_read_request(const struct http1_request *http, struct watch_requ
     struct bytes last = http1_request_header(http, "last-event-id");
     if (key.data != NULL && prefix.data != NULL) {
         buffer_append_string(why, "\"key\" and \"prefix\" are mutually exclusive");
-    } else if (last.size > 0 && !rest_parse_decimal(last, INT64_MAX - 1, &out->from)) {
+    } else if (last.size > 0 && !bytes_parse_decimal(last, INT64_MAX - 1, &out->from)) {
         buffer_append_string(why, "Last-Event-ID must be an event ID from /v1/watch");
-    } else if (last.size == 0 && from.data != NULL && !rest_parse_decimal(from, INT64_MAX - 1, &out->from)) {
+    } else if (last.size == 0 && from.data != NULL && !bytes_parse_decimal(from, INT64_MAX - 1, &out->from)) {
         buffer_append_string(why, "\"from_revision\" must be a number");
     } else {
         rest_read_text(http->query, key.data != NULL ? "key" : "prefix", &out->key, why);

@@ -81,10 +81,8 @@ static bool etcd_next_part(const char **text, struct bytes *part)
 {
     if (**text == '\0') return false;
     const char *end = strchrnul(*text, ',');
-    *part = bytes_of(*text, (size_t)(end - *text));
+    *part = bytes_trim(bytes_of(*text, (size_t)(end - *text)), " ");
     *text = *end == ',' ? end + 1 : end;
-    while (part->size > 0 && part->data[0] == ' ') *part = bytes_of(part->data + 1, part->size - 1);
-    while (part->size > 0 && part->data[part->size - 1] == ' ') part->size--;
     return true;
 }
 

@@ -352,11 +352,6 @@ static int compare_steps_by_growth(const void *a, const void *b)
 
 /* ---- quotas. What this user can't read, or an etcd doesn't report, counts as enough. ---- */
 
-static bool has_prefix(struct bytes key, struct bytes prefix)
-{
-    return key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix);
-}
-
 /* The net effect of some steps. */
 struct undo_growth {
     int64_t keys, bytes;
@@ -367,7 +362,7 @@ struct undo_growth {
 static struct undo_growth undo_growth_below(const struct undo_plan *plan, struct bytes prefix, size_t *index)
 {
     struct undo_growth growth = {0};
-    for (; *index < plan->count && has_prefix(plan->steps[*index].key, prefix); ++*index) {
+    for (; *index < plan->count && bytes_has_prefix(plan->steps[*index].key, prefix); ++*index) {
         const struct undo_step *step = &plan->steps[*index];
         if (!undo_step_writes(step)) continue;
         growth.keys += (step->action == UNDO_PUT_BACK) - (step->action == UNDO_DELETE);
@@ -402,7 +397,7 @@ static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan
     struct bytes stem = bytes_of(pattern.data, pattern.size - (is_wildcard ? 2 : 0));
     for (size_t i = 0; i < plan->count;) {
         struct bytes key = plan->steps[i].key;
-        const uint8_t *end = has_prefix(key, stem) ? key.data + stem.size - 1 : NULL;
+        const uint8_t *end = bytes_has_prefix(key, stem) ? key.data + stem.size - 1 : NULL;
         if (end != NULL && is_wildcard) end = memchr(key.data + stem.size, '/', key.size - stem.size);
         if (end == NULL) {
             i++;

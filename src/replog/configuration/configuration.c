@@ -30,39 +30,11 @@ bool member_url_is_valid(const struct member_url *url)
     return url->host[0] != '\0' && url->port != 0 && (is_name || address_is_ipv6(url->host));
 }
 
-static bool parse_url_port(struct bytes text, uint16_t *port)
-{
-    unsigned value = 0;
-    if (text.size == 0 || text.size > 5) return false;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') return false;
-        value = value * 10 + (text.data[i] - '0');
-    }
-    if (value == 0 || value > UINT16_MAX) return false;
-    *port = (uint16_t)value;
-    return true;
-}
-
-/* Removes the prefix `scheme` from the text, ignoring case. `scheme` must be in lower case. Returns false if the text
-   doesn't start with it. */
-static bool skip_url_scheme(struct bytes *text, const char *scheme)
-{
-    size_t size = strlen(scheme);
-    if (text->size < size) return false;
-    for (size_t i = 0; i < size; i++) {
-        uint8_t c = text->data[i];
-        if (c >= 'A' && c <= 'Z') c += 'a' - 'A';
-        if (c != (uint8_t)scheme[i]) return false;
-    }
-    *text = bytes_of(text->data + size, text->size - size);
-    return true;
-}
-
 bool member_url_parse(struct bytes text, struct member_url *out)
 {
     char *host = out->host;
-    out->https = skip_url_scheme(&text, "https://");
-    if (!out->https) skip_url_scheme(&text, "http://");
+    out->https = bytes_skip_ignoring_case(&text, "https://");
+    if (!out->https) bytes_skip_ignoring_case(&text, "http://");
     const uint8_t *colon = text.size > 0 ? memrchr(text.data, ':', text.size) : NULL;
     if (colon == NULL) return false;
     struct bytes name = bytes_of(text.data, (size_t)(colon - text.data));
@@ -71,7 +43,7 @@ bool member_url_parse(struct bytes text, struct member_url *out)
     if (bracketed) name = bytes_of(name.data + 1, name.size - 2);
     /* Leave space for the brackets and the port that are added when the address is displayed. */
     if (name.size == 0 || name.size > ADDRESS_BYTES_MAX - sizeof "[]:65535") return false;
-    if (!parse_url_port(digits, &out->port)) return false;
+    if (!address_parse_port(digits, &out->port)) return false;
 
     memcpy(host, name.data, name.size);
     host[name.size] = '\0';
@@ -84,8 +56,9 @@ bool member_url_parse(struct bytes text, struct member_url *out)
 
 bool member_socket_parse(struct bytes text, struct member_url *out)
 {
-    *out = (struct member_url){.https = skip_url_scheme(&text, "unixs://")};
-    if (!(out->https || skip_url_scheme(&text, "unix://")) || text.size == 0 || text.size > MEMBER_SOCKET_BYTES_MAX)
+    *out = (struct member_url){.https = bytes_skip_ignoring_case(&text, "unixs://")};
+    if (!(out->https || bytes_skip_ignoring_case(&text, "unix://")) || text.size == 0 ||
+        text.size > MEMBER_SOCKET_BYTES_MAX)
         return false;
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] <= ' ' || text.data[i] > '~') return false;

@@ -86,12 +86,8 @@ static bool is_successor_in_its_place(const struct configuration *members, const
                                       const struct peer_survey *survey)
 {
     const struct configured_member *successor = configuration_successor(members, other->id);
-    for (uint32_t i = 0; i < survey->count && successor != NULL; i++) {
-        const struct peer_identity *peer = survey->items[i].identity;
-        if (peer != NULL && survey->items[i].id == successor->id)
-            return member_urls_contain(&other->peer_urls, &peer->found_at);
-    }
-    return false;
+    const struct peer_identity *peer = successor != NULL ? peer_survey_find(survey, successor->id) : NULL;
+    return peer != NULL && member_urls_contain(&other->peer_urls, &peer->found_at);
 }
 
 static enum presence presence_of(const struct member *member, const struct configured_member *other,
@@ -101,9 +97,8 @@ static enum presence presence_of(const struct member *member, const struct confi
         *log = member_own_log(member);
         return PRESENCE_CONNECTED;
     }
-    for (uint32_t i = 0; i < survey->count; i++) {
-        const struct peer_identity *peer = survey->items[i].identity;
-        if (peer == NULL || survey->items[i].id != other->id) continue;
+    const struct peer_identity *peer = peer_survey_find(survey, other->id);
+    if (peer != NULL) {
         if (peer->hello.cluster_state != PEER_IN_CLUSTER) return PRESENCE_EMPTY;
         if (!peer->log.is_known) return PRESENCE_CONNECTING;
         *log = peer->log;

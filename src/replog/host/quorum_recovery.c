@@ -300,19 +300,12 @@ static void make_sole_voter(const struct member *member, struct configuration *n
 static void record_own_move(const struct member *member, struct configuration *next)
 {
     if (peers_own_location(member->peers).state != LOCATION_MOVED) return;
-    struct peer_survey survey;
-    member_set located = 0;
-    peers_survey(member->peers, &survey);
-    for (uint32_t i = 0; i < survey.count; i++) {
-        const struct peer_identity *peer = survey.items[i].identity;
-        const struct configured_member *entry = configuration_find(next, survey.items[i].id);
-        if (peer != NULL && entry != NULL && member_urls_contain(&entry->peer_urls, &peer->found_at))
-            located |= configuration_set_of(next, entry->id);
-    }
-
+    struct peer_survey survey = peers_survey(member->peers);
     for (uint32_t i = 0; i < next->count; i++) {
         struct configured_member *other = &next->items[i];
-        if (!(located >> i & 1)) other->peer_urls = (struct member_urls){1, {member_url_unknown}};
+        const struct peer_identity *peer = peer_survey_find(&survey, other->id);
+        bool is_located = peer != NULL && member_urls_contain(&other->peer_urls, &peer->found_at);
+        if (!is_located) other->peer_urls = (struct member_urls){1, {member_url_unknown}};
         if (other->id == member->state.member) other->peer_urls = member_config_self(member->config)->peer_urls;
     }
 }

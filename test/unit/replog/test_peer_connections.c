@@ -158,10 +158,10 @@ TEST(a_dialed_node_without_a_guest_slot_counts_as_a_rejection)
 
     fake_listen(&fixture, &guest);
     struct peer_survey survey;
-    peers_survey(fixture.peers, &survey);
+    survey = peers_survey(fixture.peers);
     for (unsigned i = 0; i < 100 && survey.items[0].last_dial <= DIAL_FOUND_NOTHING; i++) {
         peer_fixture_run(&fixture, PEER_FIXTURE_STEP);
-        peers_survey(fixture.peers, &survey);
+        survey = peers_survey(fixture.peers);
     }
     assert_int_equal(survey.items[0].last_dial, DIAL_WAS_REJECTED);
     peer_fixture_free(&fixture);

@@ -1,7 +1,5 @@
 #include "client/endpoints.h"
 
-#include <strings.h>
-
 #include "base/check.h"
 
 /* Reads the path of "unix://PATH". Adds "./" to a path without a slash. */

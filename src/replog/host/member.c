@@ -14,7 +14,6 @@
 #include "replog/recovery/stale_disk.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 /* While a peer receives and loads a snapshot, the leader retains extra WAL so that the peer can catch up afterward. The
    size of that extra WAL is this number times the snapshot's size. */

@@ -1,5 +1,4 @@
 /* member_obstacle.c - finds the obstacle of a running member (obstacle.h), and logs it. */
-#include <inttypes.h>
 
 #include "replog/host/member_internal.h"
 

@@ -193,25 +193,22 @@ static void member_advance_verification(struct member *member)
 {
     struct membership *membership = &member->membership;
     struct startup_verification *verification = &member->verification;
-    if (verification->phase == VERIFICATION_COLLECTING || verification->phase == VERIFICATION_CHECKING ||
-        membership->stale) {
-        struct peer_survey survey;
-        for (;;) {
-            struct admission_rules rules = membership_rules(membership);
-            survey = peers_survey(member->peers);
-            struct configuration news;
-            if (startup_verification_take_news(verification, &rules, &news)) {
-                member_adopt_members(member, &news);
-            } else if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) {
-                break;
-            }
-            peers_refresh(member->peers);
+    while (verification->phase == VERIFICATION_COLLECTING || verification->phase == VERIFICATION_CHECKING) {
+        struct admission_rules rules = membership_rules(membership);
+        struct peer_survey survey = peers_survey(member->peers);
+        struct configuration news;
+        if (startup_verification_take_news(verification, &rules, &news)) {
+            member_adopt_members(member, &news);
+        } else if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) {
+            break;
         }
-        if (membership->stale && member->replog != NULL) {
-            membership->stale = replog_current(member->replog)->leader == 0 &&
-                                !startup_verification_has_queried_all(
-                                    verification, &survey, replog_members(member->replog), member->state.member);
-        }
+        peers_refresh(member->peers);
+    }
+    if (membership->stale && member->replog != NULL) {
+        struct peer_survey survey = peers_survey(member->peers);
+        membership->stale = replog_current(member->replog)->leader == 0 &&
+                            !startup_verification_has_queried_all(verification, &survey, replog_members(member->replog),
+                                                                  member->state.member);
     }
 
     if (!member->removal_notice.is_pending || verification->phase != VERIFICATION_DONE) return;

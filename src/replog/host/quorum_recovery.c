@@ -20,7 +20,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <sys/param.h>
 
 #include "base/mem.h"
 #include "replog/files/disk_tools.h"

@@ -8,6 +8,7 @@
 #include "replog/peers/peers_internal.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 static bool handshake_is_closed(const struct peer_connection *connection)
 {
@@ -31,13 +32,10 @@ static void schedule_dial_backs(struct peers *peers)
     time_ns soon = peers_now(peers) + PEERS_BACKOFF_MIN;
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
-        time_ns allowed = peer->dialed_at + PEERS_DIAL_BACK_INTERVAL;
-        time_ns at = allowed > soon ? allowed : soon;
-        if (peer->connection == NULL && !peer->guest && at < timer_deadline(peer->retry)) timer_set(&peer->retry, at);
+        if (peer->retry.is_set) timer_set_earliest(&peer->retry, MAX(soon, peer->dialed_at + PEERS_DIAL_BACK_INTERVAL));
     }
-    if (peers->config->expected_nodes == NULL || peers->dial_expected.is_set) return;
-    time_ns allowed = peers->dialed_expected_at + peers->config->rpc_timeout;
-    timer_set(&peers->dial_expected, allowed > soon ? allowed : soon);
+    if (peers->config->expected_nodes != NULL)
+        timer_set_earliest(&peers->dial_expected, MAX(soon, peers->dialed_expected_at + peers->config->rpc_timeout));
 }
 
 /* ---- sending updates ---- */

@@ -63,8 +63,9 @@ void peer_connection_set_state(struct peer_connection *connection, enum handshak
     connection->state = state;
 }
 
-void peer_connection_mark_closed(struct peer_connection *connection)
+void peer_connection_abort(struct peer_connection *connection)
 {
+    if (connection->stream != NULL) net_abort(connection->peers->ports->net, connection->stream);
     peer_connection_set_state(connection, HANDSHAKE_CLOSED);
     connection->stream = NULL;
 }
@@ -123,8 +124,7 @@ void peer_connection_reset(struct peer_connection *connection, bool crashed)
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
     bool responded = connection->state >= HANDSHAKE_AWAITING_HELLO;
-    if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
-    peer_connection_mark_closed(connection);
+    peer_connection_abort(connection);
     if (peer == NULL || peer->connection != connection) return;
 
     bool found_node = !public_key_is_none(&connection->evidence.key);

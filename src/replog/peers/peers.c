@@ -266,12 +266,7 @@ static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 static void remove_peer(struct peers *peers, uint32_t number)
 {
     struct peer *peer = peers->peers[number];
-    struct peer_connection *connection;
-    LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->peer != peer) continue;
-        if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
-        peer_connection_mark_closed(connection);
-    }
+    if (peer->connection != NULL) peer_connection_abort(peer->connection);
     peer_connections_free_closed(peers);
     mem_free(peer);
     peers->peers[number] = peers->peers[--peers->count];
@@ -388,16 +383,16 @@ void peers_stop(struct peers *peers)
     peers_close_listeners(peers);
     struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->state == HANDSHAKE_CLOSED) continue;
         if (peer_connection_is_identified(connection)) {
             struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->own.member, .to = connection->peer->id};
             peer_message_encode(&goodbye, &connection->out);
             peer_connection_flush(connection);
         }
         if (connection->state == HANDSHAKE_CLOSED) continue;
-        if (connection->peer != NULL && connection->peer->connection == connection) connection->peer->connection = NULL;
+        if (connection->peer != NULL) connection->peer->connection = NULL;
         net_close(peers->ports->net, connection->stream);
-        peer_connection_mark_closed(connection);
+        connection->stream = NULL;
+        peer_connection_abort(connection);
     }
     peer_connections_free_closed(peers);
 }
@@ -408,8 +403,7 @@ void peers_free(struct peers *peers)
     peers_close_listeners(peers);
     struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
-        peer_connection_mark_closed(connection);
+        peer_connection_abort(connection);
     }
     peer_connections_free_closed(peers);
     for (uint32_t i = 0; i < peers->count; i++) mem_free(peers->peers[i]);
@@ -453,7 +447,7 @@ void peers_tick(struct peers *peers, time_ns now)
     if (peers->has_location_changed) peers_refresh(peers);
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
-        if (peer->connection == NULL && timer_has_expired(peer->retry, now)) dial_peer(peers, peer);
+        if (timer_has_expired(peer->retry, now)) dial_peer(peers, peer);
     }
     if (timer_has_expired(peers->dial_expected, now)) dial_expected_nodes(peers);
     if (timer_has_expired(peers->deferred.delay, now)) peers_log_deferred_rejection(peers);

@@ -172,9 +172,9 @@ struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_
 struct peer_connection *peer_connection_dial(struct peers *peers, const struct member_url *url);
 /* The only function that changes connection->state. Asserts that the transition is legal. */
 void peer_connection_set_state(struct peer_connection *connection, enum handshake_state state);
-/* Marks the connection as closed. peer_connections_free_closed frees it later, because its callbacks may still be on
-   the stack. */
-void peer_connection_mark_closed(struct peer_connection *connection);
+/* Aborts the stream, if there is one, and tells nobody. peer_connections_free_closed frees the connection later,
+   because its callbacks may still be on the stack. */
+void peer_connection_abort(struct peer_connection *connection);
 void peer_connections_free_closed(struct peers *peers);
 /* Returns true if the peer's Hello was accepted. */
 static inline bool peer_connection_is_identified(const struct peer_connection *connection)

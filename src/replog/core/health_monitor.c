@@ -25,7 +25,7 @@
 #define SETTLING_TIME (6 * HEALTH_PEAK_PERIOD)
 /* A member counts as slow, and sheds clients, for this long after the last evidence. */
 #define RECOVERY_TIME (10 * TIME_NS_PER_S)
-/* If a member has been slow for this long, the log says why nothing has moved. */
+/* If one reason has kept a slow member in place for this long, it is logged. */
 #define MOVE_TIME (3 * TIME_NS_PER_S)
 /* A snapshot shares the disk with the log. While one is written, only a write that takes this long counts
    against this member. Each counts as a reference for the others, or the first to finish its snapshot would be slow. */
@@ -328,9 +328,11 @@ static enum health_hold monitor_leader_hold(const struct replog *replog, enum he
 static void monitor_record_hold(struct replog *replog, const struct configured_member *entry, enum health_hold hold)
 {
     struct member_health *member = monitor_member(replog, entry->id);
-    member->hold = replog->config.avoids_slow_members ? hold : HOLD_DISABLED;
-    if (!monitor_is_reported(replog, member) || member->statement.sheds || entry->witness) return;
-    if (replog->current.now < member->slow_since + MOVE_TIME || (member->logged_holds >> member->hold & 1)) return;
+    if (!replog->config.avoids_slow_members) hold = HOLD_DISABLED;
+    bool stays = monitor_is_reported(replog, member) && !member->statement.sheds && !entry->witness;
+    if (!stays || hold != member->hold) timer_set(&member->hold_timer, replog->current.now + MOVE_TIME);
+    member->hold = hold;
+    if (!timer_has_expired(member->hold_timer, replog->current.now) || (member->logged_holds >> hold & 1)) return;
 
     member->logged_holds |= 1u << member->hold;
     logger_info(replog->logger,

@@ -120,8 +120,9 @@ struct member_health {
     bool has_led;   /* it was the leader while it was slow */
     bool is_logged; /* the verdict is */
     enum health_hold hold;
-    uint32_t logged_holds; /* since slow_since, one bit each */
-    bool is_unfit;         /* as in the last struct health_judgment */
+    struct timer hold_timer; /* until that is logged */
+    uint32_t logged_holds;   /* since slow_since, one bit each */
+    bool is_unfit;           /* as in the last struct health_judgment */
 };
 
 /* What this member knows about a peer, in addition to Raft's progress record. */

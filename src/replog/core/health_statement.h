@@ -16,7 +16,7 @@ enum handicap {
     HANDICAP_FULL_MEMORY = 1 << 3,
     HANDICAP_FULL_DISK = 1 << 4,
     HANDICAP_SILENT = 1 << 5, /* it doesn't respond, or waits for a snapshot */
-    HANDICAP_UNABLE = 1 << 6, /* it has diverged, is recovering, or shuts down */
+    HANDICAP_UNABLE = 1 << 6, /* it has diverged, is recovering, or has stopped */
     HANDICAPS_ALL = 0xff,
 };
 

@@ -2,8 +2,8 @@
  * leadership_transfer.c - chooses the next leader, and decides when to transfer leadership.
  *
  * Unless an operator names one, leadership_choose_successor picks the member with the least handicaps (enum handicap),
- * then the highest priority, and then the longest log. If a transfer fails, the others get their turn first. The reason
- * for the move only says who is good enough:
+ * then the highest priority, and then the longest log. If a transfer fails, the others that could take over get their
+ * turn first. The reason for the move only says who is good enough:
  *
  *      the leader                                     its successor may be
  *      stops, or is a witness, a learner or removed   anybody
@@ -232,6 +232,7 @@ struct candidate {
 
 static bool candidate_is_better(const struct candidate *one, const struct candidate *other)
 {
+    if ((one->handicaps ^ other->handicaps) >= HANDICAP_SILENT) return one->handicaps < other->handicaps;
     if (one->failed_count != other->failed_count) return one->failed_count < other->failed_count;
     if (one->handicaps != other->handicaps) return one->handicaps < other->handicaps;
     return one->priority != other->priority ? one->priority > other->priority : one->match > other->match;
@@ -240,7 +241,7 @@ static bool candidate_is_better(const struct candidate *one, const struct candid
 member_id leadership_choose_successor(struct replog *replog, member_set among, uint8_t tolerated)
 {
     const struct configuration *members = raft_members(replog->raft);
-    struct candidate best = {.failed_count = UINT32_MAX};
+    struct candidate best = {.handicaps = UINT32_MAX};
     for (uint32_t i = 0; i < members->count; i++) {
         member_id id = members->items[i].id;
         if (!(among >> i & 1) || id == replog->current.leader || !configuration_may_lead(members, id)) continue;
@@ -263,6 +264,7 @@ member_id leadership_choose_successor(struct replog *replog, member_set among, u
 bool leadership_transfer(struct replog *replog, member_id successor, struct replog_effects *effects)
 {
     if (successor == 0 || replog->current.leader != replog->config.raft.self) return false;
+    if (raft_status(replog->raft).is_transferring) return false;
     replog_peer_view(replog, successor)->failed_count++; /* a success resets it */
     timer_set(&replog->transfer_backoff, replog->current.now + TRANSFER_INTERVAL(replog));
     replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = successor}, effects);
@@ -329,8 +331,8 @@ static bool leadership_leave_disk(struct replog *replog, struct replog_effects *
 static bool leadership_track_eligibility(struct replog *replog, struct peer_view *peer_view)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);
-    bool is_eligible = peer_view->priority > replog->config.priority && peer_is_data_voter(replog, peer_view->id) &&
-                       leadership_handicaps(replog, peer_view->id) == 0;
+    bool is_eligible =
+        peer_view->priority > replog->config.priority && leadership_handicaps(replog, peer_view->id) == 0;
     if (!is_eligible || peer.connected_since > peer_view->eligible_since) peer_view->eligible_since = 0;
     if (!is_eligible || peer.connected_since == TIME_NS_NEVER) return false;
     if (peer_view->eligible_since == 0) peer_view->eligible_since = replog->current.now;

@@ -447,7 +447,7 @@ uint8_t leadership_own_handicaps(const struct replog *replog);
 uint8_t leadership_handicaps(struct replog *replog, member_id id);
 /* Returns the best next leader from `among` that has no handicaps but the `tolerated` ones, or 0 if there is none. */
 member_id leadership_choose_successor(struct replog *replog, member_set among, uint8_t tolerated);
-/* Begins a transfer, and returns true, unless `successor` is 0 or this member doesn't lead. */
+/* Begins a transfer, and returns true, unless `successor` is 0, this member doesn't lead, or one is in progress. */
 bool leadership_transfer(struct replog *replog, member_id successor, struct replog_effects *effects);
 /* Transfers leadership if there is a reason. Called on each tick. */
 void leadership_check(struct replog *replog, struct replog_effects *effects);

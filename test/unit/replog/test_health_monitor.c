@@ -135,6 +135,22 @@ TEST(a_leader_that_stops_passes_over_a_slow_full_or_diverged_member)
     }
 }
 
+TEST(a_repeated_request_does_not_abandon_the_transfer_in_progress)
+{
+    struct harness *harness = begin();
+    fill_disk(harness, 2);
+    harness->members[3].disk_hangs = true;
+    harness_put(harness, 1, 1);
+    for (int i = 0; i < 2; i++) {
+        harness_run(harness, 200 * MS);
+        harness_step(harness, 1, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_TRANSFER}});
+    }
+    harness->members[3].disk_hangs = false;
+    harness_stabilize(harness);
+    assert_int_equal(harness_leader(harness), 3);
+    requests_end(harness);
+}
+
 TEST(a_slow_successor_is_better_than_one_that_can_not_write)
 {
     struct harness *harness = begin();

@@ -316,7 +316,7 @@ const char *health_hold_text(enum health_hold hold)
         [HOLD_DISABLED] = "avoid_slow_members is off",
         [HOLD_NO_QUORUM] = "the healthy members are no majority without it",
         [HOLD_NO_SUCCESSOR] = "each member that could lead is full, diverged or recovering",
-        [HOLD_PAUSED] = "the last changes of leader didn't help, so the next one waits for up to 128 s",
+        [HOLD_PAUSED] = "leadership has moved recently, and the pause between moves grows to 128 s if they don't help",
         [HOLD_WELL_AGAIN] = "it has been fast again for the last seconds",
     };
     return texts[hold];

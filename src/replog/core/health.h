@@ -1,6 +1,6 @@
 /*
  * health.h - decides which voters are slow, who should lead instead, and who should shed clients. No other module
- * judges slowness. Pure: health_monitor.c measures and acts, and docs/design/slow-members.md gives the reasons.
+ * compares times. Pure: health_monitor.c measures and acts, and docs/design/slow-members.md gives the reasons.
  *
  * Each voter measures four kinds of time, and reports them to all others:
  *

@@ -190,9 +190,9 @@ static enum health_cause monitor_leader_cause(struct replog *replog)
 static time_ns monitor_pause_left(struct replog *replog)
 {
     const struct handover_series *series = &replog->health.series;
-    if (series->count == 0) return 0;
-    bool is_repeated = series->causes >> monitor_leader_cause(replog) & 1;
-    time_ns pause = HANDOVER_PAUSE << (is_repeated ? MIN(series->count - 1, HANDOVER_DOUBLINGS_MAX) : 0);
+    if (series->last_at == 0) return 0;
+    uint32_t count = series->counts[monitor_leader_cause(replog)];
+    time_ns pause = HANDOVER_PAUSE << (count > 0 ? MIN(count - 1, HANDOVER_DOUBLINGS_MAX) : 0);
     return MAX(series->last_at + pause - replog->current.now, 0);
 }
 
@@ -200,8 +200,7 @@ static void monitor_pause_handovers(struct replog *replog)
 {
     struct handover_series *series = &replog->health.series;
     CHECK(replog->current.leader != 0);
-    series->count++;
-    series->causes |= 1u << monitor_leader_cause(replog);
+    series->counts[monitor_leader_cause(replog)]++;
     series->last_at = replog->current.now;
     timer_set(&series->calm, replog->current.now + CALM_TIME);
 }
@@ -329,7 +328,8 @@ static void monitor_record_hold(struct replog *replog, const struct configured_m
 {
     struct member_health *member = monitor_member(replog, entry->id);
     if (!replog->config.avoids_slow_members) hold = HOLD_DISABLED;
-    bool stays = monitor_is_reported(replog, member) && !member->statement.sheds && !entry->witness;
+    bool stays =
+        monitor_is_reported(replog, member) && !member->statement.sheds && !entry->witness && hold != HOLD_WELL_AGAIN;
     if (!stays || hold != member->hold) timer_set(&member->hold_timer, replog->current.now + MOVE_TIME);
     member->hold = hold;
     if (!timer_has_expired(member->hold_timer, replog->current.now) || (member->logged_holds >> hold & 1)) return;
@@ -402,7 +402,7 @@ static member_set monitor_judge(struct replog *replog, struct replog_effects *ef
     if (replog->config.avoids_slow_members) monitor_act(replog, self, leader, &judgment, effects);
     member_set shedders = monitor_choose_shedders(replog, leader, judgment.slow);
     for (uint32_t i = 0; i < members->count; i++) {
-        enum health_hold hold = shedders >> i & 1 ? HOLD_PENDING : HOLD_NO_QUORUM;
+        enum health_hold hold = (shedders >> i & 1) || !reports[leader].is_fresh ? HOLD_PENDING : HOLD_NO_QUORUM;
         if (i == leader) hold = monitor_leader_hold(replog, judgment.verdicts[i].cause, judgment.successors);
         monitor_record_hold(replog, &members->items[i], hold);
     }

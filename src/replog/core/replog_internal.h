@@ -164,8 +164,7 @@ struct health_monitor {
     uint64_t handover_count;
     /* The changes of leader since the last calm. */
     struct handover_series {
-        uint32_t count;
-        uint32_t causes; /* one bit for each enum health_cause */
+        uint32_t counts[HEALTH_CAUSE_COUNT];
         time_ns last_at;
         struct timer calm; /* ends the series; restarted whenever a leader should give way */
     } series;

@@ -50,7 +50,7 @@ enum peer_message_type {
        says why. Otherwise `reason` and `machine` hold the result, `index` is the leader's applied index, and `commit`
        is its commit index. */
     PEER_MACHINE_REPLY,
-    /* These two are described in core/health_monitor.c. Release 0.5 doesn't know them. */
+    /* These two are described in core/health_monitor.c. */
     PEER_PING,   /* context: the time of sending; total: the number of zeros that follow on the wire */
     PEER_HEALTH, /* context: echoed from a PEER_PING, or 0; offset: how long that has waited, in ns; data: a report */
     PEER_MESSAGE_TYPE_END,

@@ -36,6 +36,10 @@ if get_option('simulation')
     add_project_arguments('-DCORACLE_SIMULATION', language: 'c')
 endif
 
+if get_option('b_sanitize').contains('address')
+    add_project_arguments('-DCORACLE_ASAN', language: 'c') # see src/base/poison.h
+endif
+
 if get_option('fuzz')
     if compiler.get_id() != 'clang'
         error('the fuzz targets need clang: ./dev fuzz sets that up')

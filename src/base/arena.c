@@ -22,14 +22,12 @@ static struct arena_chunk *arena_chunk_new(size_t size_bytes)
 {
     struct arena_chunk *chunk = mem_alloc(sizeof *chunk + size_bytes);
     chunk->size_bytes = size_bytes;
+    POISON(chunk->data, size_bytes);
     return chunk;
 }
 
-void *arena_alloc(struct arena *arena, size_t size_bytes)
+static void *arena_take(struct arena *arena, size_t rounded)
 {
-    CHECK(size_bytes <= SIZE_MAX / 2);
-    size_t rounded = (size_bytes + ARENA_ALIGNMENT - 1) / ARENA_ALIGNMENT * ARENA_ALIGNMENT;
-    arena->used_bytes += rounded;
     if (arena->at != NULL && rounded <= (size_t)(arena->end - arena->at)) {
         void *memory = arena->at;
         arena->at += rounded;
@@ -51,6 +49,16 @@ void *arena_alloc(struct arena *arena, size_t size_bytes)
     return chunk->data;
 }
 
+void *arena_alloc(struct arena *arena, size_t size_bytes)
+{
+    CHECK(size_bytes <= SIZE_MAX / 2);
+    size_t rounded = (size_bytes + ARENA_ALIGNMENT - 1) / ARENA_ALIGNMENT * ARENA_ALIGNMENT;
+    arena->used_bytes += rounded;
+    void *memory = arena_take(arena, rounded + POISON_GAP_BYTES);
+    UNPOISON(memory, size_bytes);
+    return memory;
+}
+
 char *arena_copy(struct arena *arena, const void *data, size_t size)
 {
     char *copy = arena_alloc(arena, size + 1);
@@ -66,40 +74,32 @@ void arena_adopt(struct arena *arena, void *object, void (*release)(void *object
     arena->adopted = adopted;
 }
 
-static void arena_release_adopted(const struct arena *arena)
+/* Frees everything but the chunk `kept`, which may be NULL. */
+static void arena_free_except(struct arena *arena, const struct arena_chunk *kept)
 {
     for (const struct arena_adopted *item = arena->adopted; item != NULL; item = item->next)
         item->release(item->object);
+    for (struct arena_chunk *chunk = arena->chunks, *next; chunk != NULL; chunk = next) {
+        next = chunk->next;
+        if (chunk != kept) mem_free(chunk);
+    }
+    *arena = (struct arena){0};
 }
 
 void arena_reset(struct arena *arena)
 {
-    arena_release_adopted(arena);
-    struct arena_chunk *kept = NULL;
-    for (struct arena_chunk *chunk = arena->chunks; chunk != NULL;) {
-        struct arena_chunk *next = chunk->next;
-        if (kept == NULL && chunk->size_bytes == ARENA_CHUNK_BYTES) {
-            kept = chunk;
-            kept->next = NULL;
-        } else {
-            mem_free(chunk);
-        }
-        chunk = next;
-    }
-    *arena = (struct arena){.chunks = kept};
-    if (kept != NULL) {
-        arena->at = kept->data;
-        arena->end = kept->data + kept->size_bytes;
-    }
+    struct arena_chunk *kept = arena->chunks;
+    while (kept != NULL && kept->size_bytes != ARENA_CHUNK_BYTES) kept = kept->next;
+    /* In the same chunk, the next allocation would make a stale pointer look valid again. */
+    if (POISON_IS_ON && kept != NULL) kept = arena_chunk_new(ARENA_CHUNK_BYTES);
+    arena_free_except(arena, kept);
+    if (kept == NULL) return;
+
+    kept->next = NULL;
+    *arena = (struct arena){.chunks = kept, .at = kept->data, .end = kept->data + kept->size_bytes};
 }
 
 void arena_free(struct arena *arena)
 {
-    arena_release_adopted(arena);
-    for (struct arena_chunk *chunk = arena->chunks; chunk != NULL;) {
-        struct arena_chunk *next = chunk->next;
-        mem_free(chunk);
-        chunk = next;
-    }
-    *arena = (struct arena){0};
+    arena_free_except(arena, NULL);
 }

@@ -105,15 +105,21 @@ void buffer_free_memory(struct buffer *buffer)
     *buffer = (struct buffer){0};
 }
 
-void buffer_reserve(struct buffer *buffer, size_t more)
+static void buffer_grow(struct buffer *buffer, size_t more)
 {
-    if (more <= buffer->capacity - buffer->size) return;
     CHECK(more <= SIZE_MAX / 2 - buffer->size);
     size_t capacity = buffer->capacity * 2;
     if (capacity < buffer->size + more) capacity = buffer->size + more;
     if (capacity < BUFFER_CAPACITY_MIN) capacity = BUFFER_CAPACITY_MIN;
     buffer->data = mem_realloc(buffer->data, capacity);
     buffer->capacity = capacity;
+    POISON(buffer->data + buffer->size, capacity - buffer->size);
+}
+
+void buffer_reserve(struct buffer *buffer, size_t more)
+{
+    if (more > buffer->capacity - buffer->size) buffer_grow(buffer, more);
+    if (more > 0) UNPOISON(buffer->data + buffer->size, more);
 }
 
 void buffer_append(struct buffer *buffer, const void *data, size_t size)
@@ -145,17 +151,19 @@ void buffer_append_vformat(struct buffer *buffer, const char *format, va_list ar
 {
     /* Reserve space first, so that even an empty buffer has memory for vsnprintf's terminating NUL. */
     buffer_reserve(buffer, BUFFER_CAPACITY_MIN);
-    size_t available = buffer->capacity - buffer->size;
+    size_t available = POISON_IS_ON ? BUFFER_CAPACITY_MIN : buffer->capacity - buffer->size;
     va_list again;
     va_copy(again, arguments);
     int length = vsnprintf((char *)buffer->data + buffer->size, available, format, arguments);
     CHECK(length >= 0);
     if ((size_t)length >= available) {
-        buffer_reserve(buffer, (size_t)length + 1);
-        vsnprintf((char *)buffer->data + buffer->size, (size_t)length + 1, format, again);
+        available = (size_t)length + 1;
+        buffer_reserve(buffer, available);
+        vsnprintf((char *)buffer->data + buffer->size, available, format, again);
     }
     va_end(again);
     buffer->size += (size_t)length;
+    POISON(buffer->data + buffer->size, available - (size_t)length);
 }
 
 void buffer_append_format(struct buffer *buffer, const char *format, ...)
@@ -218,6 +226,7 @@ void buffer_consume(struct buffer *buffer, size_t size)
     if (size == 0) return;
     buffer->size -= size;
     memmove(buffer->data, buffer->data + size, buffer->size);
+    POISON(buffer->data + buffer->size, size);
 }
 
 void buffer_append_u16(struct buffer *buffer, uint16_t value)

@@ -13,6 +13,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "base/poison.h"
+
 struct bytes {
     const uint8_t *data;
     size_t size;
@@ -89,7 +91,7 @@ static inline void put_u64(uint8_t *p, uint64_t v)
 }
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are little-endian and read in place");
 
-/* A growable byte buffer. A zeroed struct is a valid, empty buffer. */
+/* A growable byte buffer. A zeroed struct is a valid, empty buffer. Its spare capacity is poisoned (poison.h). */
 struct buffer {
     uint8_t *data;
     size_t size;
@@ -101,7 +103,7 @@ static inline void buffer_free(struct buffer *buffer)
 {
     if (buffer->data != NULL) buffer_free_memory(buffer); /* most buffers never allocate, so skip the function call */
 }
-/* Ensures that the buffer has capacity for `more` additional bytes. */
+/* Ensures capacity for `more` additional bytes. The caller may write them directly, and then raise `size`. */
 void buffer_reserve(struct buffer *buffer, size_t more);
 void buffer_append(struct buffer *buffer, const void *data, size_t size);
 void buffer_append_string(struct buffer *buffer, const char *text);
@@ -122,9 +124,15 @@ void buffer_consume(struct buffer *buffer, size_t size);
 /* Returns the content as a NUL-terminated string, which is valid until the buffer changes. The NUL isn't counted in the
    buffer's size. */
 const char *buffer_string(struct buffer *buffer);
+/* Keeps the first `size` bytes, which may include reserved ones. The rest may no longer be accessed. */
+static inline void buffer_truncate(struct buffer *buffer, size_t size)
+{
+    buffer->size = size;
+    if (POISON_IS_ON && size < buffer->capacity) POISON(buffer->data + size, buffer->capacity - size);
+}
 static inline void buffer_clear(struct buffer *buffer)
 {
-    buffer->size = 0;
+    buffer_truncate(buffer, 0);
 }
 static inline struct bytes buffer_bytes(const struct buffer *buffer)
 {

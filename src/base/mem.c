@@ -3,10 +3,8 @@
 #include <malloc.h>
 #include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/check.h"
 
@@ -95,6 +93,7 @@ void *mem_alloc_zero(size_t size_bytes)
 
 static void *move_block(void *from, size_t from_bytes, void *to, size_t to_bytes)
 {
+    UNPOISON(from, from_bytes); /* its spare capacity is copied, too */
     if (from != NULL) memcpy(to, from, from_bytes < to_bytes ? from_bytes : to_bytes);
     mem_free(from);
     return to;

@@ -6,15 +6,20 @@
  *
  * ---- The overflow ----
  *
- * A process may have a second, slower place to allocate from, such as a mapped file (os/overflow.h). Callers don't
- * notice where a block is. So a wrong estimate of memory, anywhere, makes the process slow, and doesn't get it killed.
- * Free all blocks with mem_free, never with free.
+ * A process may have a second, slower place to allocate from, such as a mapped file (os/overflow.h). Callers
+ * needn't know where a block is. So a wrong estimate of memory, anywhere, makes the process slow, and doesn't get it
+ * killed. The price is that allocating, freeing or touching a block may then wait for a disk. Free all blocks with
+ * mem_free, never with free.
  */
 #ifndef CORACLE_BASE_MEM_H
 #define CORACLE_BASE_MEM_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
+
+#include "base/poison.h"
 
 /* These functions never return NULL for a nonzero size. Only mem_alloc_zero initializes the memory. */
 void *mem_alloc(size_t size_bytes);
@@ -61,12 +66,37 @@ void mem_set_overflow(const struct mem_overflow *new_overflow);
 
 /* Makes sure that `array` has space for one more item, and reallocates it if it is full. `count` is the number of items
    in use, and `capacity` the number allocated; both can have any unsigned type. An empty array is NULL, with a count
-   and a capacity of 0. */
+   and a capacity of 0. Items that have never been in use are poisoned. */
 #define MEM_GROW(array, count, capacity)                                                                               \
     do {                                                                                                               \
-        if ((count) < (capacity)) break;                                                                               \
-        (capacity) = (capacity) == 0 ? 16 : 2 * (capacity);                                                            \
-        (array) = mem_realloc((array), (size_t)(capacity) * sizeof(array)[0]);                                         \
+        if ((count) >= (capacity)) {                                                                                   \
+            (capacity) = (capacity) == 0 ? 16 : 2 * (capacity);                                                        \
+            (array) = mem_realloc((array), (size_t)(capacity) * sizeof(array)[0]);                                     \
+            POISON((array) + (count), (size_t)((capacity) - (count)) * sizeof(array)[0]);                              \
+        }                                                                                                              \
+        UNPOISON((array) + (count), sizeof(array)[0]);                                                                 \
     } while (0)
+
+/* Blocks that are kept for reuse. Their first word links them, and the rest is preserved. A zeroed list is empty. */
+struct free_list {
+    void *first;
+};
+
+/* Returns false if the caller must free the block instead: under AddressSanitizer, reuse would hide a use after free. */
+static inline bool free_list_push(struct free_list *list, void *block)
+{
+    if (POISON_IS_ON) return false;
+    list->first = memcpy(block, &list->first, sizeof list->first);
+    return true;
+}
+
+/* Returns the newest block, with its first word zeroed, or NULL if the list is empty. */
+static inline void *free_list_pop(struct free_list *list)
+{
+    void *block = list->first;
+    if (block == NULL) return NULL;
+    memcpy(&list->first, block, sizeof list->first);
+    return memset(block, 0, sizeof list->first);
+}
 
 #endif

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "base/check.h"
+#include "base/poison.h"
 
 /* Up to 128 bytes, there is a size class for each multiple of 16. Above, there are eight between two powers of two. */
 #define CLASS_COUNT 96u
@@ -41,6 +42,7 @@ struct overflow_heap *overflow_heap_new(const struct overflow_range *range)
 void overflow_heap_destroy(struct overflow_heap *heap)
 {
     for (uint32_t i = 0; i < heap->slab_count; i++) free(heap->slabs[i].used);
+    UNPOISON(heap->range.begin, MIN(heap->range.size_bytes, heap->slab_count * OVERFLOW_SLAB_BYTES));
     free(heap->slabs);
     free(heap);
 }
@@ -71,6 +73,7 @@ static uint32_t heap_take_run(struct overflow_heap *heap, uint32_t count, size_t
     if (first + count > heap->slab_count && !heap_add_slabs(heap, first + count)) return NO_SLAB;
     if (!heap->range.commit(first * OVERFLOW_SLAB_BYTES, count * OVERFLOW_SLAB_BYTES)) return NO_SLAB;
     for (uint32_t i = first; i < first + count; i++) heap->slabs[i] = (struct slab){.block_bytes = block_bytes};
+    POISON(heap->range.begin + first * OVERFLOW_SLAB_BYTES, count * OVERFLOW_SLAB_BYTES);
     return first;
 }
 
@@ -128,10 +131,8 @@ static bool heap_open_slab(struct overflow_heap *heap, uint32_t *list, size_t bl
 
 /* ---- allocating and freeing ---- */
 
-void *overflow_heap_alloc(struct overflow_heap *heap, size_t size_bytes)
+static void *heap_take_block(struct overflow_heap *heap, size_t size_bytes)
 {
-    CHECK(size_bytes > 0);
-    if (size_bytes > heap->range.size_bytes) return NULL;
     if (size_bytes > CLASS_BYTES_MAX) {
         size_bytes = roundup(size_bytes, OVERFLOW_SLAB_BYTES);
         uint32_t first = heap_take_run(heap, (uint32_t)(size_bytes / OVERFLOW_SLAB_BYTES), size_bytes);
@@ -153,11 +154,20 @@ void *overflow_heap_alloc(struct overflow_heap *heap, size_t size_bytes)
     return heap->range.begin + number * OVERFLOW_SLAB_BYTES + (64 * slab->first_word + bit) * size_bytes;
 }
 
+void *overflow_heap_alloc(struct overflow_heap *heap, size_t size_bytes)
+{
+    CHECK(size_bytes > 0);
+    void *block = size_bytes <= heap->range.size_bytes ? heap_take_block(heap, size_bytes + POISON_GAP_BYTES) : NULL;
+    if (block != NULL) UNPOISON(block, size_bytes);
+    return block;
+}
+
 void overflow_heap_free(struct overflow_heap *heap, void *block)
 {
     size_t size_bytes = overflow_heap_block_bytes(heap, block), offset = (size_t)((uint8_t *)block - heap->range.begin);
     uint32_t number = (uint32_t)(offset / OVERFLOW_SLAB_BYTES);
     heap->used_bytes -= size_bytes;
+    POISON(block, size_bytes);
     if (size_bytes > CLASS_BYTES_MAX) {
         heap_return_run(heap, number, size_bytes / OVERFLOW_SLAB_BYTES);
         return;

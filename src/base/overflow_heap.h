@@ -35,7 +35,7 @@ void overflow_heap_destroy(struct overflow_heap *heap);
 /* Returns uninitialized memory that is aligned to 16 bytes, or NULL if there is no space. `size_bytes` must not be 0. */
 void *overflow_heap_alloc(struct overflow_heap *heap, size_t size_bytes);
 void overflow_heap_free(struct overflow_heap *heap, void *block);
-/* Returns the usable size of an allocated block. */
+/* Returns the size of an allocated block. What exceeds the requested size is poisoned (poison.h). */
 size_t overflow_heap_block_bytes(const struct overflow_heap *heap, const void *block);
 /* Returns the total size of the allocated blocks. */
 uint64_t overflow_heap_used_bytes(const struct overflow_heap *heap);

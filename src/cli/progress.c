@@ -128,7 +128,7 @@ void progress_render(const struct observer_progress *progress, double rate, size
     if (phase_columns + fields_columns(&fields) > columns) fields.amount[0] = '\0';
     if (phase_columns + fields_columns(&fields) > columns) fields.time_left[0] = '\0';
     buffer_append_format(out, "%s%s%s%s", fields.percent, fields.amount, fields.rate, fields.time_left);
-    out->size = MIN(out->size, start + columns);
+    buffer_truncate(out, MIN(out->size, start + columns));
 }
 
 /* ---- the observer ---- */

@@ -66,7 +66,7 @@ bool base64_decode_any(struct bytes text, struct buffer *out)
     bool good = size != SIZE_MAX && !(has_standard && has_url_safe) && (is_padded || !has_padding);
     buffer_reserve(out, standard.size + 1);
     good = good && decode_padded(buffer_bytes(&standard), true, out->data + out->size);
-    if (good) out->size += size;
+    buffer_truncate(out, out->size + (good ? size : 0));
     buffer_free(&standard);
     return good;
 }

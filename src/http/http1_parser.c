@@ -288,6 +288,7 @@ static enum error read_body_data(struct http1_parser *parser, enum parse_stage n
         2 * body->capacity > length) {
         body->data = mem_realloc(body->data, length);
         body->capacity = length;
+        POISON(body->data + body->size, length - body->size);
     }
     buffer_append(body, data.data, data.size);
     parser->parsed_bytes += data.size;

@@ -18,28 +18,21 @@
 /* ---- memory ---- */
 
 /* Each RPC allocates a dozen small blocks, so many concurrent RPCs overflow malloc's thread cache. A connection thus
-   pools its free blocks until http2_sweep. Sanitized builds disable the pool, since it would hide use after free. */
+   pools its free blocks until http2_sweep. Under AddressSanitizer, each block has its exact size instead. */
 #define POOL_CLASS_BYTES 64u
 #define SEND_BUFFER_BYTES_MIN (HTTP2_POOL_CLASSES * POOL_CLASS_BYTES) /* the largest pooled size */
-#ifdef CORACLE_SANITIZED
-#define POOLED_BYTES_MAX 0u
-#else
-#define POOLED_BYTES_MAX (HTTP2_POOL_CLASSES * POOL_CLASS_BYTES)
-#endif
+#define POOLED_BYTES_MAX (POISON_IS_ON ? 0u : SEND_BUFFER_BYTES_MIN)
 
 struct http2_block {
-    _Alignas(max_align_t) size_t size_bytes; /* with this header */
-    SLIST_ENTRY(http2_block) in_pool;
+    _Alignas(max_align_t) void *link; /* for struct free_list */
+    size_t size_bytes;                /* with this header */
 };
 
 void *http2_alloc(struct http2 *http2, size_t size_bytes)
 {
     size_t size_class = (sizeof(struct http2_block) + size_bytes - 1) / POOL_CLASS_BYTES;
-    struct http2_block *block = size_class < HTTP2_POOL_CLASSES ? SLIST_FIRST(&http2->pool[size_class]) : NULL;
-    if (block != NULL) {
-        SLIST_REMOVE_HEAD(&http2->pool[size_class], in_pool);
-        return block + 1;
-    }
+    struct http2_block *block = size_class < HTTP2_POOL_CLASSES ? free_list_pop(&http2->pool[size_class]) : NULL;
+    if (block != NULL) return block + 1;
 
     size_bytes += sizeof *block;
     if (size_bytes <= POOLED_BYTES_MAX) size_bytes = (size_class + 1) * POOL_CLASS_BYTES;
@@ -59,20 +52,15 @@ void http2_release(struct http2 *http2, void *memory)
 {
     if (memory == NULL) return;
     struct http2_block *block = (struct http2_block *)memory - 1;
-    if (block->size_bytes <= POOLED_BYTES_MAX) {
-        SLIST_INSERT_HEAD(&http2->pool[block->size_bytes / POOL_CLASS_BYTES - 1], block, in_pool);
-    } else {
+    size_t size_class = block->size_bytes / POOL_CLASS_BYTES - 1;
+    if (block->size_bytes > POOLED_BYTES_MAX || !free_list_push(&http2->pool[size_class], block))
         http2_free_block(http2, block);
-    }
 }
 
 void http2_trim_pool(struct http2 *http2)
 {
     for (size_t i = 0; i < HTTP2_POOL_CLASSES; i++) {
-        for (struct http2_block *block; (block = SLIST_FIRST(&http2->pool[i])) != NULL;
-             http2_free_block(http2, block)) {
-            SLIST_REMOVE_HEAD(&http2->pool[i], in_pool);
-        }
+        while (http2->pool[i].first != NULL) http2_free_block(http2, free_list_pop(&http2->pool[i]));
     }
 }
 
@@ -133,6 +121,7 @@ static void free_send_buffer(struct http2_stream *stream)
 {
     if (stream->out.capacity == SEND_BUFFER_BYTES_MIN) { /* return it to the pool */
         struct http2_block *block = (struct http2_block *)stream->out.data;
+        UNPOISON(block, sizeof *block);
         stream->http2->memory_bytes += block->size_bytes = SEND_BUFFER_BYTES_MIN;
         http2_release(stream->http2, block + 1);
         stream->out = (struct buffer){0};
@@ -380,6 +369,7 @@ struct buffer *http2_send_buffer(struct http2_stream *stream)
     if (stream->out.data == NULL) { /* take a block from the pool, and use its header as buffer space too */
         struct http2_block *block = http2_alloc(stream->http2, SEND_BUFFER_BYTES_MIN - sizeof *block);
         stream->out = (struct buffer){.data = (uint8_t *)(block - 1), .capacity = SEND_BUFFER_BYTES_MIN};
+        POISON(stream->out.data, stream->out.capacity);
         stream->http2->memory_bytes -= SEND_BUFFER_BYTES_MIN;
     }
     return &stream->out;
@@ -387,7 +377,7 @@ struct buffer *http2_send_buffer(struct http2_stream *stream)
 
 void http2_send_commit(struct http2_stream *stream)
 {
-    if (stream->finished) stream->out.size = stream->out_committed;
+    if (stream->finished) buffer_truncate(&stream->out, stream->out_committed);
     stream->out_committed = stream->out.size;
     if (stream->out.size == 0) buffer_free(&stream->out);
     count_send_buffer(stream);

@@ -7,6 +7,7 @@
 #include <nghttp2/nghttp2.h>
 #include <sys/queue.h>
 
+#include "base/mem.h"
 #include "http/http2.h"
 
 #define FRAME_HEADER_BYTES 9u
@@ -88,7 +89,7 @@ struct http2 {
     } state;
 
     size_t memory_bytes; /* allocated memory, excluding the send buffers */
-    SLIST_HEAD(, http2_block) pool[HTTP2_POOL_CLASSES];
+    struct free_list pool[HTTP2_POOL_CLASSES];
 
     struct http2_queue streams;
     struct http2_queue closed;  /* waiting for the `closed` callback */

@@ -13,6 +13,3 @@ endif
 if compiler.has_function('nghttp2_option_set_glitch_rate_limit', dependencies: nghttp2)
     http_dependencies += declare_dependency(compile_args: '-DHAVE_NGHTTP2_GLITCH_RATE_LIMIT')
 endif
-if get_option('b_sanitize') != 'none'
-    http_dependencies += declare_dependency(compile_args: '-DCORACLE_SANITIZED')
-endif

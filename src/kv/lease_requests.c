@@ -44,8 +44,8 @@ static void lease_request_set_state(struct lease_requests *requests, struct leas
 
 static void lease_requests_reserve(struct lease_requests *requests)
 {
-    if (requests->count < requests->capacity && requests->head < requests->count) return;
-    if (2 * requests->head >= requests->count) {
+    bool is_full = requests->count == requests->capacity;
+    if (requests->head == requests->count || (is_full && 2 * requests->head >= requests->count)) {
         uint32_t kept = requests->count - requests->head;
         if (kept > 0) {
             memmove(requests->items, requests->items + requests->head, kept * sizeof requests->items[0]);

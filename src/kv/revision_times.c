@@ -119,7 +119,7 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
     size_t count = revision_times_count(times);
     if (count > times->segments[times->segment_count - 1].first_marker + 1 &&
         marker_get(times, count - 1, MARKER_REVISION) == current) {
-        times->markers.size -= REVISION_TIMES_MARKER_BYTES;
+        buffer_truncate(&times->markers, times->markers.size - REVISION_TIMES_MARKER_BYTES);
     }
     times_append_record(&times->markers, reading.second, current);
     if (revision_times_count(times) > REVISION_TIMES_MARKERS_MAX)
@@ -137,7 +137,7 @@ void revision_times_compact(struct revision_times *times, store_revision compact
 void revision_times_truncate(struct revision_times *times, store_revision current)
 {
     size_t count = current < INT64_MAX ? revision_times_count_below(times, current + 1) : revision_times_count(times);
-    times->markers.size = count * REVISION_TIMES_MARKER_BYTES;
+    buffer_truncate(&times->markers, count * REVISION_TIMES_MARKER_BYTES);
     while (times->segment_count > 0 && times->segments[times->segment_count - 1].first_marker >= count) {
         times->segment_count--;
     }

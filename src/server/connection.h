@@ -15,6 +15,7 @@
 #include <sys/queue.h>
 
 #include "api/audit/audit.h"
+#include "base/mem.h"
 #include "base/shares.h"
 #include "base/timer.h"
 #include "http/grpc.h"
@@ -181,7 +182,7 @@ struct connections {
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     /* `scratch` and the following fields are used only by connection_http2.c. */
     struct buffer scratch;
-    LIST_HEAD(, http2_call) spares; /* free list of call structs */
+    struct free_list spares; /* of struct http2_call */
     /* The length of `spares`, and its minimum length since the last connection_http2_trim. */
     uint32_t spare_count, spare_low_water;
     time_ns slow_logged; /* when a slow call was last logged */

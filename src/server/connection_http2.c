@@ -57,7 +57,7 @@ struct http2_call {
     struct pending pending;        /* the operation that a unary call or a plain request waits for */
     struct request_group requests; /* the operations that a streamed response waits for */
     struct client_connection *client;
-    LIST_ENTRY(http2_call) in_list; /* in client->http2->listed, or in clients->spares */
+    LIST_ENTRY(http2_call) in_list; /* in client->http2->listed */
     bool is_listed;
     struct http2_stream *http;
     struct plain_request *plain; /* NULL for a gRPC call; most fields below are only for gRPC */
@@ -185,12 +185,11 @@ static struct http2_call *http2_call_new(struct client_connection *client)
     struct connections *clients = client->clients;
     client->http2->had_request = true;
     client->http2->calls_bytes += sizeof(struct http2_call);
-    struct http2_call *call = LIST_FIRST(&clients->spares);
+    struct http2_call *call = free_list_pop(&clients->spares);
     if (call == NULL) {
         call = mem_alloc_zero(sizeof *call);
-    } else {
-        LIST_REMOVE(call, in_list);
-        if (--clients->spare_count < clients->spare_low_water) clients->spare_low_water = clients->spare_count;
+    } else if (--clients->spare_count < clients->spare_low_water) {
+        clients->spare_low_water = clients->spare_count;
     }
     call->client = client;
     call->began = connection_now(client);
@@ -204,6 +203,12 @@ static struct http2_call *http2_call_new(struct client_connection *client)
     return call;
 }
 
+static void free_spare(struct http2_call *call)
+{
+    buffer_free(&call->etcd.message);
+    mem_free(call);
+}
+
 /* Returns the call struct to the pool that all connections share. `message` is the call's request buffer, which stays
    with the struct if it is small. */
 static void recycle_call(struct http2_call *call, struct buffer message)
@@ -213,19 +218,17 @@ static void recycle_call(struct http2_call *call, struct buffer message)
     buffer_clear(&message);
     memset(call, 0, sizeof *call);
     call->etcd.message = message;
-    LIST_INSERT_HEAD(&clients->spares, call, in_list);
-    clients->spare_count++;
+    if (free_list_push(&clients->spares, call)) {
+        clients->spare_count++;
+    } else {
+        free_spare(call);
+    }
 }
 
 static void free_spares(struct connections *clients, uint32_t count)
 {
-    for (; count > 0; count--) {
-        struct http2_call *call = LIST_FIRST(&clients->spares);
-        LIST_REMOVE(call, in_list);
-        clients->spare_count--;
-        buffer_free(&call->etcd.message);
-        mem_free(call);
-    }
+    clients->spare_count -= count;
+    for (; count > 0; count--) free_spare(free_list_pop(&clients->spares));
 }
 
 void connection_http2_trim(struct connections *clients)

@@ -11,7 +11,7 @@ static void append_base64url(struct bytes bytes, struct buffer *out)
 {
     size_t begin = out->size;
     base64_encode(bytes, out);
-    while (out->size > begin && out->data[out->size - 1] == '=') out->size--;
+    while (out->size > begin && out->data[out->size - 1] == '=') buffer_truncate(out, out->size - 1);
     for (size_t i = begin; i < out->size; i++) {
         if (out->data[i] == '+') out->data[i] = '-';
         if (out->data[i] == '/') out->data[i] = '_';

@@ -93,7 +93,7 @@ bool value_compress(struct value_compressor *compressor, struct bytes value, str
     /* LZ4 stops, and returns 0, as soon as the output is full. */
     int size = LZ4_compress_fast_continue(&stream, (const char *)value.data, (char *)block->data, (int)value.size,
                                           (int)size_max, 1);
-    block->size = (size_t)size;
+    buffer_truncate(block, (size_t)size);
     return size > 0;
 }
 

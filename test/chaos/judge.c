@@ -68,7 +68,7 @@ int main(void)
     size_t got;
     do {
         buffer_reserve(&text, 1u << 16);
-        got = fread(text.data + text.size, 1, text.capacity - text.size, stdin);
+        got = fread(text.data + text.size, 1, 1u << 16, stdin);
         text.size += got;
     } while (got > 0);
     const json_t *operations = json_object_get(json_parse(buffer_bytes(&text), &arena, &problem), "operations");

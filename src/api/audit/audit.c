@@ -127,7 +127,6 @@ enum call_state {
 
 struct audit_call {
     struct audit *audit;
-    struct audit_call *next_spare;
     enum call_state state;
     uint32_t budget;
     bool is_anonymous;  /* authentication is on, and the call has no user */
@@ -160,7 +159,7 @@ struct audit {
     bool logs_reads;
     struct buffer line;
     struct arena arena;
-    struct audit_call *spares;
+    struct free_list spares;
     uint32_t spare_count;
     struct recent_writers writers;
 
@@ -275,9 +274,8 @@ static void append_claimed_user(struct buffer *out, const struct credentials *cr
 static struct audit_call *audit_call_new(struct audit *audit, const struct audit_client *client,
                                          const struct caller *caller)
 {
-    struct audit_call *call = audit->spares;
+    struct audit_call *call = free_list_pop(&audit->spares);
     if (call != NULL) {
-        audit->spares = call->next_spare;
         audit->spare_count--;
     } else {
         call = mem_alloc_zero(sizeof *call);
@@ -350,14 +348,13 @@ void audit_call_free(struct audit_call *call)
         if (charge_line_budget(audit, call->budget)) audit->sink->write(audit->sink, buffer_bytes(line), true);
     }
 
-    if (audit->spare_count == SPARE_CALLS_MAX || call->who.capacity + call->subject.capacity > SPARE_BYTES_MAX) {
+    bool is_large = call->who.capacity + call->subject.capacity > SPARE_BYTES_MAX;
+    if (is_large || audit->spare_count == SPARE_CALLS_MAX || !free_list_push(&audit->spares, call)) {
         call_destroy(call);
         return;
     }
     buffer_clear(&call->who);
     buffer_clear(&call->subject);
-    call->next_spare = audit->spares;
-    audit->spares = call;
     audit->spare_count++;
 }
 
@@ -707,11 +704,7 @@ void audit_free(struct audit *audit)
     }
     hash_table_free(&audit->proposals);
     log_suppressed_count(audit);
-    while (audit->spares != NULL) {
-        struct audit_call *call = audit->spares;
-        audit->spares = call->next_spare;
-        call_destroy(call);
-    }
+    while (audit->spares.first != NULL) call_destroy(free_list_pop(&audit->spares));
     while (audit->writers.count > 0) forget_oldest(&audit->writers);
     mem_free(audit->writers.ring);
     arena_free(&audit->arena);

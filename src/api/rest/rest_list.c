@@ -119,7 +119,7 @@ static void stop_before(struct list_page *page, const struct list_query *list, s
     buffer_append(stop, next.data, next.size);
     /* Decrement the last byte to get an earlier string. If that byte was 0, dropping it gives the key's direct
        predecessor. */
-    if (--stop->data[stop->size - 1] == UINT8_MAX) stop->size--;
+    if (--stop->data[stop->size - 1] == UINT8_MAX) buffer_truncate(stop, stop->size - 1);
     if (bytes_compare(page->last, buffer_bytes(stop)) <= 0) return;
     buffer_set(stop, page->last);
 }

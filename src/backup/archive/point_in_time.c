@@ -504,13 +504,13 @@ struct archive_state *archive_state_load(struct archive *archive, struct recover
         struct change_header before = archive->newest;
         struct archive_state *state = load_state_once(archive, target_point, false, problem);
         if (state == NULL && is_during_upload(archive, target_point)) {
-            problem->size = problem_size;
+            buffer_truncate(problem, problem_size);
             state = load_state_once(archive, target_point, true, problem);
         }
         if (state != NULL || !archive->has_changed || attempt == ATTEMPTS_MAX) return state;
         if (archive_scan(archive) != ERR_OK || archive->newest.number == 0) return NULL;
         if (memcmp(before.checksum, archive->newest.checksum, sizeof before.checksum) == 0) return NULL;
-        problem->size = problem_size;
+        buffer_truncate(problem, problem_size);
     }
 }
 

@@ -311,7 +311,7 @@ void aws_redact(char *message, size_t size, const char *secret)
 /* Removes trailing whitespace, and appends a NUL. */
 static const char *trimmed_string(struct buffer *buffer)
 {
-    while (buffer->size > 0 && isspace(buffer->data[buffer->size - 1])) buffer->size--;
+    while (buffer->size > 0 && isspace(buffer->data[buffer->size - 1])) buffer_truncate(buffer, buffer->size - 1);
     return buffer_string(buffer);
 }
 

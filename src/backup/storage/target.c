@@ -147,7 +147,7 @@ enum error target_read(struct target *target, const char *name, size_t bytes_max
 {
     struct target_download download = {.sink = {download_write}, .buffer = out, .bytes_max = bytes_max};
     enum error error = read_target_file(target, name, &download, text);
-    if (error != ERR_OK) out->size -= download.size_bytes;
+    if (error != ERR_OK) buffer_truncate(out, out->size - download.size_bytes);
     return add_target_context(target->location, "read", name, error, text);
 }
 

@@ -223,7 +223,7 @@ static int reject_witness(bool json, const char *text)
 static int write_files(void *user, struct new_file *file)
 {
     struct backup *backup = user;
-    const struct buffer *missing = &backup->report.missing;
+    struct buffer *missing = &backup->report.missing;
     char text[ERROR_TEXT_BYTES];
     backup->file = file;
     enum error error = backup->has_only_snapshot ? read_newest_snapshot(backup, text)
@@ -233,7 +233,7 @@ static int write_files(void *user, struct new_file *file)
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
     if (missing->size == 0 || backup->is_corrupt) return CLI_OK;
     return cli_fail_with(file->json, ERR_CORRUPT_FILE, "some data is unreadable (%.*s); add --damaged to save the rest",
-                         (int)strcspn((const char *)missing->data, "\n"), (const char *)missing->data);
+                         (int)strcspn(buffer_string(missing), "\n"), (const char *)missing->data);
 }
 
 /* Converts the backup just written at backup->path to etcd's snapshot format. */

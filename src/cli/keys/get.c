@@ -47,7 +47,7 @@ static struct bytes trim_formatted_page(const struct call_run *run, struct buffe
     bool is_json = !run->as_etcdctl || run->format == CALL_JSON;
     const char *keys_end = is_json ? "]" : "\n\"More\"";
     uint8_t *end = is_last || page->size == 0 ? NULL : memmem(page->data, page->size, keys_end, strlen(keys_end));
-    if (end != NULL) page->size = (size_t)(end - page->data) + !is_json;
+    if (end != NULL) buffer_truncate(page, (size_t)(end - page->data) + !is_json);
 
     uint8_t *begin = is_json && !is_first && page->size > 0 ? memchr(page->data, '[', page->size) : NULL;
     if (begin == NULL) return buffer_bytes(page);

@@ -49,7 +49,7 @@ static bool read_jwt_key_file(const char *path, struct buffer *out, char text[st
         return false;
     }
     buffer_reserve(out, KEY_FILE_BYTES_MAX);
-    out->size = fread(out->data, 1, KEY_FILE_BYTES_MAX, file);
+    buffer_truncate(out, fread(out->data, 1, KEY_FILE_BYTES_MAX, file));
     fclose(file);
     if (out->size == 0) snprintf(text, ERROR_TEXT_BYTES, "%s: the file is empty", path);
     return out->size > 0;

@@ -329,6 +329,7 @@ static bool stream_is_live(const struct net_stream *stream)
 static ssize_t stream_receive(struct net_stream *stream)
 {
     struct os_connection *connection = &stream->connection;
+    UNPOISON(stream->net->received, NET_RECEIVE_BYTES);
     return connection->operations->receive(connection, stream->net->received, NET_RECEIVE_BYTES);
 }
 
@@ -345,7 +346,10 @@ static enum net_close_reason stream_failure_reason(struct net_stream *stream)
 static void deliver_received(struct net_stream *stream, ssize_t size)
 {
     if (stream->handler->received == NULL) return;
-    stream->handler->received(stream->user, bytes_of(stream->net->received, (size_t)size));
+    uint8_t *received = stream->net->received;
+    POISON(received + size, NET_RECEIVE_BYTES - (size_t)size);
+    stream->handler->received(stream->user, bytes_of(received, (size_t)size));
+    POISON(received, (size_t)size);
 }
 
 static void read_ready(struct net_stream *stream)

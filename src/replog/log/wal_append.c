@@ -37,11 +37,13 @@ void wal_write_free(struct wal *wal)
 static void reserve_buffer(struct wal_write *write)
 {
     size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes * (write->compresses ? 2 : 1);
-    if (write->buffer_bytes >= needed) return;
-    if (needed < 2 * write->buffer_bytes) needed = 2 * write->buffer_bytes;
-    mem_free(write->buffer);
-    write->buffer = mem_alloc_aligned(DISK_ALIGNMENT, needed);
-    write->buffer_bytes = needed;
+    if (write->buffer_bytes < needed) {
+        mem_free(write->buffer);
+        write->buffer_bytes = needed > 2 * write->buffer_bytes ? needed : 2 * write->buffer_bytes;
+        write->buffer = mem_alloc_aligned(DISK_ALIGNMENT, write->buffer_bytes);
+    }
+    POISON(write->buffer, write->buffer_bytes);
+    UNPOISON(write->buffer, needed);
 }
 
 static void encode_batch(struct wal_write *write)

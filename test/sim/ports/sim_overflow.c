@@ -1,6 +1,5 @@
 #include "test/sim/ports/sim_overflow.h"
 
-#include <sanitizer/asan_interface.h>
 #include <string.h>
 #include <sys/mman.h>
 
@@ -42,15 +41,12 @@ static size_t block_bytes(const void *block)
 
 static void *alloc_block(size_t size_bytes)
 {
-    void *block = is_on ? overflow_heap_alloc(heap, size_bytes) : NULL;
-    if (block != NULL) ASAN_UNPOISON_MEMORY_REGION(block, block_bytes(block));
-    return block;
+    return is_on ? overflow_heap_alloc(heap, size_bytes) : NULL;
 }
 
 static void free_block(void *block)
 {
-    memset(block, 0xa5, min_u64(block_bytes(block), SCRIBBLED_BYTES));
-    ASAN_POISON_MEMORY_REGION(block, block_bytes(block));
+    if (!POISON_IS_ON) memset(block, 0xa5, min_u64(block_bytes(block), SCRIBBLED_BYTES));
     overflow_heap_free(heap, block);
 }
 

@@ -14,6 +14,7 @@ base_tests = [
     'node_id',
     'options',
     'overflow_heap',
+    'poison',
     'random',
     'shares',
     'sort',

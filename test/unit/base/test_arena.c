@@ -46,9 +46,8 @@ TEST(test_reset_keeps_a_chunk)
     for (int round = 0; round < 3; round++) {
         for (int i = 0; i < 2000; i++) memset(arena_alloc(&arena, 24), i, 24);
         arena_reset(&arena);
-        uint8_t *first = arena_alloc(&arena, 1);
-        arena_reset(&arena);
-        assert_ptr_equal(arena_alloc(&arena, 1), first);
+        uint8_t *kept = arena.at;
+        assert_ptr_equal(arena_alloc(&arena, 1), kept);
         assert_int_equal(arena.used_bytes, ARENA_ALIGNMENT);
     }
     arena_free(&arena);

@@ -51,8 +51,8 @@ static int end(void **state)
 
 TEST_WITH(each_size_wastes_little, begin, end)
 {
-    for (size_t size = 1; size <= OVERFLOW_SLAB_BYTES / 2; size++) {
-        void *block = overflow_heap_alloc(heap, size);
+    for (size_t size = 1 + POISON_GAP_BYTES; size <= OVERFLOW_SLAB_BYTES / 2; size++) {
+        void *block = overflow_heap_alloc(heap, size - POISON_GAP_BYTES);
         assert_in_range(overflow_heap_block_bytes(heap, block), size, size + size / 8 + 15);
         assert_int_equal((uintptr_t)block % 16, 0);
         overflow_heap_free(heap, block);

@@ -1,9 +1,10 @@
 #include "http/http2.h"
 
-#include "../unit.h"
+#include "../sanitizer.h"
 #include "base/mem.h"
 #include "base/work.h"
 #include "grpc_fixture.h"
+#include "http/http2_internal.h"
 
 /* ---- plain requests ---- */
 
@@ -397,4 +398,16 @@ TEST(test_memory_of_an_idle_connection)
     assert_int_equal(http2_memory_bytes(fixture.grpc), idle); /* no memory is left behind */
     assert_in_range(idle, 1, 32 * 1024);
     grpc_fixture_free(&fixture);
+}
+
+TEST(the_pool_hides_no_overrun_and_no_use_after_free)
+{
+    struct http2 http2 = {0};
+    void *first = http2_alloc(&http2, 10);
+    http2_release(&http2, first);
+    void *second = http2_alloc(&http2, 10);
+    assert_inaccessible(first);
+    assert_ends_after(second, 10);
+    http2_release(&http2, second);
+    http2_trim_pool(&http2);
 }

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "../sanitizer.h"
 #include "base/mem.h"
 #include "base/random.h"
 
@@ -110,6 +111,30 @@ static bool early_is_there(void)
 static void write_now(struct end *end)
 {
     write_text(end, "now.");
+}
+
+static const uint8_t *last_received;
+
+static void overrun_received(struct end *end, struct bytes bytes)
+{
+    (void)end;
+    assert_ends_after(bytes.data, bytes.size);
+    last_received = bytes.data;
+}
+
+static bool has_received(void)
+{
+    return last_received != NULL;
+}
+
+TEST_WITH(the_sanitizer_sees_where_and_when_received_bytes_end, net_test_begin, net_test_finish)
+{
+    test.on_accepted = echo_all;
+    struct end *client = connect_end();
+    client->on_received = overrun_received;
+    write_text(client, "ping");
+    run_until(has_received);
+    assert_inaccessible(last_received);
 }
 
 TEST_WITH(what_is_written_early_goes_first, net_test_begin, net_test_finish)

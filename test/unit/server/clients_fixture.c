@@ -230,6 +230,7 @@ void clients_close(struct clients_fixture *fixture)
     for (uint32_t i = 0; i < fixture->socket_count; i++) {
         buffer_free(&fixture->sockets[i].queue);
         buffer_free(&fixture->sockets[i].received);
+        buffer_free(&fixture->sockets[i].taken);
     }
     fixture_close(&fixture->node);
 }
@@ -266,9 +267,9 @@ void socket_read(struct client_socket *socket, size_t bytes)
 
 const char *socket_take(struct client_socket *socket)
 {
-    buffer_append_byte(&socket->received, 0);
+    buffer_set(&socket->taken, buffer_bytes(&socket->received));
     buffer_clear(&socket->received);
-    return (const char *)socket->received.data;
+    return buffer_string(&socket->taken);
 }
 
 void socket_leave(struct client_socket *socket)
@@ -280,6 +281,7 @@ void socket_leave(struct client_socket *socket)
     connections_flush(fixture->clients);
     buffer_free(&socket->queue);
     buffer_free(&socket->received);
+    buffer_free(&socket->taken);
     fixture->socket_count--;
 }
 

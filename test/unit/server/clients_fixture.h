@@ -20,6 +20,7 @@ struct client_socket {
     size_t window_bytes;     /* bytes that the client's system still accepts from the server; SIZE_MAX: no limit */
     struct buffer queue;
     struct buffer received; /* by the client */
+    struct buffer taken;    /* the last result of socket_take */
     size_t received_bytes;  /* total */
     bool discards;          /* received bytes are counted, but not kept */
     bool open;              /* the server has this connection */
@@ -65,7 +66,7 @@ void socket_send(struct client_socket *socket, struct bytes bytes);
 void socket_say_text(struct client_socket *socket, const char *text);
 /* Lets the client read up to `bytes` bytes that are queued or arrive later. SIZE_MAX removes the limit. */
 void socket_read(struct client_socket *socket, size_t bytes);
-/* Returns all received bytes as text, and clears them. The text is borrowed until the client receives more. */
+/* Returns all received bytes as text, and clears them. The text is borrowed until the next call. */
 const char *socket_take(struct client_socket *socket);
 
 /* Removes the client's end and all its state. Only the client that connected last may leave. */

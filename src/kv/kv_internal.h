@@ -21,6 +21,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/shares.h"
+#include "base/timer.h"
 #include "kv/kv.h"
 #include "kv/lease_queue.h"
 #include "store/store_snapshot.h"
@@ -66,7 +67,7 @@ struct lease_requests {
     struct shares shares;           /* pending requests of local clients, by owner */
     uint32_t awaiting_apply_count;  /* requests in a LEASE_UNTIL_… state */
     time_ns deadline;               /* a lower bound on the deadlines of the pending requests */
-    time_ns retry_at;               /* when the UNSENT requests are tried again; TIME_NS_NEVER if there are none */
+    struct timer retry;             /* for the UNSENT requests */
 };
 
 /* See "Limits" in lessor.h. */
@@ -89,7 +90,7 @@ struct lessor {
     raft_index reset_index; /* log index at which `resets` was last proposed; 0 if never */
     raft_index checkpoint_applied; /* log index of the last lease checkpoint command that took effect */
     bool blocked;                  /* too many proposals are in flight; wait until more entries are applied */
-    time_ns retry_at;              /* when to retry after a rejected proposal */
+    struct timer backoff;          /* after a rejected proposal */
     uint64_t expired, renewed;     /* for metrics */
 };
 
@@ -108,11 +109,11 @@ struct kv_retention {
        retained. */
     struct retention_sample samples[RETENTION_SAMPLES];
     uint32_t first, count;
-    time_ns revisions_due;       /* when history_revisions is next enforced */
+    struct timer revisions_due;  /* when history_revisions is next enforced */
     raft_index compaction_index; /* log index of the last compaction that this member proposed */
     raft_index budget_index;     /* log index of the last history budget that this member proposed */
     uint64_t early_count;        /* compactions that the history budget forced before the retention period was over */
-    time_ns quiet_until;         /* early compactions aren't logged again before this time */
+    struct timer log_pause;      /* early compactions aren't logged again while it runs */
 };
 
 /* The state of log_clock.c. A zeroed struct is the initial state. */
@@ -139,7 +140,7 @@ struct log_clock {
 
 struct memory_policy {
     struct memory_measurement measured;
-    time_ns measure_at;
+    struct timer measure_pause;
     uint64_t used_bytes; /* see struct kv_status */
 
     uint64_t peak_store_bytes; /* since memory was last returned to the system */

@@ -13,7 +13,6 @@ struct kv *kv_new(const struct kv_config *config, struct logger *logger)
     kv->logger = logger;
     content_scrub_init(&kv->scrub, &config->content_scrub);
     kv->lease_requests.first_sequence = 1;
-    kv->lease_requests.retry_at = TIME_NS_NEVER;
     kv->users = users_new();
     kv->disarmed_at = UINT64_MAX;
     return kv;

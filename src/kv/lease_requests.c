@@ -217,7 +217,7 @@ static void lease_request_await_leader(struct kv *kv, struct lease_request *requ
 {
     time_ns retry_at = kv->time->now + kv->replog_config->raft.heartbeat_interval;
     lease_request_set_state(&kv->lease_requests, request, LEASE_UNSENT);
-    if (retry_at < kv->lease_requests.retry_at) kv->lease_requests.retry_at = retry_at;
+    if (retry_at < timer_deadline(kv->lease_requests.retry)) timer_set(&kv->lease_requests.retry, retry_at);
 }
 
 static void lease_request_dispatch(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
@@ -435,8 +435,8 @@ void lease_requests_expire(void *machine, struct replog_effects *effects)
     struct lease_requests *requests = &kv->lease_requests;
     if (requests->own_count + requests->peer_count == 0) return;
     if (requests->deadline <= kv->time->now) lease_requests_time_out(kv, effects);
-    if (requests->retry_at > kv->time->now) return;
-    requests->retry_at = TIME_NS_NEVER;
+    if (!timer_has_expired(requests->retry, kv->time->now)) return;
+    timer_stop(&requests->retry);
     lease_requests_dispatch_all(kv, LEASE_UNSENT, LEASE_UNSENT, effects);
 }
 
@@ -453,7 +453,7 @@ time_ns lease_requests_deadline(const struct kv *kv)
 {
     const struct lease_requests *requests = &kv->lease_requests;
     if (requests->own_count + requests->peer_count == 0) return TIME_NS_NEVER;
-    return MIN(requests->retry_at, requests->deadline);
+    return MIN(timer_deadline(requests->retry), requests->deadline);
 }
 
 void lease_requests_free(struct kv *kv)

@@ -113,7 +113,7 @@ static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
     lessor->term = term;
     lessor->since = kv->time->now;
     lessor->blocked = false;
-    lessor->retry_at = 0;
+    timer_stop(&lessor->backoff);
     time_ns base = kv->time->now + kv->replog_config->raft.election_timeout;
     lease_queue_reserve(&lessor->queue, (uint32_t)store_lease_count(store));
     for (size_t position = 0; position < store_lease_count(store); position++) {
@@ -299,7 +299,7 @@ static bool lessor_process_first(struct kv *kv, uint32_t *revokes, struct buffer
         lessor->blocked = lessor->revoke_count == LESSOR_REVOKES_IN_FLIGHT_MAX;
         if (lessor->blocked || *revokes == LESSOR_ITERATION_REVOKES_MAX) return false;
         bool rejected = !lessor_propose_revoke(kv, lease, effects);
-        if (rejected) lessor->retry_at = kv->time->now + kv->replog_config->raft.heartbeat_interval;
+        if (rejected) timer_set(&lessor->backoff, kv->time->now + kv->replog_config->raft.heartbeat_interval);
         *revokes += 1;
         return !rejected;
     }
@@ -357,7 +357,7 @@ time_ns lessor_deadline(const struct kv *kv)
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return TIME_NS_NEVER;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
     if (first == NULL) return TIME_NS_NEVER;
-    return MAX(first->due, lessor->retry_at);
+    return timer_is_running(lessor->backoff, first->due) ? timer_deadline(lessor->backoff) : first->due;
 }
 
 void lessor_free(struct kv *kv)

@@ -118,9 +118,9 @@ struct replog_memory memory_policy_check(void *machine)
     struct kv *kv = machine;
     struct memory_policy *policy = &kv->memory;
     if (kv->config.memory.measure == NULL) return (struct replog_memory){.level = MEMORY_OK};
-    if (kv->time->now >= policy->measure_at) {
+    if (!timer_is_running(policy->measure_pause, kv->time->now)) {
         policy->measured = kv->config.memory.measure(kv->config.memory.user);
-        policy->measure_at = kv->time->now + MEASURE_INTERVAL;
+        timer_set(&policy->measure_pause, kv->time->now + MEASURE_INTERVAL);
     }
     policy_release(kv);
 

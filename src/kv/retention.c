@@ -64,7 +64,7 @@ static store_revision compactable_revision(const struct kv *kv)
 /* Returns true if the retention policy calls for a compaction now. */
 static bool retention_is_due(const struct kv *kv)
 {
-    if (kv->config.history_revisions > 0) return kv->time->now >= kv->retention.revisions_due;
+    if (kv->config.history_revisions > 0) return !timer_is_running(kv->retention.revisions_due, kv->time->now);
     return kv->config.history_age > 0 || store_history_bytes(kv->store) > RETENTION_BYTES_FREE;
 }
 
@@ -72,8 +72,8 @@ static void retention_report_early(struct kv *kv, store_revision revision, uint6
 {
     struct kv_retention *retention = &kv->retention;
     retention->early_count++;
-    if (kv->time->now < retention->quiet_until) return;
-    retention->quiet_until = kv->time->now + EARLY_LOG_INTERVAL;
+    if (timer_is_running(retention->log_pause, kv->time->now)) return;
+    timer_set(&retention->log_pause, kv->time->now + EARLY_LOG_INTERVAL);
     if (is_for_memory) {
         logger_warn(kv->logger, "compacting history early because memory is short",
                     "revision=%" PRId64 " history_bytes=%" PRIu64
@@ -91,7 +91,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
 {
     struct kv_retention *retention = &kv->retention;
     time_ns next_due = kv->time->now + RETENTION_REVISIONS_INTERVAL;
-    if (retention->revisions_due == 0) retention->revisions_due = next_due;
+    if (!retention->revisions_due.is_set) timer_set(&retention->revisions_due, next_due);
     if (retention->compaction_index > kv->time->applied) return;
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the alarm would reject the compaction */
     store_revision kept = compactable_revision(kv);
@@ -118,7 +118,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
         retention->compaction_index = effects->raft.proposed_index;
         if (is_early) retention_report_early(kv, revision, limit, is_for_memory);
     }
-    if (due) retention->revisions_due = next_due;
+    if (due) timer_set(&retention->revisions_due, next_due);
 }
 
 /* ---- the budget ---- */

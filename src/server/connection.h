@@ -175,8 +175,8 @@ struct connections {
     uint32_t ticket_count, ticket_capacity;
     struct staying_clients staying;
     struct timer staying_log; /* set while this member sheds */
-    time_ns next_sweep;
-    time_ns idle_until; /* during shutdown: the time from which idle connections are closed */
+    struct timer sweep;       /* set while connections are open */
+    struct timer idle_grace;  /* during shutdown: idle connections are closed once it expires */
     bool stopped;
     bool full_logged;
     uint64_t bytes_sent, bytes_received, requests_total, failed;
@@ -185,7 +185,7 @@ struct connections {
     struct free_list spares; /* of struct http2_call */
     /* The length of `spares`, and its minimum length since the last connection_http2_trim. */
     uint32_t spare_count, spare_low_water;
-    time_ns slow_logged; /* when a slow call was last logged */
+    struct timer slow_log_pause;
     uint64_t slow_unlogged;
 };
 

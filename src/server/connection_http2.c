@@ -137,14 +137,14 @@ static void log_if_slow(const struct http2_call *call, time_ns now, enum grpc_st
     if (slow == 0 || call->method->stream != NULL) return;
     /* Round the duration up to whole milliseconds before comparing it with the threshold. */
     if (duration <= slow - TIME_NS_PER_MS) return;
-    if (now - clients->slow_logged < SLOW_INTERVAL && clients->slow_logged != 0) {
+    if (timer_is_running(clients->slow_log_pause, now)) {
         clients->slow_unlogged++;
         return;
     }
     logger_warn(clients->ports->logger, "request stats", "method=%s time_spent_ms=%.3f status=%s others=%" PRIu64,
                 call->method->path, (double)duration / (double)TIME_NS_PER_MS, grpc_status_name(status),
                 clients->slow_unlogged);
-    clients->slow_logged = now;
+    timer_set(&clients->slow_log_pause, now + SLOW_INTERVAL);
     clients->slow_unlogged = 0;
 }
 

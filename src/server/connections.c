@@ -35,7 +35,6 @@ struct connections *connections_new(const struct server_config *config, const st
     awaited_requests_init(&clients->awaited_requests, api, submit, user);
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->owned);
-    clients->next_sweep = TIME_NS_NEVER;
     clients->flush_left = FLUSH_WORK_MAX;
     return clients;
 }
@@ -251,8 +250,8 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     LIST_INSERT_HEAD(&clients->all, client, in_all);
     client->active = client->taken_at = loop_now(clients->ports->loop);
     clients->open_count++;
-    if (clients->next_sweep == TIME_NS_NEVER) {
-        clients->next_sweep = client->active + sweep_interval(clients);
+    if (!clients->sweep.is_set) {
+        timer_set(&clients->sweep, client->active + sweep_interval(clients));
         clients->leader_seen = client->active;
     }
     net_attach(clients->ports->net, stream, &stream_handler, client);
@@ -444,8 +443,8 @@ void connections_stop(struct connections *clients)
     clients->stopped = true;
     connection_listeners_close(clients);
     time_ns now = loop_now(clients->ports->loop);
-    clients->idle_until = now + CLIENTS_STOP_IDLE_TIME;
-    if (clients->open_count > 0) clients->next_sweep = now + CLIENTS_STOP_INTERVAL;
+    timer_set(&clients->idle_grace, now + CLIENTS_STOP_IDLE_TIME);
+    if (clients->open_count > 0) timer_set(&clients->sweep, now + CLIENTS_STOP_INTERVAL);
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         if (client->dead) continue;
@@ -504,7 +503,7 @@ static void update_leader_absence(struct connections *clients, time_ns now)
 static bool is_idle_too_long(const struct client_connection *client, time_ns now)
 {
     const struct connections *clients = client->clients;
-    if (clients->stopped && !client->receiving && now >= clients->idle_until) return true;
+    if (!client->receiving && timer_has_expired(clients->idle_grace, now)) return true;
     return now >= client->active + clients->config->idle_timeout;
 }
 
@@ -569,19 +568,20 @@ void connections_tick(struct connections *clients, time_ns now)
 {
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);
-    if (now < clients->next_sweep && clients->is_impaired == was_impaired) return;
+    if (!timer_has_expired(clients->sweep, now) && clients->is_impaired == was_impaired) return;
     update_leader_absence(clients, now);
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) sweep_client(client, now);
     connections_count_staying(clients, now);
     clients->full_logged = false;
     connection_http2_trim(clients);
-    clients->next_sweep = clients->open_count > 0 ? now + sweep_interval(clients) : TIME_NS_NEVER;
+    timer_stop(&clients->sweep);
+    if (clients->open_count > 0) timer_set(&clients->sweep, now + sweep_interval(clients));
 }
 
 time_ns connections_deadline(const struct connections *clients)
 {
-    return clients->next_sweep;
+    return timer_deadline(clients->sweep);
 }
 
 void connections_report(const struct connections *clients, struct api_host *host)

@@ -24,6 +24,9 @@
 #include "server/snapshot_download.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
+
+#include "base/timer.h"
 
 /* How long a graceful shutdown may take to transfer leadership and finish requests. Requests that remain are then
    rejected, and their clients get STOP_SENDING_TIME to receive the error. */
@@ -82,9 +85,9 @@ struct server {
     struct kv_results results;
     struct connections *clients;
     struct authenticator *authenticator;
-    time_ns refreshed;         /* when the operating system stats were last read */
-    time_ns rejections_logged; /* when denials were last logged */
-    uint64_t logins_logged;    /* host.logins_rejected when rejections were last logged */
+    struct timer refresh_pause; /* the operating system's stats aren't read again while it runs */
+    struct timer denial_log_pause;
+    uint64_t logins_logged; /* host.logins_rejected when rejections were last logged */
     struct api api;
     struct api_host host;
     struct largest_prefixes largest_prefixes;
@@ -94,15 +97,15 @@ struct server {
 
     enum root_state root_state;
     char root_hash[PASSWORD_HASH_BYTES]; /* in ROOT_HASHED */
-    time_ns root_retry_at;               /* in ROOT_PAUSED */
+    struct timer root_retry;             /* in ROOT_PAUSED */
 
     time_ns stop_deadline;
-    bool was_leader;          /* this member was the leader when shutdown began */
-    time_ns next_transfer_at; /* when to retry the leadership transfer */
-    bool rejects;             /* the grace period is over; remaining requests are rejected */
-    bool announced;           /* the "ready" line was logged */
-    bool announced_waiting;   /* handler->waits was called */
-    time_ns stuck_since;      /* when the node was last able to catch up; announce_waiting measures from here */
+    bool was_leader;             /* this member was the leader when shutdown began */
+    struct timer transfer_pause; /* between attempts to transfer leadership */
+    bool rejects;                /* the grace period is over; remaining requests are rejected */
+    bool announced;              /* the "ready" line was logged */
+    bool announced_waiting;      /* handler->waits was called */
+    time_ns stuck_since;         /* when the node was last able to catch up; announce_waiting measures from here */
 };
 
 static time_ns now_of(const struct server *server)
@@ -237,7 +240,7 @@ static void pause_enabling_auth(struct server *server, enum error error)
     logger_warn(server->ports.logger, "can't enable authentication yet; no data is served until it is on",
                 "error=\"%s\"", error_text(error));
     server->root_state = ROOT_PAUSED;
-    server->root_retry_at = now_of(server) + ROOT_RETRY_PAUSE;
+    timer_set(&server->root_retry, now_of(server) + ROOT_RETRY_PAUSE);
 }
 
 static void on_root_password(void *user, uint64_t number, enum error error, const char *hash)
@@ -296,7 +299,8 @@ static void on_auth_proposal(struct server *server, enum error error)
 static void enforce_root_password(struct server *server)
 {
     if (!server->host.requires_auth || !server->api.caught_up || !api_has_store(&server->api)) return;
-    if (server->root_state == ROOT_PAUSED && now_of(server) >= server->root_retry_at) server->root_state = ROOT_IDLE;
+    if (server->root_state == ROOT_PAUSED && timer_has_expired(server->root_retry, now_of(server)))
+        server->root_state = ROOT_IDLE;
 
     const struct users *users = kv_users(server->kv);
     enum root_state state = server->root_state;
@@ -393,7 +397,7 @@ static const struct member_handler member_handler = {
 /* Transfers leadership to the best successor. Does nothing if this member isn't the leader. */
 static void server_transfer_leadership(struct server *server)
 {
-    server->next_transfer_at = now_of(server) + 2 * server->config.member.election_timeout;
+    timer_set(&server->transfer_pause, now_of(server) + 2 * server->config.member.election_timeout);
     member_transfer_leadership(server->member);
 }
 
@@ -434,7 +438,7 @@ static void server_set_timer(struct server *server, bool at_once)
     time_ns deadline = member_deadline(server->member), clients = connections_deadline(server->clients);
     if (clients < deadline) deadline = clients;
     if (server->phase == SERVER_STOPPING && server->stop_deadline < deadline) deadline = server->stop_deadline;
-    if (server->root_retry_at > now_of(server) && server->root_retry_at < deadline) deadline = server->root_retry_at;
+    if (timer_is_running(server->root_retry, now_of(server))) deadline = MIN(deadline, server->root_retry.at);
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
 }
 
@@ -509,13 +513,13 @@ static void log_rejections(struct server *server)
 {
     struct denial *denial = &kv_users(server->kv)->denial;
     uint64_t logins = server->host.logins_rejected - server->logins_logged;
-    if (denial->count + logins == 0 || now_of(server) < server->rejections_logged + REJECTIONS_LOG_INTERVAL) return;
+    if (denial->count + logins == 0 || timer_is_running(server->denial_log_pause, now_of(server))) return;
     if (denial->count > 0) log_denial(server, denial);
     if (logins > 0) {
         logger_warn(server->ports.logger, "failed logins: wrong password or unknown user", "logins=%" PRIu64, logins);
     }
     server->logins_logged = server->host.logins_rejected;
-    server->rejections_logged = now_of(server);
+    timer_set(&server->denial_log_pause, now_of(server) + REJECTIONS_LOG_INTERVAL);
 }
 
 /* Executes the replog's effects (WAL writes and peer messages), and sends responses. Sending a response may unblock a
@@ -594,7 +598,7 @@ static void server_on_timer(void *user)
     connections_tick(server->clients, now);
     member_tick(server->member);
     bool serves = server->api.replog != NULL && member_failure(server->member) == NULL;
-    if (serves && server->phase == SERVER_STOPPING && now >= server->next_transfer_at)
+    if (serves && server->phase == SERVER_STOPPING && !timer_is_running(server->transfer_pause, now))
         server_transfer_leadership(server);
 }
 
@@ -621,8 +625,8 @@ static void server_refresh_host(void *user)
     connections_report(server->clients, &server->host);
     server_refresh_member(server);
     if (server->api.replog != NULL) replog_slow_members(server->api.replog, &server->host.slow);
-    if (server->ports.refresh_host == NULL || now_of(server) < server->refreshed + REFRESH_INTERVAL) return;
-    server->refreshed = now_of(server);
+    if (server->ports.refresh_host == NULL || timer_is_running(server->refresh_pause, now_of(server))) return;
+    timer_set(&server->refresh_pause, now_of(server) + REFRESH_INTERVAL);
     server->ports.refresh_host(server->ports.refresh_user, &server->host);
 }
 

@@ -209,21 +209,24 @@ static bool overflow_open(void)
 /* ---- allocating ---- */
 
 /* The kernel can evict only clean pages, and cgroup v1 doesn't slow down a process that dirties them faster than the
-   disk takes them. So wait for the last writeback, and start the next. */
-static void overflow_write_back(uint64_t dirtied_bytes)
+   disk takes them. Returns true if it is time to wait for the last writeback, and to start the next. */
+static bool overflow_count_dirty(uint64_t dirtied_bytes)
 {
     state.unwritten_bytes += dirtied_bytes;
-    if (state.unwritten_bytes < MAX(WRITEBACK_BYTES, state.memory.free_bytes / 8)) return;
+    if (state.unwritten_bytes < MAX(WRITEBACK_BYTES, state.memory.free_bytes / 8)) return false;
     state.unwritten_bytes = 0;
-    sync_file_range(state.file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
+    return true;
 }
 
 static void *overflow_alloc(size_t size_bytes)
 {
     pthread_mutex_lock(&mutex);
     void *block = state.heap != NULL || overflow_open() ? overflow_heap_alloc(state.heap, size_bytes) : NULL;
-    if (block != NULL) overflow_write_back(size_bytes);
+    bool writes_back = block != NULL && overflow_count_dirty(size_bytes);
     pthread_mutex_unlock(&mutex);
+
+    /* Only this thread waits. The descriptor never changes once there is a block. */
+    if (writes_back) sync_file_range(state.file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
     return block;
 }
 

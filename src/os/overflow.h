@@ -4,6 +4,9 @@
  * The file has no name, and is mapped shared, so the kernel can evict its pages even without swap space. It is never
  * synced, and vanishes with the process.
  *
+ * While the file is in use, a disk that hangs can stop any thread: in a page fault, in mem_alloc, which waits for
+ * writeback, or behind the mutex under which the file grows and shrinks.
+ *
  * The process's *capacity* is its anonymous memory, plus what it could still get. That is the least of what its own
  * limit, its cgroups and its host have left, so other processes count. Page cache counts as free.
  *

@@ -884,6 +884,7 @@ void connection_http2_open(struct client_connection *client)
     if (limits.buffered_bytes_max < 2 * limits.granted_bytes_max) {
         limits.buffered_bytes_max = 2 * limits.granted_bytes_max;
     }
+    CHECK(client->http1 == NULL && client->http2 == NULL);
     client->http2 = mem_alloc_zero(sizeof *client->http2);
     client->http2->grpc = grpc_new(&limits, &handler, client, connection_now(client));
     connection_park_if_shed(client);

@@ -46,6 +46,7 @@ void connection_mark_dead(struct client_connection *client)
     client->stream = NULL;
     TAILQ_REMOVE(queue_of(client), client, in_queue);
     if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
+    CHECK(clients->open_count > 0 && clients->memory_bytes >= client->memory_bytes);
     clients->open_count--;
     clients->memory_bytes -= client->memory_bytes;
     if (client->http2 != NULL) http2_abandon(client->http2->grpc);

@@ -1,5 +1,6 @@
 #include "server/connections.h"
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "server/connection.h"
 
@@ -592,4 +593,55 @@ void connections_report(const struct connections *clients, struct api_host *host
     host->client_bytes_received = clients->bytes_received;
     host->requests_total = clients->requests_total;
     host->requests_failed = clients->failed;
+}
+
+/* ---- invariants ---- */
+
+static void connection_check_invariants(const struct client_connection *client)
+{
+    const struct client_http1 *http1 = client->http1;
+    const struct client_http2 *http2 = client->http2;
+    CHECK(http1 == NULL || http2 == NULL);
+    CHECK(client->quantum_end == 0); /* only set inside connections_on_resume */
+    CHECK(client->dead == (client->stream == NULL));
+    if (client->dead || client->out.size > 0) CHECK(client->dirty); /* or no flush would free or send it */
+    if (client->dead) return;
+
+    /* Input that had to wait will be resumed, and reading pauses until then. */
+    if (client->held.size > 0 && !client->closing) {
+        CHECK(http2 != NULL && client->resume.number != 0);
+        CHECK(client->paused || client->ended);
+    }
+    if (http1 != NULL) {
+        /* Its one call is deferred, awaits a result, or streams its response. */
+        if (http1->call.waits_for_node) CHECK(http1->call.held != NULL && http1->pending.number == 0);
+        if (http1->body.in_progress) CHECK(http1->call.held == NULL && http1->pending.number == 0);
+        if (http1->body.begun || http1->body.wants_drain) CHECK(http1->body.in_progress);
+        if (http1->body.finished) CHECK(client->dirty); /* the flush closes the stream */
+    }
+    if (http2 != NULL) {
+        CHECK(!client->only_checks);
+        CHECK(http2->preface_sent || client->written_bytes == 0);
+        /* Calls end with their streams, and give back all that they were charged. */
+        if (http2_stream_count(http2->grpc) == 0) CHECK(http2->calls_bytes == 0);
+        if (http2->calls_bytes == 0) CHECK(http2->waiting_bytes + http2->kept_bytes == 0 && LIST_EMPTY(&http2->listed));
+    }
+}
+
+void connections_check_invariants(const struct connections *clients)
+{
+    size_t dirty_count = 0, open_count = 0, owned_count = 0, memory_bytes = 0;
+    const struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) {
+        connection_check_invariants(client);
+        dirty_count += client->dirty;
+        if (client->dead) continue;
+        open_count++;
+        owned_count += client->owner != 0;
+        memory_bytes += client->memory_bytes;
+    }
+    CHECK(dirty_count == clients->dirty_count && owned_count == clients->owners.taken);
+    CHECK(open_count == clients->open_count && open_count <= clients->config->connections_max);
+    CHECK(memory_bytes == clients->memory_bytes && memory_bytes <= clients->config->connection_memory_max);
+    CHECK(open_count == 0 || clients->sweep.is_set); /* or no timeout would fire */
 }

@@ -81,5 +81,7 @@ bool connections_idle(const struct connections *clients);
 void connections_tick(struct connections *clients, time_ns now);
 time_ns connections_deadline(const struct connections *clients);
 void connections_report(const struct connections *clients, struct api_host *host);
+/* Aborts unless each connection is in a legal state. For tests, which call it between loop iterations. */
+void connections_check_invariants(const struct connections *clients);
 
 #endif

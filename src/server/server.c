@@ -786,4 +786,6 @@ const struct kv *server_kv(const struct server *server)
 void server_check_invariants(const struct server *server)
 {
     member_check_invariants(server->member);
+    connections_check_invariants(server->clients);
+    if (server_replog(server) != NULL) store_check_invariants(kv_store(server->kv));
 }

@@ -101,7 +101,7 @@ struct store_record *store_record_new(struct store *store, struct bytes key, str
 /* Drops the store's reference. The record must already be unlinked from its version chain. */
 static void record_drop(struct store *store, struct store_record *record)
 {
-    CHECK(!store_record_previous(record));
+    CHECK(!store_record_previous(record) && store->record_count > 0);
     store->record_bytes -= store_record_bytes(record);
     store->record_count--;
     if (record->is_compressed) {
@@ -763,6 +763,30 @@ uint64_t store_used_bytes(const struct store *store)
     uint64_t live_bytes = store->live_bytes + store->index.live * STORE_RECORD_COST_BYTES;
     uint64_t compacted_bytes = store->record_bytes - live_bytes - store_history_bytes(store);
     return store_logical_bytes(store) - compacted_bytes;
+}
+
+void store_check_invariants(const struct store *store)
+{
+    const struct history *history = &store->history;
+    CHECK(store->free_phase == STORE_IN_USE);
+    CHECK(store->revision >= 1 && store->compacted_revision >= 0 && store->compacted_revision <= store->revision);
+    for (uint32_t i = 0; i < store->pin_capacity; i++) CHECK(store->pins[i] <= store->revision);
+
+    /* Only what is compacted is freed. */
+    CHECK(MAX(history->begin, store->released) <= history->compacted && history->compacted <= history->end);
+    CHECK(history->cost_compacted <= history->cost_end);
+
+    /* Each slot of the history has a record of its own, and so has each live key. Only live keys have a lease. */
+    CHECK(history->end - history->begin <= store->record_count && store->index.live <= store->record_count);
+    CHECK(store->skip_index.count <= history->end - history->begin);
+    CHECK(store->leases.key_count <= store->index.live);
+
+    /* A record is live, history, or compacted and not yet freed. Quotas rely on these sums. */
+    CHECK(store->live_bytes == store->index.live_bytes);
+    uint64_t live_record_bytes = store->live_bytes + store->index.live * STORE_RECORD_COST_BYTES;
+    CHECK(live_record_bytes + history_cost(history) <= store->record_bytes);
+    CHECK(store->compressed_value_bytes <= store->record_bytes);
+    CHECK((store->compressed_value_bytes == 0) == (store->compressed_memory_bytes == 0));
 }
 
 /* ---- digests ---- */

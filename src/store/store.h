@@ -233,4 +233,7 @@ uint64_t store_used_bytes(const struct store *store);
  */
 uint64_t store_digest(const struct store *store, struct buffer *next_key, uint32_t keys_max, uint64_t bytes_max);
 
+/* Aborts unless the counters and revisions fit together. For tests. It reads no record, so it suits every step. */
+void store_check_invariants(const struct store *store);
+
 #endif

@@ -72,6 +72,7 @@ static void read_leases(struct bytes payload)
         CHECK(again.size == payload.size);
         buffer_free(&again);
     }
+    store_check_invariants(store);
     store_free(store);
 }
 

@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "store/store_snapshot.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -12,7 +12,7 @@
 #include "store/store.h"
 #include "store/store_leases.h"
 #include "store/txn_evaluation.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

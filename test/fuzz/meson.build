@@ -62,8 +62,8 @@ fuzz_sources = {
     'client': files('../unit/http/http2_frames.c'),
     'json_body': files('../unit/api/fixture.c'),
     'peers': files('../unit/replog/peer_fixture.c'),
-    'store_snapshot': files('../unit/store/store_invariants.c'),
-    'txn_format': files('../unit/store/store_invariants.c'),
+    'store_snapshot': files('../sim/checks/sim_check_store.c'),
+    'txn_format': files('../sim/checks/sim_check_store.c'),
 }
 
 fuzzers = []

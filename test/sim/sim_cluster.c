@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/release.h"
+#include "test/sim/checks/sim_check_store.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define RESTART_NS_MAX (2 * TIME_NS_PER_S)
@@ -67,6 +68,8 @@ static void node_take_down(struct sim_node *node)
     const struct replog *replog = node->server != NULL ? server_replog(node->server) : NULL;
     if (replog != NULL && replog_current(replog)->released) PROBE(CRASH_WITHOUT_STATE);
     if (!sim_node_is_clone(node)) sim_checker_stopped(&cluster->checker, node->number);
+    /* Only now, since it visits every record, and creates the tombstones that the store has deferred. */
+    if (replog != NULL) store_verify(kv_store(server_kv(node->server)));
     /* Stops everything around the server first, so that its destructor can't send or save anything. */
     sim_net_host_down(cluster->network, node->number, power_lost);
     sim_disk_kill(&node->disk);

@@ -10,7 +10,7 @@
 #include "fake_carrier.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define WATCH "/etcdserverpb.Watch/Watch"
 #define MINUTE (60 * TIME_NS_PER_S)

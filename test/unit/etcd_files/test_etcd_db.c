@@ -16,7 +16,7 @@
 #include "os/disk.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 static struct os_disk disk;
 

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "harness_internal.h"
+#include "test/sim/checks/sim_check_store.h"
 #include "test/sim/checks/sim_contents.h"
-#include "test/unit/store/store_invariants.h"
 
 void harness_key_text(uint32_t key, char *out)
 {

@@ -12,6 +12,5 @@ harness_library = static_library(
     'node_script.c',
     'node_trace.c',
     'script.c',
-    '../store/store_invariants.c',
     dependencies: sim_dep,
 )

@@ -2,7 +2,7 @@
 
 #include "../harness/harness.h"
 #include "../unit.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 static struct watch_owner owner;
 static struct watcher *watcher;

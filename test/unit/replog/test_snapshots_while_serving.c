@@ -5,7 +5,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "replog/core/dedup.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 static void end(struct harness *harness)
 {

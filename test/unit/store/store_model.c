@@ -4,7 +4,7 @@
 
 #include "../unit.h"
 #include "base/mem.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define KEY_BYTES_MAX 40u
 

@@ -10,7 +10,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "store_model.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define TEXT(text) bytes_of_string(text)
 #define ZERO bytes_of("\0", 1)

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "base/work.h"
 #include "store/store_leases.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define TEXT(text) bytes_of_string(text)
 

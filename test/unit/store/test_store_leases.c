@@ -12,7 +12,7 @@
 #include "base/random.h"
 #include "store/store_snapshot.h"
 #include "store/txn_evaluation.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define TEXT(text) bytes_of_string(text)
 #define KEY_TEXT_BYTES 64

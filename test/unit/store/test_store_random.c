@@ -8,7 +8,7 @@
 #include "../unit.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define CURSORS 3u
 

@@ -5,7 +5,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define TEXT(text) bytes_of_string(text)
 

@@ -6,7 +6,7 @@
 #include "base/random.h"
 #include "base/work.h"
 #include "store/store_snapshot.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define TEXT(text) bytes_of_string(text)
 #define OBJECT_BYTES 10000u

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define OWNERS 6u
 #define WATCHERS_MAX 150u

@@ -1,8 +1,8 @@
 /*
- * store_invariants.h - checks the internal consistency of a store and of a watch registry. A violation aborts.
+ * sim_check_store.h - checks the internal consistency of a store and of a watch registry. A violation aborts.
  */
-#ifndef CORACLE_TEST_STORE_INVARIANTS_H
-#define CORACLE_TEST_STORE_INVARIANTS_H
+#ifndef CORACLE_SIM_CHECK_STORE_H
+#define CORACLE_SIM_CHECK_STORE_H
 
 #include "store/store.h"
 #include "store/watch_registry.h"

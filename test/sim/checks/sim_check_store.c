@@ -1,4 +1,4 @@
-#include "test/unit/store/store_invariants.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #include "base/check.h"
 #include "store/store_internal.h"
@@ -45,6 +45,7 @@ static void store_verify_record(const struct store *store, const struct store_re
 
 void store_verify(const struct store *store)
 {
+    store_check_invariants(store);
     index_verify(&store->index);
     history_verify(&store->history);
     const struct history *history = &store->history;
@@ -78,7 +79,6 @@ void store_verify(const struct store *store)
     CHECK(totals.skip_index == store->skip_index.count);
     lease_table_verify(&store->leases, totals.attached);
 
-    CHECK(store->compacted_revision >= 0 && store->compacted_revision <= store->revision);
     if (history->compacted > history->begin) {
         CHECK(history_record(history, history->compacted - 1)->mod_revision <= store->compacted_revision);
     }

@@ -147,7 +147,7 @@ int main(int argc, char **argv)
 
     struct buffer body = {0};
     buffer_append_string(&body, "{\"k\":\"" KEY "\",\"v\":");
-    json_write_string(&body, value);
+    json_append_format(&body, "%.*s", JSON_BYTES(value));
     buffer_append_byte(&body, '}');
     struct buffer put = {0};
     append_put(&put, buffer_bytes(&body));

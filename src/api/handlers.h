@@ -85,18 +85,8 @@ enum api_wait api_fail_write(const struct api_call *call, const struct kv_result
 /* Responds with ERR_BAD_METHOD. `allow` lists the methods that the path supports. */
 enum api_wait api_fail_method(const struct api_call *call, const char *allow);
 
-/* A key or value as a JSON field. Valid UTF-8 is written as a string. Other bytes are written as base64, under a
-   different field name. */
-struct api_field {
-    const char *name; /* the literal text before the value, such as `,"v":` */
-    struct bytes bytes;
-    size_t string_bytes; /* 0 if the value is written as base64 */
-};
-struct api_field api_field(const char *plain_name, const char *base64_name, struct bytes bytes);
-/* Returns the JSON field for a key in responses that the CLI parses. The CLI can't parse strings with a NUL byte, so
-   such a key is written as base64, too. The field's text starts with "{", so it must come first in its object. */
-struct api_field api_key_field(struct bytes key);
-size_t api_field_bytes(const struct api_field *field);
-void api_write_field(const struct api_field *field, struct buffer *out);
+/* Begins the next object of a list with its key, in responses that the CLI parses. The CLI can't parse strings with a
+   NUL byte, so such a key is written as base64, too. */
+void api_begin_key_object(struct buffer *out, struct bytes key);
 
 #endif

@@ -1,7 +1,6 @@
 #include "api/handlers.h"
 
 #include "api/audit/audit.h"
-#include "codec/base64.h"
 #include "codec/json.h"
 
 void api_reply_head(const struct api_call *call, const struct http_response *response)
@@ -78,9 +77,8 @@ static enum api_wait write_error_response(const struct api_call *call, enum erro
                                             : HTTP_CHALLENGE_BASIC,
     };
     struct buffer body = {0};
-    json_append_format(&body, "{'error':{'code':%s,'message':", error_code(error));
-    json_write_string(&body, buffer_bytes(why));
-    buffer_append_string(&body, "}}\n");
+    json_append_format(&body, "{'error':{'code':%s,'message':%.*s}}\n", error_code(error),
+                       JSON_BYTES(buffer_bytes(why)));
     buffer_free(why);
     return api_reply_buffer(call, &response, &body);
 }
@@ -110,36 +108,13 @@ enum api_wait api_fail_method(const struct api_call *call, const char *allow)
 
 /* ---- keys and values ---- */
 
-struct api_field api_field(const char *plain_name, const char *base64_name, struct bytes bytes)
+void api_begin_key_object(struct buffer *out, struct bytes key)
 {
-    size_t string_bytes = json_string_bytes(bytes);
-    return (struct api_field){string_bytes > 0 ? plain_name : base64_name, bytes, string_bytes};
-}
-
-struct api_field api_key_field(struct bytes key)
-{
-    if (key.size > 0 && memchr(key.data, 0, key.size) != NULL) return (struct api_field){"{\"k_base64\":", key, 0};
-    return api_field("{\"k\":", "{\"k_base64\":", key);
-}
-
-size_t api_field_bytes(const struct api_field *field)
-{
-    size_t value = field->string_bytes > 0 ? field->string_bytes : base64_encoded_bytes(field->bytes.size) + 2;
-    return strlen(field->name) + value;
-}
-
-void api_write_field(const struct api_field *field, struct buffer *out)
-{
-    buffer_append_string(out, field->name);
-    if (field->string_bytes == field->bytes.size + 2) {
-        buffer_append_byte(out, '"');
-        buffer_append(out, field->bytes.data, field->bytes.size);
-        buffer_append_byte(out, '"');
-    } else if (field->string_bytes > 0) {
-        json_write_string(out, field->bytes);
+    if (key.size > 0 && memchr(key.data, 0, key.size) != NULL) {
+        json_append_format(out, ",{'k_base64':");
+        json_append_base64(out, key);
     } else {
-        buffer_append_byte(out, '"');
-        base64_encode(field->bytes, out);
-        buffer_append_byte(out, '"');
+        json_append_format(out, ",{");
+        json_append_data(out, "k", key);
     }
 }

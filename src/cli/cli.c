@@ -94,7 +94,7 @@ int cli_print_failure(bool json, enum error error, const char *where, const char
     struct buffer out = {0};
     json_append_format(&out, "{'error': {'code': %s, 'message': %s", code, message);
     if (where != NULL) json_append_format(&out, ", 'endpoint': %s", where);
-    buffer_append_string(&out, "}}\n");
+    json_append_format(&out, "}}\n");
     cli_print_and_free(&out);
     return cli_exit_of(error);
 }

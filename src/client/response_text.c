@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "base/types.h"
-#include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/protobuf_message.h"
 #include "codec/utf8.h"
@@ -101,13 +100,11 @@ static void json_value(const ProtobufCFieldDescriptor *field, const uint8_t *at,
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         response_text_json(message_at(at), hex_ids, out);
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
-        json_write_string(out, text_at(field, at));
+        json_append_format(out, "%.*s", JSON_BYTES(text_at(field, at)));
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
-        buffer_append_byte(out, '"');
-        base64_encode(text_at(field, at), out);
-        buffer_append_byte(out, '"');
+        json_append_base64(out, text_at(field, at));
     } else if (hex_ids && is_id_field(field)) {
-        buffer_append_format(out, "\"%" PRIx64 "\"", number_at(field, at));
+        json_append_format(out, "'%" PRIx64 "'", number_at(field, at));
     } else {
         append_field_number(field, number_at(field, at), out);
     }
@@ -116,25 +113,23 @@ static void json_value(const ProtobufCFieldDescriptor *field, const uint8_t *at,
 static void json_list(const ProtobufCFieldDescriptor *field, const uint8_t *at, size_t count, bool hex_ids,
                       struct buffer *out)
 {
-    buffer_append_byte(out, '[');
+    json_append_format(out, "[");
     for (size_t i = 0; i < count; i++) {
-        if (i > 0) buffer_append_byte(out, ',');
+        json_append_format(out, ",");
         json_value(field, at + i * protobuf_value_bytes(field), hex_ids, out);
     }
-    buffer_append_byte(out, ']');
+    json_append_format(out, "]");
 }
 
 static void json_fields(const ProtobufCMessage *message, bool hex_ids, struct buffer *out)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
-    bool first = true;
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         const uint8_t *at;
         size_t count = field_values(message, field, &at);
         if (count == 0 || (!protobuf_is_repeated(field) && is_zero_field(field, at))) continue;
-        buffer_append_format(out, "%s\"%s\":", first ? "" : ",", field->name);
-        first = false;
+        json_append_format(out, ",%s:", field->name);
         if (protobuf_is_repeated(field)) {
             json_list(field, at, count, hex_ids, out);
         } else {
@@ -146,17 +141,15 @@ static void json_fields(const ProtobufCMessage *message, bool hex_ids, struct bu
 /* Appends the response header's fields inline, without an enclosing "header" object. */
 static void json_header(const Etcdserverpb__ResponseHeader *header, struct buffer *out)
 {
-    size_t before = out->size;
     if (header != NULL) json_fields(&header->base, false, out);
-    if (out->size > before) buffer_append_byte(out, ',');
+    json_append_format(out, ",");
 }
 
 static void json_keys(const Etcdserverpb__LeaseTimeToLiveResponse *lease, struct buffer *out)
 {
     for (size_t i = 0; i < lease->n_keys; i++) {
-        buffer_append_string(out, i == 0 ? "[\"" : ",\"");
-        base64_encode(proto_bytes(lease->keys[i]), out);
-        buffer_append_byte(out, '"');
+        json_append_format(out, i == 0 ? "[" : ",");
+        json_append_base64(out, proto_bytes(lease->keys[i]));
     }
     buffer_append_string(out, lease->n_keys > 0 ? "]" : "null");
 }
@@ -169,41 +162,36 @@ static bool json_of_library(const ProtobufCMessage *response, struct buffer *out
     if (type == &etcdserverpb__lease_grant_response__descriptor) {
         const Etcdserverpb__LeaseGrantResponse *lease = (const Etcdserverpb__LeaseGrantResponse *)response;
         json_header(lease->header, out);
-        buffer_append_format(out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 ",\"Error\":", lease->id, lease->ttl);
-        json_write_string(out, bytes_of_string(lease->error));
+        json_append_format(out, "'ID':%" PRId64 ",'TTL':%" PRId64 ",'Error':%s", lease->id, lease->ttl, lease->error);
     } else if (type == &etcdserverpb__lease_keep_alive_response__descriptor) {
         const Etcdserverpb__LeaseKeepAliveResponse *lease = (const Etcdserverpb__LeaseKeepAliveResponse *)response;
         json_header(lease->header, out);
-        buffer_append_format(out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64, lease->id, lease->ttl);
+        json_append_format(out, "'ID':%" PRId64 ",'TTL':%" PRId64, lease->id, lease->ttl);
     } else if (type == &etcdserverpb__lease_time_to_live_response__descriptor) {
         const Etcdserverpb__LeaseTimeToLiveResponse *lease = (const Etcdserverpb__LeaseTimeToLiveResponse *)response;
         json_header(lease->header, out);
-        buffer_append_format(out,
-                             "\"id\":%" PRId64 ",\"ttl\":%" PRId64 ",\"granted-ttl\":%" PRId64 ",\"keys\":", lease->id,
-                             lease->ttl, lease->grantedttl);
+        json_append_format(out, "'id':%" PRId64 ",'ttl':%" PRId64 ",'granted-ttl':%" PRId64 ",'keys':", lease->id,
+                           lease->ttl, lease->grantedttl);
         json_keys(lease, out);
     } else if (type == &etcdserverpb__lease_leases_response__descriptor) {
         const Etcdserverpb__LeaseLeasesResponse *leases = (const Etcdserverpb__LeaseLeasesResponse *)response;
         json_header(leases->header, out);
-        buffer_append_string(out, "\"leases\":[");
-        for (size_t i = 0; i < leases->n_leases; i++) {
-            buffer_append_format(out, "%s{\"id\":%" PRId64 "}", i == 0 ? "" : ",", leases->leases[i]->id);
-        }
-        buffer_append_byte(out, ']');
+        json_append_format(out, "'leases':[");
+        for (size_t i = 0; i < leases->n_leases; i++)
+            json_append_format(out, ",{'id':%" PRId64 "}", leases->leases[i]->id);
+        json_append_format(out, "]");
     } else if (type == &etcdserverpb__watch_response__descriptor) {
         const Etcdserverpb__WatchResponse *watch = (const Etcdserverpb__WatchResponse *)response;
-        buffer_append_string(out, "\"Header\":");
+        json_append_format(out, "'Header':");
         static const Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
         response_text_json(watch->header != NULL ? &watch->header->base : &none.base, false, out);
-        buffer_append_string(out, ",\"Events\":[");
+        json_append_format(out, ",'Events':[");
         for (size_t i = 0; i < watch->n_events; i++) {
-            if (i > 0) buffer_append_byte(out, ',');
+            json_append_format(out, ",");
             response_text_json(&watch->events[i]->base, false, out);
         }
-        buffer_append_format(out, "],\"CompactRevision\":%" PRId64 ",\"Canceled\":%s,\"Created\":%s,\"CancelReason\":",
-                             watch->compact_revision, watch->canceled ? "true" : "false",
-                             watch->created ? "true" : "false");
-        json_write_string(out, bytes_of_string(watch->cancel_reason));
+        json_append_format(out, "],'CompactRevision':%" PRId64 ",'Canceled':%hhd,'Created':%hhd,'CancelReason':%s",
+                           watch->compact_revision, (bool)watch->canceled, (bool)watch->created, watch->cancel_reason);
     } else {
         return false;
     }
@@ -213,9 +201,9 @@ static bool json_of_library(const ProtobufCMessage *response, struct buffer *out
 void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct buffer *out)
 {
     bool wrapped = response->descriptor == &etcdserverpb__response_op__descriptor;
-    buffer_append_string(out, wrapped ? "{\"Response\":{" : "{");
+    json_append_format(out, wrapped ? "{'Response':{" : "{");
     if (!json_of_library(response, out)) json_fields(response, hex_ids, out);
-    buffer_append_string(out, wrapped ? "}}" : "}");
+    json_append_format(out, wrapped ? "}}" : "}");
 }
 
 /* ---- fields ---- */

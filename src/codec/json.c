@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
+#include "codec/base64.h"
 #include "codec/utf8.h"
 
 /* ---- writing ---- */
@@ -60,7 +61,8 @@ size_t json_string_bytes(struct bytes text)
     return bytes;
 }
 
-void json_write_string(struct buffer *out, struct bytes text)
+/* A byte that isn't part of valid UTF-8 becomes U+FFFD if `is_lossy`. Otherwise it stops there, and returns false. */
+static bool append_string(struct buffer *out, struct bytes text, bool is_lossy)
 {
     static const char hex[] = "0123456789abcdef";
     buffer_reserve(out, text.size + 2);
@@ -74,6 +76,7 @@ void json_write_string(struct buffer *out, struct bytes text)
         uint8_t byte = text.data[at];
         if (byte >= 0x80) {
             size_t size = utf8_character_bytes(bytes_of(text.data + at, text.size - at));
+            if (size == 0 && !is_lossy) return false;
             if (size > 0) {
                 buffer_append(out, text.data + at, size);
             } else {
@@ -94,6 +97,29 @@ void json_write_string(struct buffer *out, struct bytes text)
         at++;
     }
     buffer_append_byte(out, '"');
+    return true;
+}
+
+static void append_argument(struct buffer *out, const char *conversion, va_list *arguments)
+{
+    if (strcmp(conversion, "%s") == 0) {
+        const char *text = va_arg(*arguments, const char *);
+        if (text != NULL) append_string(out, bytes_of_string(text), true);
+        if (text == NULL) buffer_append_string(out, "null");
+    } else if (strcmp(conversion, "%.*s") == 0) {
+        size_t size = (size_t)va_arg(*arguments, int);
+        append_string(out, bytes_of(va_arg(*arguments, const char *), size), true);
+    } else if (strcmp(conversion, "%lu") == 0) { /* much faster than printf */
+        buffer_append_decimal(out, va_arg(*arguments, unsigned long));
+    } else if (strcmp(conversion, "%hhd") == 0) {
+        buffer_append_string(out, va_arg(*arguments, int) != 0 ? "true" : "false");
+    } else if (strchr(conversion, 'g') != NULL) {
+        buffer_append_format(out, conversion, va_arg(*arguments, double));
+    } else if (strpbrk(conversion, "lz") != NULL) {
+        buffer_append_format(out, conversion, va_arg(*arguments, long));
+    } else {
+        buffer_append_format(out, conversion, va_arg(*arguments, int));
+    }
 }
 
 void json_append_format(struct buffer *out, const char *format, ...)
@@ -103,35 +129,52 @@ void json_append_format(struct buffer *out, const char *format, ...)
     uint8_t last = out->size > 0 ? out->data[out->size - 1] : '[';
     if (*format == ',' && (last == '[' || last == '{')) format += strspn(format, ", ");
     for (;;) {
-        size_t plain = strcspn(format, "%'");
-        buffer_append(out, format, plain);
-        format += plain;
+        size_t plain = strcspn(format, "%");
+        buffer_reserve(out, plain);
+        for (; plain > 0; plain--, format++) out->data[out->size++] = *format == '\'' ? '"' : (uint8_t)*format;
         if (*format == '\0') break;
-        if (*format == '\'') {
-            buffer_append_byte(out, '"');
-            format++;
-            continue;
-        }
-        char one[16] = "";
+
+        char conversion[16] = "";
         size_t size = strcspn(format, "sdugx") + 1;
-        CHECK(size < sizeof one);
-        memcpy(one, format, size);
+        CHECK(size < sizeof conversion);
+        append_argument(out, memcpy(conversion, format, size), &arguments);
         format += size;
-        if (strcmp(one, "%s") == 0) {
-            const char *text = va_arg(arguments, const char *);
-            if (text != NULL) json_write_string(out, bytes_of_string(text));
-            if (text == NULL) buffer_append_string(out, "null");
-        } else if (strcmp(one, "%hhd") == 0) {
-            buffer_append_string(out, va_arg(arguments, int) != 0 ? "true" : "false");
-        } else if (one[size - 1] == 'g') {
-            buffer_append_format(out, one, va_arg(arguments, double));
-        } else if (strpbrk(one, "lz") != NULL) {
-            buffer_append_format(out, one, va_arg(arguments, long));
-        } else {
-            buffer_append_format(out, one, va_arg(arguments, int));
-        }
     }
     va_end(arguments);
+}
+
+void json_append_base64(struct buffer *out, struct bytes bytes)
+{
+    buffer_append_byte(out, '"');
+    base64_encode(bytes, out);
+    buffer_append_byte(out, '"');
+}
+
+void json_append_name(struct buffer *out, const char *name, const char *suffix)
+{
+    bool is_first = out->size > 0 && out->data[out->size - 1] == '{';
+    buffer_append_string(out, is_first ? "\"" : ",\"");
+    buffer_append_string(out, name);
+    buffer_append_string(out, suffix);
+    buffer_append_string(out, "\":");
+}
+
+void json_append_data(struct buffer *out, const char *name, struct bytes data)
+{
+    size_t begin = out->size;
+    json_append_name(out, name, "");
+    if (append_string(out, data, false)) return;
+
+    buffer_truncate(out, begin);
+    json_append_name(out, name, "_base64");
+    json_append_base64(out, data);
+}
+
+size_t json_data_bytes(const char *name, struct bytes data)
+{
+    size_t value_bytes = json_string_bytes(data);
+    if (value_bytes == 0) value_bytes = strlen("_base64''") + base64_encoded_bytes(data.size);
+    return strlen(name) + strlen("'':") + value_bytes;
 }
 
 void json_append_lines(struct buffer *out, struct bytes lines)
@@ -139,8 +182,7 @@ void json_append_lines(struct buffer *out, struct bytes lines)
     buffer_append_byte(out, '[');
     for (const uint8_t *at = lines.data, *end = at + lines.size, *next; at < end; at = next + 1) {
         next = memchr(at, '\n', (size_t)(end - at));
-        json_append_format(out, ", ");
-        json_write_string(out, bytes_of(at, (size_t)(next - at)));
+        json_append_format(out, ", %.*s", (int)(next - at), (const char *)at);
     }
     buffer_append_byte(out, ']');
 }
@@ -390,7 +432,7 @@ bool json_get_flag(const json_t *object, const char *name)
 static void append_terminal_safe_string(struct buffer *out, struct bytes text)
 {
     struct buffer quoted = {0};
-    json_write_string(&quoted, text);
+    append_string(&quoted, text, true);
     for (const uint8_t *at = quoted.data; at < quoted.data + quoted.size; at++) {
         if (at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0)) {
             at += at[0] == 0xc2;

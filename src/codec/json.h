@@ -66,17 +66,24 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
    represent it. */
 size_t json_string_bytes(struct bytes text);
 
-/* Appends `text` as a JSON string with its quotes. A byte that isn't part of valid UTF-8 becomes U+FFFD. */
-void json_write_string(struct buffer *out, struct bytes text);
-
 /*
  * Appends JSON from a template, in which ' stands for ". Only these printf conversions are supported:
- *     %s       a quoted and escaped string; NULL becomes null
+ *     %s       a quoted and escaped string; NULL becomes null, and a byte that isn't valid UTF-8 becomes U+FFFD
+ *     %.*s     the same for JSON_BYTES(bytes), which may contain NUL
  *     %hhd     a bool, as true or false
  *     %d %u %x %g, optionally with a precision, and with l or z for 64 bits
  * A leading comma in `format` is omitted at the start of an array or object.
  */
 void json_append_format(struct buffer *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+#define JSON_BYTES(bytes) (int)(bytes).size, (const char *)(bytes).data
+
+/* Appends `,"NAMESUFFIX":`, without the comma at the start of an object. Neither part is escaped. */
+void json_append_name(struct buffer *out, const char *name, const char *suffix);
+/* Appends a key or a value in the same way: as "NAME":"…" if it is UTF-8, and otherwise as "NAME_base64":"…". */
+void json_append_data(struct buffer *out, const char *name, struct bytes data);
+/* Returns the size of that, without a comma. */
+size_t json_data_bytes(const char *name, struct bytes data);
+void json_append_base64(struct buffer *out, struct bytes bytes);
 
 /* Appends an array with one string per line. Each line must end with '\n'. */
 void json_append_lines(struct buffer *out, struct bytes lines);

@@ -228,11 +228,9 @@ static void write_json_value(struct buffer *out, struct transcode_parts *object,
         write_json_fields(out, &inner, field->descriptor, read->bytes);
         transcode_parts_end(&inner, out);
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
-        json_write_string(out, read->bytes);
+        json_append_format(out, "%.*s", JSON_BYTES(read->bytes));
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
-        buffer_append_byte(out, '"');
-        base64_encode(read->bytes, out);
-        buffer_append_byte(out, '"');
+        json_append_base64(out, read->bytes);
     } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
         buffer_append_string(out, read->value != 0 ? "true" : "false");
     } else if (named != NULL) {

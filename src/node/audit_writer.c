@@ -293,11 +293,11 @@ static int audit_write_missing_line(struct audit_writer *writer, const char *rea
     struct line_prefix prefix = {0};
     struct buffer line = {0};
     audit_append_prefix(&prefix, writer->node_id, &line);
-    buffer_append_string(&line, ",\"action\":\"lines_missing\",");
+    json_append_format(&line, ",'action':'lines_missing',");
     if (reason != NULL) {
-        buffer_append_format(&line, "\"reason\":\"%s\"}\n", reason);
+        json_append_format(&line, "'reason':%s}\n", reason);
     } else {
-        buffer_append_format(&line, "\"count\":%" PRIu64 "}\n", writer->unreported);
+        json_append_format(&line, "'count':%" PRIu64 "}\n", writer->unreported);
     }
     struct bytes left = buffer_bytes(&line);
     int error = audit_write_lines(writer, &left);
@@ -417,8 +417,7 @@ static void audit_writer_on_write(struct audit_sink *sink, struct bytes fields, 
         writer->state.lines_missing++;
     } else {
         audit_append_prefix(&writer->prefix, writer->node_id, &writer->queue);
-        buffer_append_string(&writer->queue, ",\"seq\":");
-        buffer_append_decimal(&writer->queue, writer->sequence);
+        json_append_format(&writer->queue, ",'seq':%lu", writer->sequence);
         buffer_append(&writer->queue, fields.data, fields.size);
         buffer_append(&writer->queue, "}\n", 2);
     }

@@ -540,7 +540,7 @@ static void append_setting_value(const struct config *config, enum setting_id id
 
 void config_print(const struct config *config, struct buffer *out)
 {
-    buffer_append_byte(out, '{');
+    json_append_format(out, "{");
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         json_append_format(out, ",\n  %s: {'value': ", settings_table[i].field);
         append_setting_value(config, (enum setting_id)i, out);

@@ -21,12 +21,11 @@ static void append_base64url(struct bytes bytes, struct buffer *out)
 void jwt_write(const char *algorithm, struct bytes user, uint64_t revision, uint64_t expires_s, struct buffer *out)
 {
     struct buffer json = {0};
-    buffer_append_format(&json, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", algorithm);
+    json_append_format(&json, "{'alg':%s,'typ':'JWT'}", algorithm);
     append_base64url(buffer_bytes(&json), out);
     buffer_clear(&json);
-    buffer_append_string(&json, "{\"username\":");
-    json_write_string(&json, user);
-    buffer_append_format(&json, ",\"revision\":%" PRIu64 ",\"exp\":%" PRIu64 "}", revision, expires_s);
+    json_append_format(&json, "{'username':%.*s", JSON_BYTES(user));
+    json_append_format(&json, ",'revision':%" PRIu64 ",'exp':%" PRIu64 "}", revision, expires_s);
     buffer_append_byte(out, '.');
     append_base64url(buffer_bytes(&json), out);
     buffer_free(&json);

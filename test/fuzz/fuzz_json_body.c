@@ -169,7 +169,7 @@ static void write_and_read(struct bytes text)
     struct buffer out = {0};
     buffer_append_string(&out, "{\"a\":");
     size_t begin = out.size;
-    json_write_string(&out, text);
+    json_append_format(&out, "%.*s", JSON_BYTES(text));
     size_t written = out.size - begin;
     buffer_append_byte(&out, '}');
     CHECK(json_string_bytes(text) == (utf8_valid(text) ? written : 0));

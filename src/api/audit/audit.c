@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/types.h"
+#include "codec/json.h"
 
 /* The memory limit for tracking late proposals: those that timed out but may still be applied. Above the limit, the
    oldest are logged with the outcome "unknown". */
@@ -103,20 +104,19 @@ static void recent_writers_append(const struct recent_writers *writers, store_re
             high = middle;
         }
     }
-    buffer_append_string(out, ",\"changes\":[");
+    json_append_format(out, ",'changes':[");
     for (size_t begin = out->size; index < writers->count && recent_writers_at(writers, index)->revision <= to;
          index++) {
         const struct recent_writer *writer = recent_writers_at(writers, index);
         if (out->size - begin >= RECENT_WRITERS_RESPONSE_BYTES) {
-            buffer_append_format(out, "],\"next_revision\":%" PRId64, writer->revision);
+            json_append_format(out, "],'next_revision':%" PRId64, writer->revision);
             return;
         }
-        buffer_append_string(out, out->size > begin ? ",{\"revision\":" : "{\"revision\":");
-        buffer_append_decimal(out, (uint64_t)writer->revision);
+        json_append_format(out, ",{'revision':%lu", (uint64_t)writer->revision);
         buffer_append(out, writer->text->data, writer->text->size);
-        buffer_append_byte(out, '}');
+        json_append_format(out, "}");
     }
-    buffer_append_byte(out, ']');
+    json_append_format(out, "]");
 }
 
 enum call_state {
@@ -194,7 +194,7 @@ static void append_word(struct buffer *line, const char *name, const char *word)
 
 static void write_ok(struct audit *audit, bool is_minor)
 {
-    buffer_append_string(&audit->line, ",\"outcome\":\"ok\"");
+    json_append_format(&audit->line, ",'outcome':'ok'");
     audit->sink->write(audit->sink, buffer_bytes(&audit->line), is_minor);
 }
 
@@ -631,15 +631,16 @@ static void log_internal_entry(struct audit *audit, const struct kv_applied *app
     struct buffer *line = audit_line_begin(audit, NULL, 0);
     if (command == NULL) {
         const struct configuration *members = applied->entry->members;
-        buffer_append_string(line, ",\"action\":\"members_change\",\"members\":[");
+        append_word(line, "action", "members_change");
+        json_append_format(line, ",'members':[");
         for (uint32_t i = 0; i < members->count; i++) {
             const struct configured_member *member = &members->items[i];
-            buffer_append_format(line, "%s{\"member\":\"%016" PRIx64 "\",\"votes\":%s", i > 0 ? "," : "", member->id,
-                                 member->role == MEMBER_VOTER ? "true" : "false");
+            json_append_format(line, ",{'member':'%016" PRIx64 "','votes':%hhd", member->id,
+                               (bool)(member->role == MEMBER_VOTER));
             append_word(line, "name", member->node_id);
-            buffer_append_byte(line, '}');
+            json_append_format(line, "}");
         }
-        buffer_append_byte(line, ']');
+        json_append_format(line, "]");
         write_ok(audit, false);
     } else if (applied->error == ERR_OK && audit_action_of(command) != NULL) {
         bool expires = command->kind == COMMAND_LEASE_REVOKE && !applied->lease_was_revoking;

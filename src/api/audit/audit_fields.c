@@ -3,23 +3,13 @@
 #include <inttypes.h>
 
 #include "api/etcd/kv_codec.h"
-#include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/protobuf_message.h"
-#include "codec/utf8.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 #include "replog/host/member.h"
 
 #define KEYS_ROOT "/v1/data/"
-
-static void audit_append_name(struct buffer *out, const char *name, const char *suffix)
-{
-    bool is_first = out->size > 0 && out->data[out->size - 1] == '{';
-    buffer_append_string(out, is_first ? "\"" : ",\"");
-    buffer_append_string(out, name);
-    buffer_append_string(out, suffix);
-}
 
 void audit_append_text(struct buffer *out, const char *name, struct bytes text)
 {
@@ -29,16 +19,9 @@ void audit_append_text(struct buffer *out, const char *name, struct bytes text)
         /* Don't truncate in the middle of a UTF-8 character. */
         for (int i = 0; i < 3 && (text.data[shown.size] & 0xc0) == 0x80; i++) shown.size--;
     }
-    if (utf8_valid(shown)) {
-        audit_append_name(out, name, "\":");
-        json_write_string(out, shown);
-    } else {
-        audit_append_name(out, name, "_base64\":\"");
-        base64_encode(shown, out);
-        buffer_append_byte(out, '"');
-    }
+    json_append_data(out, name, shown);
     if (shown.size == text.size) return;
-    audit_append_name(out, name, "_bytes\":");
+    json_append_name(out, name, "_bytes");
     buffer_append_decimal(out, text.size);
 }
 
@@ -50,14 +33,16 @@ void audit_append_range(struct buffer *out, struct bytes key, struct bytes range
 
 void audit_append_number(struct buffer *out, const char *name, uint64_t number)
 {
-    audit_append_name(out, name, "\":");
+    json_append_name(out, name, "");
     buffer_append_decimal(out, number);
 }
 
 /* Writes the ID as a hexadecimal string, because many JSON parsers round large numbers. */
 static void append_id(struct buffer *out, const char *name, uint64_t id)
 {
-    if (id != 0) buffer_append_format(out, ",\"%s\":\"%016" PRIx64 "\"", name, id);
+    if (id == 0) return;
+    json_append_name(out, name, "");
+    json_append_format(out, "'%016" PRIx64 "'", id);
 }
 
 /* ---- requests ---- */
@@ -288,7 +273,8 @@ struct key_list {
 
 static void list_begin(struct key_list *list)
 {
-    audit_append_name(list->out, list->name, "\":[");
+    json_append_name(list->out, list->name, "");
+    json_append_format(list->out, "[");
     list->is_empty = true;
 }
 
@@ -296,24 +282,24 @@ static void list_add(struct key_list *list, const char *action, struct bytes key
 {
     struct buffer *out = list->out;
     if (!list->is_empty && out->size >= AUDIT_LIST_BYTES_MAX) {
-        buffer_append_string(out, "],\"more\":true");
+        json_append_format(out, "],'more':true");
         list->is_truncated = list->breaker == NULL;
         if (list->is_truncated) return;
         list->breaker->next_line(list->breaker->user);
         list_begin(list);
     }
 
-    buffer_append_string(out, list->is_empty ? "{" : ",{");
+    json_append_format(out, ",{");
     list->is_empty = false;
     audit_append_text(out, "action", bytes_of_string(action));
     audit_append_range(out, key, range_end);
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 /* Returns true if the list is complete. */
 static bool list_end(const struct key_list *list)
 {
-    if (!list->is_truncated) buffer_append_byte(list->out, ']');
+    if (!list->is_truncated) json_append_format(list->out, "]");
     return !list->is_truncated;
 }
 
@@ -371,5 +357,7 @@ void audit_append_member_change(struct buffer *out, const struct entry *entry)
         address_format(address, sizeof address, url->host, url->port);
         audit_append_text(out, "peer", bytes_of_string(address));
     }
-    if (change.forced) buffer_append_string(out, ",\"forced\":true");
+    if (!change.forced) return;
+    json_append_name(out, "forced", "");
+    json_append_format(out, "true");
 }

@@ -109,7 +109,5 @@ int etcd_error_http_status(enum grpc_status status)
 
 void etcd_error_write_json(enum grpc_status status, struct bytes text, struct buffer *out)
 {
-    buffer_append_format(out, "{\"code\":%d,\"message\":", (int)status);
-    json_write_string(out, text);
-    buffer_append_string(out, "}");
+    json_append_format(out, "{'code':%d,'message':%.*s}", (int)status, JSON_BYTES(text));
 }

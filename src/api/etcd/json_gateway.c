@@ -4,6 +4,7 @@
 #include "api/handlers.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "codec/json.h"
 #include "codec/transcode.h"
 
 /* Unlike REST responses, those of etcd's gateway have no trailing newline. */
@@ -422,17 +423,17 @@ static bool text_stream_write_line(const struct etcd_method *method, struct byte
                                    bool *is_last, struct buffer *problem)
 {
     (void)is_last;
-    buffer_append_string(out, "{\"result\":");
+    json_append_format(out, "{'result':");
     if (!transcode_to_json(method->response, message, out, problem)) return false;
-    buffer_append_string(out, "}\n");
+    json_append_format(out, "}\n");
     return true;
 }
 
 static void write_error_line(enum grpc_status status, struct bytes text, struct buffer *out)
 {
-    buffer_append_string(out, "{\"error\":");
+    json_append_format(out, "{'error':");
     etcd_error_write_json(status, text, out);
-    buffer_append_string(out, "}\n");
+    json_append_format(out, "}\n");
 }
 
 const struct etcd_text_format etcd_json_lines = {.content_type = API_JSON,

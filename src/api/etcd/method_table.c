@@ -106,7 +106,7 @@ void etcd_describe_unknown(struct bytes path, struct buffer *out)
     size_t slash = last_slash(path);
     if (slash == 0) {
         buffer_append_string(out, "malformed method name: ");
-        json_write_string(out, path);
+        json_append_format(out, "%.*s", JSON_BYTES(path));
         return;
     }
     struct bytes service = bytes_of(path.data + 1, slash - 1);

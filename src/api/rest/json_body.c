@@ -6,6 +6,7 @@
 #include "api/rest/rest.h"
 #include "base/work.h"
 #include "codec/base64.h"
+#include "codec/json.h"
 
 enum error rest_reject(struct buffer *why, enum error error, const char *format, ...)
 {
@@ -154,19 +155,15 @@ enum error rest_check_value(const struct api *api, size_t size, struct buffer *w
 void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out)
 {
     work_add_key_visits(2);
-    struct api_field key = api_field("{\"k\":", "{\"k_base64\":", store_record_key(record));
-    api_write_field(&key, out);
+    json_append_format(out, "{");
+    json_append_data(out, "k", store_record_key(record));
     if (!without_value) {
         work_add(record->value_bytes * WORK_JSON_BYTE);
         struct buffer scratch = {0};
-        struct api_field value = api_field(",\"v\":", ",\"v_base64\":", store_record_value(record, &scratch));
-        api_write_field(&value, out);
+        json_append_data(out, "v", store_record_value(record, &scratch));
         buffer_free(&scratch);
     } else {
-        buffer_append_string(out, ",\"v_bytes\":");
-        buffer_append_decimal(out, record->value_bytes);
+        json_append_format(out, ",'v_bytes':%lu", (uint64_t)record->value_bytes);
     }
-    buffer_append_string(out, ",\"revision\":");
-    buffer_append_decimal(out, (uint64_t)record->mod_revision);
-    buffer_append_byte(out, '}');
+    json_append_format(out, ",'revision':%lu}", (uint64_t)record->mod_revision);
 }

@@ -15,7 +15,7 @@ void rest_explain_name(const char *noun, struct bytes name, const char *const *n
 {
     struct nearest nearest = nearest_to((const char *)name.data, name.size);
     buffer_append_format(why, "unknown %s ", noun);
-    json_write_string(why, name);
+    json_append_format(why, "%.*s", JSON_BYTES(name));
     for (size_t i = 0; names[i] != NULL; i++) nearest_consider(&nearest, names[i], names[i]);
     if (nearest.best != NULL) {
         buffer_append_format(why, "; did you mean \"%s\"?", nearest.best);
@@ -213,24 +213,17 @@ bool rest_read_put_options(const struct http1_request *request, struct api_condi
 
 /* ---- short responses ---- */
 
-static enum api_wait reply_revision(const struct api_call *call, const char *before, store_revision revision)
-{
-    uint8_t storage[64];
-    struct buffer body = {.data = storage, .capacity = sizeof storage}; /* large enough, so the buffer never grows */
-    buffer_append_string(&body, before);
-    buffer_append_decimal(&body, (uint64_t)revision);
-    buffer_append_string(&body, "}\n");
-    return api_reply(call, &(struct http_response){.status = 200, .content_type = API_JSON}, buffer_bytes(&body));
-}
-
 enum api_wait rest_finish_put(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail_write(call, result);
-    return reply_revision(call, "{\"revision\":", result->revision);
+    struct buffer body = {0};
+    json_append_format(&body, "{'revision':%lu}", (uint64_t)result->revision);
+    return api_reply_json(call, &body);
 }
 
 enum api_wait rest_reply_deleted(const struct api_call *call, bool deleted, store_revision revision)
 {
-    return reply_revision(call,
-                          deleted ? "{\"deleted\":true,\"revision\":" : "{\"deleted\":false,\"revision\":", revision);
+    struct buffer body = {0};
+    json_append_format(&body, "{'deleted':%hhd,'revision':%lu}", deleted, (uint64_t)revision);
+    return api_reply_json(call, &body);
 }

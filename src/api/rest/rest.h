@@ -62,7 +62,7 @@ api_finisher rest_finish_put;
 /* Responds with {"deleted":…,"revision":…}. */
 enum api_wait rest_reply_deleted(const struct api_call *call, bool deleted, store_revision revision);
 
-/* ---- keys and values in JSON, in the format of api_field ---- */
+/* ---- keys and values in JSON, in the format of json_append_data ---- */
 
 enum rest_field { REST_K, REST_K_BASE64, REST_V, REST_V_BASE64, REST_FIELD_COUNT };
 extern const char *const rest_field_names[REST_FIELD_COUNT + 1]; /* NULL-terminated */

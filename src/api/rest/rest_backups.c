@@ -38,9 +38,9 @@ static void backups_append_archive(struct buffer *out, const struct archive_stat
         json_append_format(out, ",'drill':{'passed':%hhd", (bool)!record->drill_failed);
         backups_append_age(out, "age_seconds", archive->drill_age_s);
         if (record->drill_problem[0] != '\0') json_append_format(out, ",'problem':%s", record->drill_problem);
-        buffer_append_byte(out, '}');
+        json_append_format(out, "}");
     }
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 static enum api_wait reply_list(struct api_call *call, const struct kv_result *result)
@@ -55,15 +55,15 @@ static enum api_wait reply_list(struct api_call *call, const struct kv_result *r
     api_backup_status(api, &status);
 
     struct buffer body = {0};
-    buffer_append_string(&body, "{\"archives\":[");
+    json_append_format(&body, "{'archives':[");
     for (uint32_t i = 0; i < status.registry->count; i++) backups_append_archive(&body, &status.archives[i]);
-    buffer_append_byte(&body, ']');
+    json_append_format(&body, "]");
     if (status.registry->backup_s != 0) {
-        buffer_append_string(&body, ",\"last_backup\":{");
+        json_append_format(&body, ",'last_backup':{");
         backups_append_age(&body, "age_seconds", status.backup_age_s);
-        buffer_append_byte(&body, '}');
+        json_append_format(&body, "}");
     }
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
     return api_reply_json(call, &body);
 }
 
@@ -113,7 +113,7 @@ static enum api_wait finish_snapshot_request(struct api_call *call, const struct
         buffer_append_string(&why, "the snapshot could not be completed; retry shortly");
     }
     if (result->error != ERR_OK) return api_fail(call, result->error, &why);
-    buffer_append_format(&body, "{\"index\":%" PRIu64 ",\"revision\":%" PRId64 "}", result->index, result->revision);
+    json_append_format(&body, "{'index':%" PRIu64 ",'revision':%" PRId64 "}", result->index, result->revision);
     return api_reply_json(call, &body);
 }
 

@@ -151,9 +151,8 @@ static void history_append_time(struct buffer *body, const char *name, int64_t s
 static void history_append_change(struct history_query *listing, const struct store_record *record)
 {
     struct buffer *body = &listing->body;
-    struct api_field key = api_key_field(store_record_key(record));
-    if (listing->count++ > 0) buffer_append_byte(body, ',');
-    api_write_field(&key, body);
+    listing->count++;
+    api_begin_key_object(body, store_record_key(record));
     json_append_format(body, ",'revision':%ld", record->mod_revision);
     history_append_time(body, "time", timeline_second_of(listing->timeline, record->mod_revision));
     int64_t version = store_record_version(record);
@@ -161,8 +160,8 @@ static void history_append_change(struct history_query *listing, const struct st
     if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
     if (store_record_lease(record) != 0)
         json_append_format(body, ",'lease':'%ld'", (int64_t)store_record_lease(record));
-    buffer_append_byte(body, '}');
-    work_add(WORK_REQUEST / 4 + key.bytes.size * WORK_JSON_BYTE);
+    json_append_format(body, "}");
+    work_add(WORK_REQUEST / 4 + record->key_bytes * WORK_JSON_BYTE);
 }
 
 static bool is_full(const struct history_query *listing)
@@ -173,10 +172,10 @@ static bool is_full(const struct history_query *listing)
 /* Closes the list of changes, and appends the next page's URL. `revision` is 0 if there is no next page. */
 static void history_append_next(struct history_query *listing, store_revision revision, uint64_t skip)
 {
-    buffer_append_byte(&listing->body, ']');
+    json_append_format(&listing->body, "]");
     if (revision == 0) return;
-    buffer_append_format(&listing->body, ",\"next\":\"/v1/history?revision=%" PRId64 "&limit=%" PRId64, revision,
-                         listing->limit);
+    json_append_format(&listing->body, ",'next':'/v1/history?revision=%" PRId64 "&limit=%" PRId64, revision,
+                       listing->limit);
     if (skip > 0) buffer_append_format(&listing->body, "&skip=%" PRIu64, skip);
     buffer_append_string(&listing->body, listing->is_prefix ? "&prefix=" : "&key=");
     buffer_append_for_url(&listing->body, buffer_bytes(&listing->key));
@@ -244,9 +243,9 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
         json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
                            compacted > 1 ? compacted : 1);
         if (reach != 0) history_append_time(&listing.body, "oldest_time", reach);
-        buffer_append_string(&listing.body, ",\"changes\":[");
+        json_append_format(&listing.body, ",'changes':[");
         (listing.is_prefix ? append_changes : history_append_versions)(&listing, revision);
-        buffer_append_byte(&listing.body, '}');
+        json_append_format(&listing.body, "}");
     }
     buffer_free(&listing.key);
     if (error != ERR_OK) return api_fail(call, error, &why);
@@ -276,15 +275,15 @@ static enum api_wait finish_audit(struct api_call *call, const struct kv_result 
     if (error != ERR_OK) return api_fail(call, error, NULL);
     struct buffer body = {0};
     json_append_format(&body, "{'node':%s,'enabled':%hhd", api->host->node_id, (bool)(api->audit != NULL));
-    buffer_append_format(&body, ",\"cluster_id\":\"%016" PRIx64 "\"", etcd_header_now(api).cluster_id);
+    json_append_format(&body, ",'cluster_id':'%016" PRIx64 "'", etcd_header_now(api).cluster_id);
     if (api->audit != NULL) {
         const uint8_t *range = call->key.data;
         audit_append_writers(api->audit, (store_revision)get_u64(range), (store_revision)get_u64(range + 8), &body);
         work_add(body.size);
     } else {
-        buffer_append_string(&body, ",\"changes\":[]");
+        json_append_format(&body, ",'changes':[]");
     }
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
     return api_reply_json(call, &body);
 }
 

@@ -11,9 +11,9 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
+#include "codec/json.h"
 
 #define RAW "application/octet-stream"
-#define JSON_END "}\n"
 
 /* A bit of api_call.flags: respond to a get with the raw value instead of JSON. */
 #define IS_RAW 1u
@@ -109,12 +109,11 @@ static enum api_wait reply_changed(const struct api_call *call, const struct kv_
     const struct txn_response *change = &result->outcome->response.responses[0];
     if (change->kind == TXN_DELETE) return rest_reply_deleted(call, change->count > 0, result->revision);
     struct buffer body = {0};
-    buffer_append_format(&body, "{\"revision\":%" PRId64, result->revision);
+    json_append_format(&body, "{'revision':%" PRId64, result->revision);
     if (call->write->lease != 0) {
-        buffer_append_format(&body, ",\"ttl\":%" PRId64 ",\"lease\":\"%" PRIu64 "\"", call->write->ttl_s,
-                             call->write->lease);
+        json_append_format(&body, ",'ttl':%" PRId64 ",'lease':'%" PRIu64 "'", call->write->ttl_s, call->write->lease);
     }
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
     return api_reply_json(call, &body);
 }
 
@@ -233,11 +232,8 @@ static void reply_value(const struct api_call *call, const struct store_record *
         if (!is_head_only) buffer_append(out, value.data, value.size);
         return;
     }
-    struct api_field fields[2] = {
-        api_field("{\"k\":", "{\"k_base64\":", buffer_bytes(&call->key)),
-        api_field(",\"v\":", ",\"v_base64\":", value),
-    };
-    size_t body_bytes = api_field_bytes(&fields[0]) + api_field_bytes(&fields[1]) + strlen(JSON_END);
+    struct bytes key = buffer_bytes(&call->key);
+    size_t body_bytes = json_data_bytes("k", key) + json_data_bytes("v", value) + strlen("{,}\n");
     response.content_type = API_JSON;
     response.body_bytes = body_bytes;
     api_reply_head(call, &response);
@@ -245,9 +241,10 @@ static void reply_value(const struct api_call *call, const struct store_record *
     work_add(value.size * WORK_JSON_BYTE);
     buffer_reserve(out, body_bytes);
     size_t begin = out->size;
-    api_write_field(&fields[0], out);
-    api_write_field(&fields[1], out);
-    buffer_append_string(out, JSON_END);
+    json_append_format(out, "{");
+    json_append_data(out, "k", key);
+    json_append_data(out, "v", value);
+    json_append_format(out, "}\n");
     CHECK(out->size - begin == body_bytes);
 }
 

@@ -66,8 +66,7 @@ static void list_append_next(struct buffer *body, const struct list_query *list,
     if (list->prefix.size > 0) list_append_encoded(&next, "&prefix=", buffer_bytes(&list->prefix));
     if (list->separator.size > 0) list_append_encoded(&next, "&separator=", buffer_bytes(&list->separator));
     list_append_encoded(&next, "&after=", last);
-    buffer_append_string(body, ",\"next\":");
-    json_write_string(body, buffer_bytes(&next));
+    json_append_format(body, ",'next':%.*s", JSON_BYTES(buffer_bytes(&next)));
     buffer_free(&next);
 }
 
@@ -104,9 +103,9 @@ static bool first_key_after(const struct list_query *list, struct bytes last, st
 
 static void append_folder(struct bytes folder, struct buffer *body)
 {
-    struct api_field name = api_field("{\"k\":", "{\"k_base64\":", folder);
-    api_write_field(&name, body);
-    buffer_append_string(body, ",\"folder\":true}");
+    json_append_format(body, "{");
+    json_append_data(body, "k", folder);
+    json_append_format(body, ",'folder':true}");
 }
 
 /* Makes the next page start at `key`, or at the folder (common prefix) that contains `key`. A page starts with the
@@ -144,7 +143,7 @@ static bool append_items(const struct store *store, const struct list_query *lis
         for (size_t i = 0; i < found && !meets_folder; i++) {
             page->is_full = page->count == list->limit || page->body->size - page->begin > REST_PAGE_BYTES_MAX;
             if (page->is_full) break;
-            if (page->count++ > 0) buffer_append_byte(page->body, ',');
+            if (page->count++ > 0) json_append_format(page->body, ",");
             begun = work_done();
             struct bytes folder = folder_of(list, store_record_key(records[i]));
             page->search_work += work_done() - begun;
@@ -176,7 +175,7 @@ static void list_append_page(const struct store *store, const struct list_query 
     }
     struct list_page page = {.body = body, .begin = body->size};
     while (more) more = append_items(store, list, revision, &first, buffer_bytes(&end), &page);
-    buffer_append_byte(body, ']');
+    json_append_format(body, "]");
     if (page.is_full || page.stop.size > 0) {
         list_append_next(body, list, revision, page.is_full ? page.last : buffer_bytes(&page.stop));
     }
@@ -196,9 +195,9 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
     enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
     if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {
-        buffer_append_format(&body, "{\"revision\":%" PRId64 ",\"data\":[", revision);
+        json_append_format(&body, "{'revision':%" PRId64 ",'data':[", revision);
         list_append_page(store, &list, revision, &body);
-        buffer_append_byte(&body, '}');
+        json_append_format(&body, "}");
     }
     list_free(&list);
     return error == ERR_OK ? api_reply_json(call, &body) : api_fail(call, error, &why);
@@ -223,8 +222,8 @@ static enum api_wait list_finish_delete(struct api_call *call, const struct kv_r
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
     struct buffer body = {0};
-    buffer_append_format(&body, "{\"deleted\":%s,\"count\":%" PRIu64 ",\"revision\":%" PRId64 "}",
-                         result->count > 0 ? "true" : "false", result->count, result->revision);
+    json_append_format(&body, "{'deleted':%hhd,'count':%" PRIu64 ",'revision':%" PRId64 "}", (bool)result->count,
+                       result->count, result->revision);
     return api_reply_json(call, &body);
 }
 

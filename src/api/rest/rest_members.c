@@ -10,6 +10,7 @@
 #include "base/hex.h"
 #include "base/release.h"
 #include "codec/base64.h"
+#include "codec/json.h"
 
 /* ---- reading requests ---- */
 
@@ -143,14 +144,11 @@ static void append_survives_removal(const struct api *api, struct buffer *out)
         {"password_hashes", has_users},
     };
 
-    const char *separator = "";
-    buffer_append_string(out, ",\"survives_removal\":[");
+    json_append_format(out, ",'survives_removal':[");
     for (size_t i = 0; i < ARRAY_COUNT(credentials); i++) {
-        if (!credentials[i].survives) continue;
-        buffer_append_format(out, "%s\"%s\"", separator, credentials[i].name);
-        separator = ",";
+        if (credentials[i].survives) json_append_format(out, ",%s", credentials[i].name);
     }
-    buffer_append_byte(out, ']');
+    json_append_format(out, "]");
 }
 
 static enum api_wait reply_members(const struct api_call *call)
@@ -158,15 +156,15 @@ static enum api_wait reply_members(const struct api_call *call)
     const struct api *api = call->api;
     struct buffer body = {0};
     api->refresh_member(api->user);
-    buffer_append_byte(&body, '{');
+    json_append_format(&body, "{");
     if (call->awaited_request.member != 0)
-        buffer_append_format(&body, "\"member_id\":\"%016" PRIx64 "\",", call->awaited_request.member);
+        json_append_format(&body, "'member_id':'%016" PRIx64 "',", call->awaited_request.member);
     char release[RELEASE_TEXT_BYTES];
     release_format(api_log(api)->members->release, release);
-    buffer_append_format(&body, "\"cluster_release\":\"%s\"", release);
+    json_append_format(&body, "'cluster_release':%s", release);
     append_survives_removal(api, &body);
     api_write_members(api, &body);
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
     return api_reply_json(call, &body);
 }
 

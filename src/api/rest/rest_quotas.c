@@ -3,29 +3,26 @@
 
 void rest_write_limit(struct key_totals limit, struct buffer *out)
 {
-    buffer_append_string(out, ",\"quota\":{");
+    json_append_format(out, ",'quota':{");
     if (limit.keys != 0) json_append_format(out, "'keys':%lu", limit.keys);
     if (limit.bytes != 0) json_append_format(out, ",'bytes':%lu", limit.bytes);
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 static void write_quota_json(const struct kv *kv, const struct prefix_quota_entry *entry, struct buffer *out)
 {
-    struct api_field pattern = api_key_field(entry->quota.pattern);
-    api_write_field(&pattern, out);
+    api_begin_key_object(out, entry->quota.pattern);
     rest_write_limit(entry->quota.limit, out);
 
     struct prefix_survey survey = {.count = 0};
     prefix_survey_add(&survey, kv_prefix_quotas(kv), entry, kv_store(kv));
-    buffer_append_string(out, ",\"fullest\":[");
+    json_append_format(out, ",'fullest':[");
     for (uint32_t i = 0; i < survey.count; i++) {
         const struct prefix_use *use = &survey.uses[i];
-        struct api_field prefix = api_key_field(use->prefix);
-        if (i > 0) buffer_append_byte(out, ',');
-        api_write_field(&prefix, out);
+        api_begin_key_object(out, use->prefix);
         json_append_format(out, ",'keys':%lu,'bytes':%lu}", use->used.keys, use->used.bytes);
     }
-    buffer_append_string(out, survey.is_sampled ? "],\"sampled\":true}" : "]}");
+    json_append_format(out, survey.is_sampled ? "],'sampled':true}" : "]}");
 }
 
 static enum api_wait finish_quota_list(struct api_call *call, const struct kv_result *result)
@@ -37,12 +34,9 @@ static enum api_wait finish_quota_list(struct api_call *call, const struct kv_re
 
     const struct prefix_quotas *quotas = kv_prefix_quotas(kv);
     struct buffer body = {0};
-    buffer_append_string(&body, "{\"quotas\":[");
-    for (uint32_t i = 0; i < quotas->count; i++) {
-        if (i > 0) buffer_append_byte(&body, ',');
-        write_quota_json(kv, &quotas->entries[i], &body);
-    }
-    buffer_append_string(&body, "]}");
+    json_append_format(&body, "{'quotas':[");
+    for (uint32_t i = 0; i < quotas->count; i++) write_quota_json(kv, &quotas->entries[i], &body);
+    json_append_format(&body, "]}");
     work_add(body.size * WORK_JSON_BYTE);
     return api_reply_json(call, &body);
 }

@@ -17,6 +17,7 @@
 #include "api/handlers.h"
 #include "api/rest/rest.h"
 #include "base/arena.h"
+#include "codec/json.h"
 
 struct txn_parser {
     const struct api *api;
@@ -152,9 +153,9 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
 static void write_result(const struct txn_response *response, store_revision revision, struct buffer *body)
 {
     if (response->kind == TXN_PUT) {
-        buffer_append_format(body, "{\"revision\":%" PRId64 "}", revision);
+        json_append_format(body, "{'revision':%" PRId64 "}", revision);
     } else if (response->kind == TXN_DELETE) {
-        buffer_append_string(body, response->count > 0 ? "{\"deleted\":true}" : "{\"deleted\":false}");
+        json_append_format(body, response->count > 0 ? "{'deleted':true}" : "{'deleted':false}");
     } else if (response->record_count == 0) {
         buffer_append_string(body, "null");
     } else {
@@ -175,13 +176,13 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
         buffer_append_string(&body, "the transaction was executed, but its " API_RESPONSE_UNFIT_TEXT);
         return api_fail(call, ERR_INTERNAL, &body);
     }
-    buffer_append_format(&body, "{\"succeeded\":%s,\"revision\":%" PRId64 ",\"results\":[",
-                         response->succeeded ? "true" : "false", result->revision);
+    json_append_format(&body, "{'succeeded':%hhd,'revision':%" PRId64 ",'results':[", response->succeeded,
+                       result->revision);
     for (uint32_t i = 0; i < response->response_count; i++) {
-        if (i > 0) buffer_append_byte(&body, ',');
+        json_append_format(&body, ",");
         write_result(&response->responses[i], result->revision, &body);
     }
-    buffer_append_string(&body, "]}");
+    json_append_format(&body, "]}");
     return api_reply_json(call, &body);
 }
 

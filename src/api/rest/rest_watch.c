@@ -16,6 +16,7 @@
 #include "api/etcd/watch_service.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
+#include "codec/json.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
@@ -36,12 +37,10 @@ static void sse_write_event(const Mvccpb__Event *event, struct buffer *out)
 {
     const Mvccpb__KeyValue *kv = event->kv;
     bool is_put = event->type == MVCCPB__EVENT__EVENT_TYPE__PUT;
-    buffer_append_string(out, is_put ? "event: put\ndata: " : "event: delete\ndata: ");
-    struct api_field key = api_field("{\"k\":", "{\"k_base64\":", proto_bytes(kv->key));
-    struct api_field value = api_field(",\"v\":", ",\"v_base64\":", proto_bytes(kv->value));
-    api_write_field(&key, out);
-    if (is_put) api_write_field(&value, out);
-    buffer_append_format(out, ",\"revision\":%" PRId64 "}\n", kv->mod_revision);
+    json_append_format(out, is_put ? "event: put\ndata: {" : "event: delete\ndata: {");
+    json_append_data(out, "k", proto_bytes(kv->key));
+    if (is_put) json_append_data(out, "v", proto_bytes(kv->value));
+    json_append_format(out, ",'revision':%" PRId64 "}\n", kv->mod_revision);
 }
 
 static void write_response(const Etcdserverpb__WatchResponse *response, struct buffer *out)
@@ -58,7 +57,7 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     }
     if (response->n_events > 0) return;
     if (response->compact_revision != 0) {
-        buffer_append_format(out, "event: compacted\ndata: {\"revision\":%" PRId64 "}\n", response->compact_revision);
+        json_append_format(out, "event: compacted\ndata: {'revision':%" PRId64 "}\n", response->compact_revision);
         /* A client that reconnects resumes after this revision, skipping the lost events. */
         write_id(response->header->revision, out);
         buffer_append_byte(out, '\n');

@@ -393,16 +393,15 @@ static void write_diagnostics_json(const struct diagnostics *diagnostics, const 
     json_append_format(out, ",'findings':[");
     for (uint32_t i = 0; i < diagnostics->count; i++) {
         const struct diagnostic *diagnostic = &diagnostics->items[i];
-        if (i > 0) buffer_append_byte(out, ',');
-        json_append_format(out, "{'level':%s,'what':%s,'why':%s", diagnostic_level_name(diagnostic->level),
+        json_append_format(out, ",{'level':%s,'what':%s,'why':%s", diagnostic_level_name(diagnostic->level),
                            diagnostic->what, diagnostic->why);
         if (diagnostic->command[0] != '\0') json_append_format(out, ",'command':%s", diagnostic->command);
-        buffer_append_string(out, ",\"members\":[");
+        json_append_format(out, ",'members':[");
         for (uint32_t j = 0; j < diagnostic->member_count; j++)
             json_append_format(out, ",%s", diagnostic->members[j].state->member->node_id);
-        buffer_append_string(out, "]}");
+        json_append_format(out, "]}");
     }
-    buffer_append_string(out, "]}");
+    json_append_format(out, "]}");
 }
 
 enum api_wait api_diagnostics(struct api_call *call, const struct http1_request *request)
@@ -488,7 +487,7 @@ static void write_key_id(struct buffer *out, const struct api *api, const struct
     struct key_id id = key_id_of(key);
     char hex[HEX_TEXT_BYTES(KEY_ID_BYTES)];
     hex_encode(bytes_of(id.bytes, KEY_ID_BYTES), hex);
-    buffer_append_format(out, ",\"key_id\":\"%s\"", hex);
+    json_append_format(out, ",'key_id':%s", hex);
 }
 
 static void write_slowness(struct buffer *out, const struct api *api, const struct configured_member *member)
@@ -554,7 +553,7 @@ static void write_member_json(struct buffer *out, const struct api *api, const s
         json_append_format(out, ",'disk_free_bytes':%" PRIu64 ",'disk_needed_bytes':%" PRIu64, report.disk_free_bytes,
                            report.disk_needed_bytes);
     }
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 void api_write_members(const struct api *api, struct buffer *out)
@@ -565,7 +564,7 @@ void api_write_members(const struct api *api, struct buffer *out)
                        (bool)!public_key_is_none(&status->members->secret_key));
     for (uint32_t i = 0; i < status->members->count; i++)
         write_member_json(out, api, status, &status->members->items[i]);
-    buffer_append_byte(out, ']');
+    json_append_format(out, "]");
 }
 
 /* Writes the leader's name, as `coracle status` shows it, and its id. A leader that isn't in the list of members has
@@ -582,10 +581,10 @@ static void write_leader(struct buffer *out, const struct replog_status *status)
    "diverged". */
 static void write_alarms_json(struct buffer *out, const struct alarms *alarms)
 {
-    buffer_append_string(out, ",\"alarms\":[");
+    json_append_format(out, ",'alarms':[");
     if (alarms_any(alarms, ALARM_NO_SPACE)) json_append_format(out, ",'NOSPACE'");
     if (alarms_any(alarms, ALARM_CORRUPT)) json_append_format(out, ",'CORRUPT'");
-    buffer_append_byte(out, ']');
+    json_append_format(out, "]");
 }
 
 static void write_cluster(struct buffer *out, const struct api *api, const struct replog_status *status)
@@ -618,11 +617,11 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     if (kv_status(api->kv).memory_is_full) json_append_format(out, ",'memory_full':true");
     if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
     /* The ports that other hosts can reach without TLS. */
-    buffer_append_string(out, ",\"unencrypted_ports\":[");
+    json_append_format(out, ",'unencrypted_ports':[");
     if (api->host->encryption[API_CLIENT_PORT].is_exposed) json_append_format(out, ",'api_port'");
-    buffer_append_byte(out, ']');
+    json_append_format(out, "]");
     api_write_members(api, out);
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 enum api_wait api_cluster(struct api_call *call, const struct http1_request *request)
@@ -649,6 +648,6 @@ enum api_wait api_version(struct api_call *call, const struct http1_request *req
                        host->version);
     if (host->platform.k8s_namespace[0] != '\0')
         json_append_format(&body, ",'namespace':%s,'pod':%s", host->platform.k8s_namespace, host->node_id);
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
     return api_reply_json(call, &body);
 }

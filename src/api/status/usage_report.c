@@ -6,6 +6,7 @@
 #include "api/rest/rest.h"
 #include "base/mem.h"
 #include "base/work.h"
+#include "codec/json.h"
 
 #define LIMIT_DEFAULT 20
 #define LIMIT_MAX 1000
@@ -37,9 +38,9 @@ static int64_t find_recent(const struct api *api, store_revision *since)
 
 static void write_stats(const struct usage_counts *usage, struct buffer *out)
 {
-    buffer_append_format(
-        out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"bytes_with_history\":%" PRIu64 ",\"changes\":%" PRIu64,
-        usage->keys, usage->bytes, usage->bytes + usage->history_bytes, usage->changes);
+    json_append_format(out,
+                       "'keys':%" PRIu64 ",'bytes':%" PRIu64 ",'bytes_with_history':%" PRIu64 ",'changes':%" PRIu64,
+                       usage->keys, usage->bytes, usage->bytes + usage->history_bytes, usage->changes);
 }
 
 static void write_quota_of(const struct api *api, struct bytes prefix, struct buffer *out)
@@ -53,22 +54,20 @@ static enum api_wait reply_usage(struct api_call *call)
     const struct usage_scan *scan = call->usage;
     struct buffer body = {0};
     store_revision since;
-    buffer_append_byte(&body, '{');
+    json_append_format(&body, "{");
     write_stats(&scan->total, &body);
     write_quota_of(call->api, buffer_bytes(&scan->prefix), &body);
-    buffer_append_format(&body, ",\"changes_seconds\":%" PRId64 ",\"items\":%" PRIu64 ",\"largest\":[",
-                         find_recent(call->api, &since), scan->item_count);
+    json_append_format(&body, ",'changes_seconds':%" PRId64 ",'items':%" PRIu64 ",'largest':[",
+                       find_recent(call->api, &since), scan->item_count);
     for (uint32_t i = 0; i < scan->largest_count; i++) {
         const struct usage_item *item = &scan->largest[i];
-        struct api_field name = api_key_field(buffer_bytes(&item->name));
-        if (i > 0) buffer_append_byte(&body, ',');
-        api_write_field(&name, &body);
-        buffer_append_string(&body, item->is_prefix ? ",\"folder\":true," : ",");
+        api_begin_key_object(&body, buffer_bytes(&item->name));
+        json_append_format(&body, item->is_prefix ? ",'folder':true," : ",");
         write_stats(&item->usage, &body);
         if (item->is_prefix) write_quota_of(call->api, buffer_bytes(&item->name), &body);
-        buffer_append_byte(&body, '}');
+        json_append_format(&body, "}");
     }
-    buffer_append_string(&body, "]}");
+    json_append_format(&body, "]}");
     work_add(body.size * WORK_JSON_BYTE);
     return api_reply_json(call, &body);
 }

@@ -132,7 +132,7 @@ static void print_backup_json(const struct backup *backup, const struct snapshot
                            report->entries_lost, report->last_index, report->commit_index);
         json_append_lines(&out, buffer_bytes(&report->missing));
     }
-    buffer_append_string(&out, "}\n");
+    json_append_format(&out, "}\n");
     cli_print_and_free(&out);
 }
 

@@ -20,6 +20,7 @@
 #include "base/sort.h"
 #include "base/types.h"
 #include "cli/progress.h"
+#include "codec/json.h"
 #include "kv/users.h"
 
 /* At most this many differences are printed. */
@@ -444,10 +445,12 @@ static void print_comparison(struct comparison *comparison)
 {
     const struct compared_cluster *sides = comparison->sides;
     if (comparison->run->remote.json) {
-        printf("{\"equal\": %s, \"differences\": %" PRIu64 ", \"keys\": %" PRIu64 ", \"leases\": %" PRIu64
-               ", \"revisions\": [%" PRId64 ", %" PRId64 "]}\n",
-               comparison->differences == 0 ? "true" : "false", comparison->differences, comparison->keys,
-               comparison->leases, sides[0].revision, sides[1].revision);
+        struct buffer out = {0};
+        json_append_format(&out,
+                           "{'equal': %hhd, 'differences': %lu, 'keys': %lu, 'leases': %lu, 'revisions': [%ld, %ld]}\n",
+                           (bool)(comparison->differences == 0), comparison->differences, comparison->keys,
+                           comparison->leases, sides[0].revision, sides[1].revision);
+        cli_print_and_free(&out);
     } else if (comparison->is_mirror && comparison->differences == 0) {
         printf("equal: %" PRIu64 " key%s with their values, at revision %" PRId64 " of the source\n", comparison->keys,
                cli_plural(comparison->keys), sides[0].revision);

@@ -440,16 +440,16 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
         } else if (one->note[0] != '\0') {
             json_append_format(&out, ",'error':%s", one->note);
         }
-        buffer_append_byte(&out, '}');
+        json_append_format(&out, "}");
     }
     json_append_format(&out, "],'steps':[");
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
         struct recovery_step *step = &recovery->steps.items[i];
         json_append_format(&out, ",{'machine':%s,'what':%s,'commands':", step->machine, buffer_string(&step->what));
         json_append_lines(&out, buffer_bytes(&step->commands));
-        buffer_append_byte(&out, '}');
+        json_append_format(&out, "}");
     }
-    buffer_append_string(&out, "]}\n");
+    json_append_format(&out, "]}\n");
     cli_print_and_free(&out);
 }
 

@@ -188,7 +188,7 @@ static void print_response_json(const struct surviving_node *node)
     json_append_format(&out, "{'verdict':%s,'source':%s,'has_run':%hhd,'sentences':", verdicts[state],
                        state <= RECOVER_DONE ? node->state.node_id : NULL, (bool)(state == RECOVER_DONE));
     json_append_lines(&out, bytes_of_string(node->response.text));
-    buffer_append_string(&out, ",\"members\":[],\"steps\":[]}\n");
+    json_append_format(&out, ",'members':[],'steps':[]}\n");
     cli_print_and_free(&out);
 }
 

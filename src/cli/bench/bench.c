@@ -194,12 +194,12 @@ static void bench_print_text(const struct bench_options *options, enum bench_ope
 /* Appends a JSON object with one value per node. A negative value becomes null. */
 static void append_node_stats(const struct bench_nodes *nodes, const double stats[], struct buffer *out)
 {
-    buffer_append_byte(out, '{');
+    json_append_format(out, "{");
     for (uint32_t i = 0; i < nodes->count; i++) {
         json_append_format(out, ", %s: ", nodes->names[i]);
         buffer_append_format(out, stats[i] >= 0 ? "%.9g" : "null", stats[i]);
     }
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 static void bench_print_json(const struct bench_options *options, enum bench_operation operation,
@@ -232,9 +232,9 @@ static void bench_print_json(const struct bench_options *options, enum bench_ope
                            options->watchers, per_second(result->puts, result), (double)result->watchers_made / 1e9,
                            (double)result->past_seen / 1e9);
         append_node_stats(nodes, nodes->watchers_bytes, &out);
-        buffer_append_byte(&out, '}');
+        json_append_format(&out, "}");
     }
-    buffer_append_string(&out, "}\n");
+    json_append_format(&out, "}\n");
     cli_print_and_free(&out);
 }
 

@@ -344,9 +344,9 @@ static bool apply_secret(struct preparation *preparation, const json_t *wanted)
         json_append_format(&body, ",'stringData':{%s:%s", key, value);
         if (json_object_get(wanted, "username") != NULL)
             json_append_format(&body, ",'username':%s", json_get_text(wanted, "username"));
-        buffer_append_byte(&body, '}');
+        json_append_format(&body, "}");
     }
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
 
     /* Each key has its own manager, since an apply removes the keys that its manager has set before. */
     char *target = mem_format("%s?fieldManager=coracle-%s&force=true", name, is_new ? key : "metadata");

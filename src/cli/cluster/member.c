@@ -54,7 +54,7 @@ static const char *path_of_member(struct call_run *run, const char *rest)
    address is invalid. */
 static void append_peer_urls_json(struct call_run *run, const char *urls, struct buffer *body)
 {
-    buffer_append_string(body, "\"peer_urls\":[");
+    json_append_format(body, "'peer_urls':[");
     for (const char *at = urls, *end; at != NULL; at = *end == ',' ? end + 1 : NULL) {
         struct member_url url;
         struct bytes text = bytes_of(at, strcspn(at, ","));
@@ -63,10 +63,9 @@ static void append_peer_urls_json(struct call_run *run, const char *urls, struct
             call_reject(run, CTL_BAD_ARGUMENTS, "invalid address \"%s\"; use HOST:PORT, or a comma-separated list",
                         urls);
         }
-        if (at > urls) buffer_append_byte(body, ',');
-        json_write_string(body, text);
+        json_append_format(body, ",%.*s", JSON_BYTES(text));
     }
-    buffer_append_byte(body, ']');
+    json_append_format(body, "]");
 }
 
 /* ---- members as text ---- */
@@ -192,9 +191,9 @@ static int run_member_remove(struct call_run *run)
 static int run_member_update(struct call_run *run)
 {
     struct buffer body = {0};
-    buffer_append_byte(&body, '{');
+    json_append_format(&body, "{");
     append_peer_urls_json(run, run->arguments[1], &body);
-    buffer_append_byte(&body, '}');
+    json_append_format(&body, "}");
     send_member_change(run, "PUT", path_of_member(run, ""), &body, "changed", "member_id");
     buffer_free(&body);
     return run->exit_code;
@@ -274,8 +273,8 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
         return run->exit_code = cli_fail(CLI_FAILED, "can't create a join token: the node reports no member keys; "
                                                      "use the same release of `coracle` as the cluster");
     }
-    if (witness) buffer_append_string(body, ",\"witness\":true");
-    buffer_append_byte(body, '}');
+    if (witness) json_append_format(body, ",'witness':true");
+    json_append_format(body, "}");
     const json_t *root = send_members_request(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
     if (root == NULL) {
         for (size_t i = 0; session_error(run->session) == ERR_URL_IN_USE && (member = member_json_at(now, i)) != NULL;
@@ -299,10 +298,10 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
 static int run_member_add(struct call_run *run)
 {
     struct buffer body = {0};
-    buffer_append_byte(&body, '{');
+    json_append_format(&body, "{");
     append_peer_urls_json(run, run->arguments[0], &body);
-    if (learner) buffer_append_string(&body, ",\"learner\":true");
-    if (force) buffer_append_string(&body, ",\"force\":true");
+    if (learner) json_append_format(&body, ",'learner':true");
+    if (force) json_append_format(&body, ",'force':true");
     const json_t *now = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
     if (now != NULL) add_member_with_token(run, run->arguments[0], now, &body);
     buffer_free(&body);
@@ -389,7 +388,7 @@ static int run_member_replace(struct call_run *run)
         explain_lost_token(successor);
     } else {
         struct buffer body = {0};
-        buffer_append_byte(&body, '{');
+        json_append_format(&body, "{");
         if (with != NULL) append_peer_urls_json(run, with, &body);
         json_append_format(&body, ",'replaces':%s", old_id);
         add_member_with_token(run, with != NULL ? with : "", root, &body);

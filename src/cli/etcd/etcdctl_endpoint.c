@@ -12,6 +12,7 @@
 #include "cli/etcd/etcdctl_common.h"
 #include "cli/keys/key_requests.h"
 #include "client/response_text.h"
+#include "codec/json.h"
 
 static bool cluster;
 static uint64_t revision;
@@ -109,11 +110,10 @@ static bool endpoints_append_response(struct endpoint_iterator *iterator, const 
         return true;
     }
     if (iterator->run->format != CALL_JSON) return false;
-    buffer_append_string(&iterator->text, iterator->text.size == 0 ? "[{\"Endpoint\":" : ",{\"Endpoint\":");
-    response_text_quote(bytes_of_string(iterator->endpoint), &iterator->text);
-    buffer_append_format(&iterator->text, ",\"%s\":", name);
+    json_append_format(&iterator->text, iterator->text.size == 0 ? "[" : ",");
+    json_append_format(&iterator->text, "{'Endpoint':%s,%s:", iterator->endpoint, name);
     response_text_json(response, false, &iterator->text);
-    buffer_append_byte(&iterator->text, '}');
+    json_append_format(&iterator->text, "}");
     return true;
 }
 
@@ -173,13 +173,10 @@ static void append_health(struct endpoint_iterator *iterator, const char *took, 
     bool healthy = why[0] == '\0';
     struct buffer *out = &iterator->text;
     if (iterator->run->format == CALL_JSON) {
-        buffer_append_format(out, "%s{\"endpoint\":\"%s\",\"health\":%s,\"took\":\"%s\"", out->size == 0 ? "[" : ",",
-                             iterator->endpoint, healthy ? "true" : "false", took);
-        if (!healthy) {
-            buffer_append_string(out, ",\"error\":");
-            response_text_quote(bytes_of_string(why), out);
-        }
-        buffer_append_byte(out, '}');
+        json_append_format(out, out->size == 0 ? "[" : ",");
+        json_append_format(out, "{'endpoint':%s,'health':%hhd,'took':%s", iterator->endpoint, healthy, took);
+        if (!healthy) json_append_format(out, ",'error':%s", why);
+        json_append_format(out, "}");
     } else if (iterator->run->format == CALL_FIELDS) {
         buffer_append_format(out, "\"Endpoint\" : \"%s\"\n\"Health\" : %s\n\"Took\" : %s\n\"Error\" : %s\n\n",
                              iterator->endpoint, healthy ? "true" : "false", took, why);

@@ -15,6 +15,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/etcd/etcdctl_common.h"
+#include "codec/json.h"
 
 /* --write-out may also come before a command's name. */
 static const char *write_out;
@@ -26,9 +27,10 @@ static void etcdutl_print_status(enum call_format format, const struct snapshot_
     static const char *const heads[] = {"HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"};
     int64_t revision = summary->header.position;
     if (format == CALL_JSON) {
-        printf("{\"hash\":%" PRIu32 ",\"revision\":%" PRId64 ",\"totalKey\":%" PRIu64 ",\"totalSize\":%" PRIu64
-               ",\"version\":\"%s\"}\n",
-               status->hash, revision, summary->key_count, status->size_bytes, status->version);
+        struct buffer out = {0};
+        json_append_format(&out, "{'hash':%u,'revision':%ld,'totalKey':%lu,'totalSize':%lu,'version':%s}\n",
+                           status->hash, revision, summary->key_count, status->size_bytes, status->version);
+        cli_print_and_free(&out);
     } else if (format == CALL_FIELDS) {
         printf("\"Hash\" : %" PRIu32 "\n\"Revision\" : %" PRId64 "\n\"Keys\" : %" PRIu64 "\n\"Size\" : %" PRIu64
                "\n\"Version\" : %s\n",

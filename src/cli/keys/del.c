@@ -6,6 +6,7 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"
+#include "codec/json.h"
 
 /* etcdctl pauses before it deletes a range, so that the user can still interrupt it. */
 #define DELETE_PAUSE_S 2u
@@ -44,8 +45,8 @@ static void print_del(const struct call_run *run, bool one, const Etcdserverpb__
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
     if (style.json) {
-        buffer_append_format(&out, "{\"deleted\":%s,\"count\":%" PRId64 ",\"revision\":%" PRId64 "}\n",
-                             response->deleted > 0 ? "true" : "false", response->deleted, response->header->revision);
+        json_append_format(&out, "{'deleted':%hhd,'count':%" PRId64 ",'revision':%" PRId64 "}\n",
+                           (bool)(response->deleted > 0), response->deleted, response->header->revision);
     } else if (run->as_etcdctl) {
         buffer_append_format(&out, "%" PRId64 "\n", response->deleted);
     } else if (one) {

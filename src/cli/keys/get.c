@@ -7,6 +7,7 @@
 #include "cli/keys/history.h"
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
+#include "codec/json.h"
 #include "store/store_request.h"
 
 #define PAGE_KEYS 2000
@@ -31,7 +32,7 @@ static int print_get(const struct call_run *run, const struct key_style *style,
     }
     struct buffer out = {0};
     if (request->count_only) {
-        buffer_append_format(&out, style->json ? "{\"count\":%" PRId64 "}\n" : "%" PRId64 "\n", response->count);
+        json_append_format(&out, style->json ? "{'count':%" PRId64 "}\n" : "%" PRId64 "\n", response->count);
     }
     key_print_all(style, response->kvs, response->n_kvs, &out);
     cli_print_and_free(&out);
@@ -115,9 +116,9 @@ static size_t common_prefix_bytes(struct bytes key, size_t prefix_bytes)
 static void print_common_prefix(const struct key_style *style, struct bytes name, struct buffer *out)
 {
     if (style->json) {
-        buffer_append_byte(out, '{');
-        key_print_field("k", name, out);
-        buffer_append_string(out, ",\"folder\":true}\n");
+        json_append_format(out, "{");
+        json_append_data(out, "k", name);
+        json_append_format(out, ",'folder':true}\n");
     } else {
         terminal_append_name(out, name);
         buffer_append_byte(out, '\n');

@@ -145,7 +145,7 @@ static void append_archived_change(const struct archive_change *change, struct b
     calendar_format((int64_t)(change->after_ms / 1000), after);
     calendar_format((int64_t)(change->seen_ms / 1000), seen);
     json_append_format(out, ",{");
-    key_print_field("k", change->key, out);
+    json_append_data(out, "k", change->key);
     json_append_format(out, ",'revision':%lu", change->revision);
     if (change->seen_ms - change->after_ms <= ARCHIVE_EXACT_MS) {
         json_append_format(out, ",'time':%s", seen);
@@ -155,7 +155,7 @@ static void append_archived_change(const struct archive_change *change, struct b
     json_append_format(out, ",'op':%s", change->is_deletion ? "delete" : change->version == 1 ? "create" : "change");
     if (!change->is_deletion) json_append_format(out, ",'size':%zu", change->value.size);
     if (change->lease != 0) json_append_format(out, ",'lease':'%ld'", (int64_t)change->lease);
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 /* Appends the matching changes of the current change file, newest first. Returns false if there are none. */
@@ -399,11 +399,11 @@ static void writer_set_from_record(struct writer *writer, const json_t *line)
     static const char *const names[] = {"user", "user_base64", "certificate", "address", "method", "action"};
     if (writer == NULL || writer->text != NULL) return;
     struct buffer json = {0};
-    buffer_append_byte(&json, '{');
+    json_append_format(&json, "{");
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         const json_t *value = json_object_get(line, names[i]);
         if (value == NULL || (strcmp(names[i], "action") == 0 && json.size > 1)) continue;
-        buffer_append_format(&json, "%s\"%s\":", json.size > 1 ? "," : "", names[i]);
+        json_append_format(&json, ",%s:", names[i]);
         json_append_value(&json, value, "");
     }
     buffer_append(&json, "}", 2);
@@ -641,7 +641,7 @@ static bool print_history_page(const json_t *page, bool json, struct writers *wr
             json_append_value(&out, change, "");
             out.size--; /* reopens the object by dropping its closing brace */
             if (writer != NULL) buffer_append_format(&out, ",\"who\":%s", writer->json);
-            buffer_append_byte(&out, '}');
+            json_append_format(&out, "}");
         } else {
             if (*printed == 0) {
                 buffer_append_format(&out, COLUMNS, "REVISION", "TIME", "CHANGE", "BYTES", "LEASE");

@@ -1,23 +1,7 @@
 #include "cli/keys/key_print.h"
 
 #include "cli/terminal.h"
-#include "codec/base64.h"
 #include "codec/json.h"
-#include "codec/utf8.h"
-
-void key_print_field(const char *name, struct bytes text, struct buffer *out)
-{
-    buffer_append_byte(out, '"');
-    buffer_append_string(out, name);
-    if (utf8_valid(text)) {
-        buffer_append_string(out, "\":");
-        json_write_string(out, text);
-    } else {
-        buffer_append_string(out, "_base64\":\"");
-        base64_encode(text, out);
-        buffer_append_byte(out, '"');
-    }
-}
 
 static void append_key_or_value(const struct key_style *style, struct bytes text, bool is_name, struct buffer *out)
 {
@@ -39,13 +23,10 @@ void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct
         if (value) append_key_or_value(style, proto_bytes(kv->value), false, out);
         return;
     }
-    buffer_append_byte(out, '{');
-    key_print_field("k", proto_bytes(kv->key), out);
-    if (value) {
-        buffer_append_byte(out, ',');
-        key_print_field("v", proto_bytes(kv->value), out);
-    }
-    buffer_append_string(out, "}\n");
+    json_append_format(out, "{");
+    json_append_data(out, "k", proto_bytes(kv->key));
+    if (value) json_append_data(out, "v", proto_bytes(kv->value));
+    json_append_format(out, "}\n");
 }
 
 void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out)

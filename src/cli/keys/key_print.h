@@ -18,8 +18,6 @@ struct key_style {
 
 /* Appends the key and the value, on a line each. As JSON, both are on one line. */
 void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct buffer *out);
-/* Appends "NAME":"…", or "NAME_base64":"…" if the text isn't UTF-8. */
-void key_print_field(const char *name, struct bytes text, struct buffer *out);
 /* Appends the confirmation of a put, and the previous version if the response includes it. */
 void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out);
 void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out);

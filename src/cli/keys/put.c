@@ -6,6 +6,7 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"
+#include "codec/json.h"
 #include "store/store_request.h"
 
 #define TTL_MAX_S 9000000000u /* etcd's limit */
@@ -80,7 +81,7 @@ static int run_put(struct call_run *run)
     buffer_free(&content);
     if (response == NULL) return run->exit_code;
     if (style.json) {
-        buffer_append_format(&out, "{\"revision\":%" PRId64 "}\n", response->header->revision);
+        json_append_format(&out, "{'revision':%" PRId64 "}\n", response->header->revision);
         if (response->prev_kv != NULL) key_print(&style, response->prev_kv, &out);
     } else {
         key_print_put(&style, response, &out);

@@ -626,13 +626,13 @@ static void undo_print_json(struct undo_plan *plan)
     for (size_t i = 0; i < plan->count; i++) {
         const struct undo_step *step = &plan->steps[i];
         json_append_format(&out, ",{");
-        key_print_field("k", step->key, &out);
+        json_append_data(&out, "k", step->key);
         json_append_format(&out, ",'action':%s", actions[step->action].json);
         if (step->revision != 0) json_append_format(&out, ",'revision':%ld", step->revision);
         if (step->lease != 0) json_append_format(&out, ",'lease':'%ld'", step->lease);
-        buffer_append_byte(&out, '}');
+        json_append_format(&out, "}");
     }
-    buffer_append_string(&out, "]}\n");
+    json_append_format(&out, "]}\n");
     cli_print_and_free(&out);
 }
 

@@ -16,6 +16,7 @@
 #include "cli/keys/txn.h"
 #include "cli/keys/watch.h"
 #include "client/response_text.h"
+#include "codec/json.h"
 
 /* ==== a resumable watch ==== */
 
@@ -280,18 +281,11 @@ static bool interactive;
 
 static void append_event_json(const Mvccpb__Event *event, struct buffer *out)
 {
-    buffer_append_format(out, "{\"type\":\"%s\",\"revision\":%" PRId64 ",", event_type_name(event),
-                         event->kv->mod_revision);
-    key_print_field("k", proto_bytes(event->kv->key), out);
-    if (event->type == MVCCPB__EVENT__EVENT_TYPE__PUT) {
-        buffer_append_byte(out, ',');
-        key_print_field("v", proto_bytes(event->kv->value), out);
-    }
-    if (event->prev_kv != NULL) {
-        buffer_append_byte(out, ',');
-        key_print_field("previous", proto_bytes(event->prev_kv->value), out);
-    }
-    buffer_append_string(out, "}\n");
+    json_append_format(out, "{'type':%s,'revision':%" PRId64, event_type_name(event), event->kv->mod_revision);
+    json_append_data(out, "k", proto_bytes(event->kv->key));
+    if (event->type == MVCCPB__EVENT__EVENT_TYPE__PUT) json_append_data(out, "v", proto_bytes(event->kv->value));
+    if (event->prev_kv != NULL) json_append_data(out, "previous", proto_bytes(event->prev_kv->value));
+    json_append_format(out, "}\n");
 }
 
 static int print_events(void *user, const Etcdserverpb__WatchResponse *response)

@@ -77,7 +77,7 @@ static void cert_print_json(const struct certificate *certificate, int64_t now_s
     for (size_t i = 0; i < certificate->host_count; i++) {
         json_append_format(out, ", %s", certificate->hosts[i]);
     }
-    buffer_append_string(out, "], \"uses\": [");
+    json_append_format(out, "], 'uses': [");
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if ((real_uses(certificate) & names[i].use) != 0) json_append_format(out, ", %s", names[i].name);
     }
@@ -212,12 +212,12 @@ static void append_pem_file_json(struct cert_show *show, const struct certificat
     for (size_t i = 0; i < file->certificate_count; i++) {
         json_append_format(out, ", {");
         cert_print_json(file->certificates[i], show->now_s, out);
-        buffer_append_byte(out, '}');
+        json_append_format(out, "}");
     }
     json_append_format(out, "], 'key': %hhd, 'revocation_lists': %zu, 'warnings': [", (bool)file->key,
                        file->revocation_list_count);
     buffer_append(out, show->warnings.data, show->warnings.size);
-    buffer_append_string(out, "]}");
+    json_append_format(out, "]}");
 }
 
 /* Warns if the file doesn't match its paired key or certificate file. */

@@ -687,11 +687,11 @@ static void append_node_json(const struct local_cluster *cluster, uint32_t i, co
     struct node_view view;
     json_append_format(out, ", {'node_id': %s, 'pid': ", cluster->members.items[i].node_id);
     buffer_append_format(out, cluster->nodes[i].pid != 0 ? "%d" : "null", (int)cluster->nodes[i].pid);
-    buffer_append_format(out, ", \"cut_off\": %s, \"status\": ", cluster->nodes[i].is_cut ? "true" : "false");
+    json_append_format(out, ", 'cut_off': %hhd, 'status': ", cluster->nodes[i].is_cut);
     if (!read_view(cluster, i, response, &view) || !node_view_json(response->text, response->endpoint, out)) {
         buffer_append_string(out, "null");
     }
-    buffer_append_byte(out, '}');
+    json_append_format(out, "}");
 }
 
 static void print_cluster(const struct local_cluster *cluster, const struct node_response *responses, bool json)
@@ -707,9 +707,9 @@ static void print_cluster(const struct local_cluster *cluster, const struct node
         return;
     }
     struct buffer out = {0};
-    buffer_append_byte(&out, '[');
+    json_append_format(&out, "[");
     for (uint32_t i = 0; i < cluster->members.count; i++) append_node_json(cluster, i, &responses[i], &out);
-    buffer_append_string(&out, "]\n");
+    json_append_format(&out, "]\n");
     cli_print_and_free(&out);
 }
 

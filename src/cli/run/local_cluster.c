@@ -164,13 +164,13 @@ static void add_security(struct buffer *node, const char *directory, const char 
     }
     /* peer_cert_allowed_hostname keeps clients from posing as peers. Client certificates come from the same CA as node
        certificates, but only node certificates cover a host name. */
-    buffer_append_string(node, ",\n  \"client_cert_auth\": true,\n  \"peer_cert_allowed_hostname\": \"localhost\"");
+    json_append_format(node, ",\n  'client_cert_auth': true,\n  'peer_cert_allowed_hostname': 'localhost'");
 }
 
 static struct buffer cluster_json(const struct configuration *members)
 {
     struct buffer out = {0};
-    buffer_append_byte(&out, '[');
+    json_append_format(&out, "[");
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
         char rpc[ADDRESS_TEXT_BYTES], api[ADDRESS_TEXT_BYTES + sizeof "https://"];
@@ -179,7 +179,7 @@ static struct buffer cluster_json(const struct configuration *members)
         size_t scheme = (size_t)snprintf(api, sizeof api, "%s", client->https ? "https://" : "");
         address_format(api + scheme, sizeof api - scheme, client->host, client->port);
         json_append_format(&out, ",\n  {'node_id': %s, 'rpc_url': %s, 'api_url': %s", member->node_id, rpc, api);
-        buffer_append_string(&out, member->witness ? ", \"witness\": true}" : "}");
+        json_append_format(&out, member->witness ? ", 'witness': true}" : "}");
     }
     buffer_append_string(&out, "\n]\n");
     return out;

@@ -536,9 +536,9 @@ static int run_provision_passes(struct provision *provision, time_ns wait)
 
     struct buffer out = {0};
     if (provision->prints_json) {
-        buffer_append_string(&out, "{\"changes\":");
+        json_append_format(&out, "{'changes':");
         json_append_lines(&out, buffer_bytes(&provision->changes));
-        buffer_append_string(&out, "}\n");
+        json_append_format(&out, "}\n");
     } else if (provision->changes.size == 0) {
         buffer_append_string(&out, "nothing to change\n");
     }

@@ -208,7 +208,7 @@ static void append_failure(const struct sim_failure *failure, enum mutant mutant
     json_append_format(out,
                        "{'seed': %" PRIu64 ", 'outcome': %s, 'text': %s, 'drew': %s, 'replay': ", failure->job.run.seed,
                        sim_outcome_word(failure->report.outcome), failure->report.text, failure->report.drawn);
-    json_write_string(out, buffer_bytes(&replay));
+    json_append_format(out, "%.*s", JSON_BYTES(buffer_bytes(&replay)));
     buffer_append_string(out, ", \"trace\": ");
     json_append_lines(out, buffer_bytes(&failure->trace));
     buffer_append_byte(out, '}');

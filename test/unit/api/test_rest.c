@@ -363,7 +363,7 @@ static void append_field(struct buffer *out, const char *plain, const char *base
         base64_encode(bytes, out);
         buffer_append_byte(out, '"');
     } else {
-        json_write_string(out, bytes);
+        json_append_format(out, "%.*s", JSON_BYTES(bytes));
     }
 }
 

@@ -9,7 +9,7 @@
 static void assert_written(struct bytes text, const char *expected)
 {
     struct buffer out = {0};
-    json_write_string(&out, text);
+    json_append_format(&out, "%.*s", JSON_BYTES(text));
     if (!bytes_equal(buffer_bytes(&out), bytes_of_string(expected))) {
         fail_msg("%.*s is not %s", (int)out.size, (const char *)out.data, expected);
     }
@@ -49,7 +49,7 @@ TEST(test_write_every_position)
                     memset(text, neighbours[n], size);
                     text[at] = specials[s];
                     struct buffer out = {0};
-                    json_write_string(&out, bytes_of(text, size));
+                    json_append_format(&out, "%.*s", JSON_BYTES(bytes_of(text, size)));
                     assert_true(out.size > size + 2);
                     assert_int_equal(json_string_bytes(bytes_of(text, size)), specials[s] >= 0x80 ? 0 : out.size);
                     buffer_free(&out);
@@ -57,6 +57,18 @@ TEST(test_write_every_position)
             }
         }
     }
+}
+
+TEST(data_is_a_string_or_else_base64)
+{
+    struct buffer out = {0};
+    struct bytes key = bytes_of("a\0'", 3), value = bytes_of("ab\xff", 3);
+    json_append_format(&out, "{");
+    json_append_data(&out, "k", key);
+    json_append_data(&out, "v", value);
+    assert_string_equal(buffer_string(&out), "{\"k\":\"a\\u0000'\",\"v_base64\":\"YWL/\"");
+    assert_int_equal(out.size, json_data_bytes("k", key) + json_data_bytes("v", value) + strlen("{,"));
+    buffer_free(&out);
 }
 
 TEST(test_append_format)
@@ -88,7 +100,7 @@ TEST(test_write_then_jansson)
         }
         struct buffer out = {0};
         buffer_append_byte(&out, '[');
-        json_write_string(&out, bytes_of(text, size));
+        json_append_format(&out, "%.*s", JSON_BYTES(bytes_of(text, size)));
         buffer_append_byte(&out, ']');
         json_error_t error;
         json_t *array = json_loadb((const char *)out.data, out.size, JSON_ALLOW_NUL, &error);

@@ -170,6 +170,12 @@ void cli_print(struct bytes text)
     if (!cli_flush()) exit(CLI_FAILED);
 }
 
+void cli_print_table(struct buffer *text, enum table_style style)
+{
+    table_format(text, style);
+    cli_print_and_free(text);
+}
+
 void cli_print_and_free(struct buffer *text)
 {
     cli_print(buffer_bytes(text));
@@ -218,14 +224,13 @@ int cli_run_subcommand(const char *command, const char *about, const struct cli_
         return CLI_USAGE;
     }
     fprintf(out, " [arguments]\n\n%s\n", about);
-    int width = 9;
+    struct buffer table = {0};
     for (size_t i = 0; i < row_count; i++) {
-        int size = (int)strlen(rows[i].name);
-        if (rows[i].summary != NULL && size > width) width = size;
+        if (rows[i].summary != NULL) buffer_append_format(&table, "  %-9s\t%s\n", rows[i].name, rows[i].summary);
     }
-    for (size_t i = 0; i < row_count; i++) {
-        if (rows[i].summary != NULL) fprintf(out, "  %-*s  %s\n", width, rows[i].name, rows[i].summary);
-    }
+    table_format(&table, TABLE_PLAIN);
+    fputs(buffer_string(&table), out);
+    buffer_free(&table);
     fprintf(out, "\nDetails: coracle %s %s --help\n", command, rows[0].name);
     return help ? CLI_OK : CLI_USAGE;
 }

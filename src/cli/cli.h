@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/options.h"
+#include "cli/table.h"
 
 enum cli_exit {
     CLI_OK = 0,
@@ -84,6 +85,8 @@ void cli_print_error(struct bytes lines);
 /* Writes and flushes `text` to stdout. Exits the process on a write error. */
 void cli_print(struct bytes text);
 void cli_print_and_free(struct buffer *text);
+/* Like that, after table_format. */
+void cli_print_table(struct buffer *text, enum table_style style);
 
 /* Appends a file's content to `out`. The path "-" means stdin. Returns false after printing the reason. */
 bool cli_read_file(const char *path, size_t bytes_max, struct buffer *out);

@@ -60,6 +60,7 @@ cli_sources = files(
     'run/cluster.c',
     'run/local_cluster.c',
     'run/serve.c',
+    'table.c',
     'terminal.c',
     'users/auth.c',
     'users/provision.c',

@@ -378,22 +378,20 @@ static const char *role_of(const struct configured_member *member)
 
 static void print_survey_table(struct survey *survey)
 {
-    int width = (int)strlen("NODE");
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        width = MAX(width, (int)strlen(survey->members.items[i].node_id));
-    }
-    printf("%-*s  %-7s  %-10s  %6s  %10s  %s\n", width, "NODE", "ROLE", "STATE", "TERM", "ENTRY", "SEEN");
+    struct buffer table = {0};
+    buffer_append_format(&table, "NODE\t%-7s\t%-10s\t%6s\t%10s\tSEEN\n", "ROLE", "STATE", "TERM", "ENTRY");
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct configured_member *member = &survey->members.items[i];
         const struct sighting *one = survey_member(survey, i);
-        printf("%-*s  %-7s  %-10s  ", width, member->node_id, role_of(member), sighting_state_name(one));
+        buffer_append_format(&table, "%s\t%s\t%s\t", member->node_id, role_of(member), sighting_state_name(one));
         if (sighting_is_seen(one)) {
-            printf("%6" PRIu64 "  %10" PRIu64 "  %s\n", one->last_term, one->last_index,
-                   one->responded ? "responding" : one->directory);
+            buffer_append_format(&table, "%6" PRIu64 "\t%10" PRIu64 "\t%s\n", one->last_term, one->last_index,
+                                 one->responded ? "responding" : one->directory);
         } else {
-            printf("%6s  %10s  no%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
+            buffer_append_format(&table, "%6s\t%10s\tno%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
         }
     }
+    cli_print_table(&table, TABLE_PLAIN);
 }
 
 static void print_step_commands(const struct recovery_step *step, FILE *out)

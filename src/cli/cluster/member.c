@@ -95,20 +95,16 @@ static const char *member_state_name(const json_t *member)
 static void print_member_table(const json_t *root)
 {
     const json_t *member;
-    int name = 4, peer = 12;
-    for (size_t i = 0; (member = member_json_at(root, i)) != NULL; i++) {
-        name = MAX(name, (int)strlen(json_get_text(member, "node_id")));
-        peer = MAX(peer, (int)strlen(json_get_text(member, "rpc_address")));
-    }
-    printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", "ID", name, "NAME", "STATE", "REACHABLE", peer, "PEER ADDRESS",
-           "CLIENT ADDRESS");
+    struct buffer table = {0};
+    buffer_append_format(&table, "ID\tNAME\t%-11s\tREACHABLE\tPEER ADDRESS\tCLIENT ADDRESS\n", "STATE");
     for (size_t i = 0; (member = member_json_at(root, i)) != NULL; i++) {
         const char *node_id = json_get_text(member, "node_id");
         bool reachable = json_get_flag(member, "reachable");
-        printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", json_get_text(member, "member_id"), name,
-               node_id[0] ? node_id : "-", member_state_name(member), reachable ? "yes" : "no", peer,
-               json_get_text(member, "rpc_address"), json_get_text(member, "api_address"));
+        buffer_append_format(&table, "%s\t%s\t%s\t%s\t%s\t%s\n", json_get_text(member, "member_id"),
+                             node_id[0] ? node_id : "-", member_state_name(member), reachable ? "yes" : "no",
+                             json_get_text(member, "rpc_address"), json_get_text(member, "api_address"));
     }
+    cli_print_table(&table, TABLE_PLAIN);
 }
 
 /* Prints the response, and adds the join token unless it is empty. */

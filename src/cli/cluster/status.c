@@ -62,21 +62,15 @@ static const char *version_of(const struct node_view views[MEMBERS_MAX], const c
    lag. */
 static void print_status_table(const struct node_view *view, const struct node_view views[MEMBERS_MAX])
 {
-    int node = (int)strlen("NODE");
-    int api = (int)strlen("API");
-    int version = (int)strlen("VERSION");
     bool has_priorities = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (strcmp(views[i].role, "leader") == 0) view = &views[i];
     }
-    for (uint32_t i = 0; i < view->member_count; i++) {
-        node = MAX(node, (int)strlen(view->members[i].node_id));
-        api = MAX(api, (int)strlen(view->members[i].api_address));
-        version = MAX(version, (int)strlen(version_of(views, view->members[i].node_id)));
-        has_priorities |= view->members[i].priority > 0;
-    }
-    printf("\n%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, "NODE", api, "API", version, "VERSION", "ROLE", "REACHABLE",
-           has_priorities ? "PRIORITY  " : "", "BEHIND");
+    for (uint32_t i = 0; i < view->member_count; i++) has_priorities |= view->members[i].priority > 0;
+
+    struct buffer table = {0};
+    buffer_append_format(&table, "\nNODE\tAPI\tVERSION\t%-8s\tREACHABLE\t%sBEHIND\n", "ROLE",
+                         has_priorities ? "PRIORITY\t" : "");
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct member_view *member = &view->members[i];
         char behind[32] = "-";
@@ -88,16 +82,18 @@ static void print_status_table(const struct node_view *view, const struct node_v
             uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
             snprintf(behind, sizeof behind, "%" PRIu64, entries);
         }
-        char priority[32] = "-         ";
-        if (member->priority_known) snprintf(priority, sizeof priority, "%-8" PRIu64 "  ", member->priority);
-        printf("%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, member->node_id, api,
-               member->api_address[0] != 0 ? member->api_address : "-", version, version_of(views, member->node_id),
-               member->is_witness ? "witness"
-               : member->leads    ? "leader"
-               : member->learns   ? "learner"
-                                  : "follower",
-               member->reachable ? "yes" : "no", has_priorities ? priority : "", behind);
+        char priority[32] = "-\t";
+        if (member->priority_known) snprintf(priority, sizeof priority, "%" PRIu64 "\t", member->priority);
+        buffer_append_format(&table, "%s\t%s\t%s\t%s\t%s\t%s%s\n", member->node_id,
+                             member->api_address[0] != 0 ? member->api_address : "-",
+                             version_of(views, member->node_id),
+                             member->is_witness ? "witness"
+                             : member->leads    ? "leader"
+                             : member->learns   ? "learner"
+                                                : "follower",
+                             member->reachable ? "yes" : "no", has_priorities ? priority : "", behind);
     }
+    cli_print_table(&table, TABLE_PLAIN);
 }
 
 static int print_cluster_status(const struct remote_options *options, const char *response, const char *endpoint)

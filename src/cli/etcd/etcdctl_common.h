@@ -19,20 +19,4 @@ int ctl_apply_flags(struct call_run *run);
 /* Replaces the session with one for this endpoint only. On failure, prints the error and returns false. */
 bool ctl_use_endpoint(struct call_run *run, const char *endpoint);
 
-/*
- * Rows of output, which etcdctl prints as a table (-w table) or as comma-separated lines.
- */
-
-struct ctl_cells {
-    const char *const *heads;
-    size_t column_count;
-    struct arena arena;
-    struct buffer cells; /* an array of char *, row by row */
-};
-void ctl_add_cell(struct ctl_cells *cells, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Adds a size in decimal units, such as "2.1 GB". */
-void ctl_add_size(struct ctl_cells *cells, int64_t bytes);
-/* Prints the cells, and frees them. */
-void ctl_print_cells(struct ctl_cells *cells, bool as_table);
-
 #endif

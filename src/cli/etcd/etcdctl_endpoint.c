@@ -58,16 +58,15 @@ struct endpoint_iterator {
        a pointer to the current one after the iterator is gone. */
     const char *endpoints, *end;
     const char *endpoint; /* the current endpoint */
-    struct ctl_cells cells;
+    struct buffer table;
     struct buffer text; /* output for -w json or -w fields */
 };
 
-/* Initializes the iterator. `heads` has the table's column titles, or is NULL. On failure, prints the error and returns
+/* Initializes the iterator. `heads` is the table's first row, or is NULL. On failure, prints the error and returns
    false. */
-static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run *run, const char *const *heads,
-                            size_t column_count)
+static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run *run, const char *heads)
 {
-    *iterator = (struct endpoint_iterator){.run = run, .cells = {.heads = heads, .column_count = column_count}};
+    *iterator = (struct endpoint_iterator){.run = run};
     if (heads != NULL && run->format == CALL_PROTOBUF) {
         run->exit_code = cli_fail(CTL_BAD_FORMAT, "protobuf not supported as output format");
         return false;
@@ -78,6 +77,7 @@ static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run 
     iterator->endpoints = arena_copy(&run->arena, endpoints.data, endpoints.size);
     iterator->end = iterator->endpoints + endpoints.size;
     buffer_free(&endpoints);
+    if (heads != NULL) buffer_append_string(&iterator->table, heads);
     return true;
 }
 
@@ -101,7 +101,7 @@ static void *endpoints_request(struct endpoint_iterator *iterator, enum client_m
     return NULL;
 }
 
-/* Appends the response for -w json or -w fields. Returns false for other formats, for which the caller adds cells. */
+/* Appends the response for -w json or -w fields. Returns false for other formats, for which the caller adds a row. */
 static bool endpoints_append_response(struct endpoint_iterator *iterator, const char *name,
                                       const ProtobufCMessage *response)
 {
@@ -123,10 +123,7 @@ static int endpoints_finish(struct endpoint_iterator *iterator)
         buffer_append_string(&iterator->text, iterator->text.size == 0 ? "null\n" : "]\n");
     }
     cli_print_and_free(&iterator->text);
-    if (iterator->run->format == CALL_SIMPLE || iterator->run->format == CALL_TABLE)
-        ctl_print_cells(&iterator->cells, iterator->run->format == CALL_TABLE);
-    buffer_free(&iterator->cells.cells);
-    arena_free(&iterator->cells.arena);
+    cli_print_table(&iterator->table, iterator->run->format == CALL_TABLE ? TABLE_BOXED : TABLE_COMMAS);
     return iterator->run->exit_code;
 }
 
@@ -181,10 +178,8 @@ static void append_health(struct endpoint_iterator *iterator, const char *took, 
         buffer_append_format(out, "\"Endpoint\" : \"%s\"\n\"Health\" : %s\n\"Took\" : %s\n\"Error\" : %s\n\n",
                              iterator->endpoint, healthy ? "true" : "false", took, why);
     } else if (iterator->run->format == CALL_TABLE) {
-        ctl_add_cell(&iterator->cells, "%s", iterator->endpoint);
-        ctl_add_cell(&iterator->cells, "%s", healthy ? "true" : "false");
-        ctl_add_cell(&iterator->cells, "%s", took);
-        ctl_add_cell(&iterator->cells, "%s", why);
+        buffer_append_format(&iterator->table, "%s\t%s\t%s\t%s\n", iterator->endpoint, healthy ? "true" : "false", took,
+                             why);
     } else if (healthy) {
         buffer_append_format(out, "%s is healthy: successfully committed proposal: took = %s\n", iterator->endpoint,
                              took);
@@ -195,9 +190,9 @@ static void append_health(struct endpoint_iterator *iterator, const char *took, 
 
 static int endpoint_health(struct call_run *run)
 {
-    static const char *const heads[] = {"ENDPOINT", "HEALTH", "TOOK", "ERROR"};
+    const char *heads = "ENDPOINT\tHEALTH\tTOOK\tERROR\n";
     struct endpoint_iterator iterator;
-    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    if (!endpoints_begin(&iterator, run, heads)) return run->exit_code;
     while (endpoints_next(&iterator)) {
         struct buffer why = {0};
         char took[32];
@@ -216,59 +211,37 @@ static const char *ctl_bool_text(bool value)
     return value ? "true" : "false";
 }
 
-static void add_status(struct ctl_cells *cells, const char *endpoint, const Etcdserverpb__StatusResponse *status)
+static void add_status(struct buffer *table, const char *endpoint, const Etcdserverpb__StatusResponse *status)
 {
     int64_t size = status->dbsize > 0 ? status->dbsize : 1;
     const Etcdserverpb__DowngradeInfo *downgrade = status->downgradeinfo;
-    struct buffer errors = {0};
+    char total[CLI_SIZE_TEXT_BYTES], used[CLI_SIZE_TEXT_BYTES], quota[CLI_SIZE_TEXT_BYTES];
+    buffer_append_format(table, "%s\t%" PRIx64 "\t%s\t%s\t", endpoint, status->header->member_id, status->version,
+                         status->storageversion);
+    buffer_append_format(table, "%s\t%s\t%" PRId64 "%%\t%s\t", cli_size(status->dbsize, total),
+                         cli_size(status->dbsizeinuse, used), 100 - status->dbsizeinuse * 100 / size,
+                         cli_size(status->dbsizequota, quota));
+    buffer_append_format(table, "%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t",
+                         ctl_bool_text(status->leader == status->header->member_id), ctl_bool_text(status->islearner),
+                         status->raftterm, status->raftindex, status->raftappliedindex);
     for (size_t i = 0; i < status->n_errors; i++)
-        buffer_append_format(&errors, "%s%s", i == 0 ? "" : ", ", status->errors[i]);
-    ctl_add_cell(cells, "%s", endpoint);
-    ctl_add_cell(cells, "%" PRIx64, status->header->member_id);
-    ctl_add_cell(cells, "%s", status->version);
-    ctl_add_cell(cells, "%s", status->storageversion);
-    ctl_add_size(cells, status->dbsize);
-    ctl_add_size(cells, status->dbsizeinuse);
-    ctl_add_cell(cells, "%" PRId64 "%%", 100 - status->dbsizeinuse * 100 / size);
-    ctl_add_size(cells, status->dbsizequota);
-    ctl_add_cell(cells, "%s", ctl_bool_text(status->leader == status->header->member_id));
-    ctl_add_cell(cells, "%s", ctl_bool_text(status->islearner));
-    ctl_add_cell(cells, "%" PRIu64, status->raftterm);
-    ctl_add_cell(cells, "%" PRIu64, status->raftindex);
-    ctl_add_cell(cells, "%" PRIu64, status->raftappliedindex);
-    ctl_add_cell(cells, "%.*s", (int)errors.size, (const char *)errors.data);
-    ctl_add_cell(cells, "%s", downgrade != NULL ? downgrade->targetversion : "");
-    ctl_add_cell(cells, "%s", ctl_bool_text(downgrade != NULL && downgrade->enabled));
-    buffer_free(&errors);
+        buffer_append_format(table, "%s%s", i == 0 ? "" : ", ", status->errors[i]);
+    buffer_append_format(table, "\t%s\t%s\n", downgrade != NULL ? downgrade->targetversion : "",
+                         ctl_bool_text(downgrade != NULL && downgrade->enabled));
 }
 
 static int endpoint_status(struct call_run *run)
 {
-    static const char *const heads[] = {
-        "ENDPOINT",
-        "ID",
-        "VERSION",
-        "STORAGE VERSION",
-        "DB SIZE",
-        "IN USE",
-        "PERCENTAGE NOT IN USE",
-        "QUOTA",
-        "IS LEADER",
-        "IS LEARNER",
-        "RAFT TERM",
-        "RAFT INDEX",
-        "RAFT APPLIED INDEX",
-        "ERRORS",
-        "DOWNGRADE TARGET VERSION",
-        "DOWNGRADE ENABLED",
-    };
+    const char *heads = "ENDPOINT\tID\tVERSION\tSTORAGE VERSION\tDB SIZE\tIN USE\tPERCENTAGE NOT IN USE\t"
+                        "QUOTA\tIS LEADER\tIS LEARNER\tRAFT TERM\tRAFT INDEX\tRAFT APPLIED INDEX\tERRORS\t"
+                        "DOWNGRADE TARGET VERSION\tDOWNGRADE ENABLED\n";
     struct endpoint_iterator iterator;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    if (!endpoints_begin(&iterator, run, heads)) return run->exit_code;
     while (endpoints_next(&iterator)) {
         const Etcdserverpb__StatusResponse *status = endpoints_request(&iterator, ETCD_STATUS, &request.base, "status");
         if (status != NULL && !endpoints_append_response(&iterator, "Status", &status->base)) {
-            add_status(&iterator.cells, iterator.endpoint, status);
+            add_status(&iterator.table, iterator.endpoint, status);
         }
     }
     return endpoints_finish(&iterator);
@@ -276,17 +249,16 @@ static int endpoint_status(struct call_run *run)
 
 static int endpoint_hashkv(struct call_run *run)
 {
-    static const char *const heads[] = {"ENDPOINT", "HASH", "HASH REVISION"};
+    const char *heads = "ENDPOINT\tHASH\tHASH REVISION\n";
     struct endpoint_iterator iterator;
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     request.revision = (int64_t)revision;
-    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    if (!endpoints_begin(&iterator, run, heads)) return run->exit_code;
     while (endpoints_next(&iterator)) {
         const Etcdserverpb__HashKVResponse *hash = endpoints_request(&iterator, ETCD_HASH_KV, &request.base, "hash");
         if (hash == NULL || endpoints_append_response(&iterator, "HashKV", &hash->base)) continue;
-        ctl_add_cell(&iterator.cells, "%s", iterator.endpoint);
-        ctl_add_cell(&iterator.cells, "%" PRIu32, hash->hash);
-        ctl_add_cell(&iterator.cells, "%" PRId64, hash->hash_revision);
+        buffer_append_format(&iterator.table, "%s\t%" PRIu32 "\t%" PRId64 "\n", iterator.endpoint, hash->hash,
+                             hash->hash_revision);
     }
     return endpoints_finish(&iterator);
 }
@@ -295,7 +267,7 @@ static int ctl_defrag(struct call_run *run)
 {
     Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
     struct endpoint_iterator iterator;
-    if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
+    if (!endpoints_begin(&iterator, run, NULL)) return run->exit_code;
     while (endpoints_next(&iterator)) {
         char took[32];
         time_ns begin = session_now(run->session);
@@ -325,7 +297,7 @@ static int ctl_move_leader(struct call_run *run)
     char *end;
     request.targetid = strtoull(run->arguments[0], &end, 16);
     if (*end != '\0') return cli_fail(CTL_BAD_ARGUMENTS, "invalid member ID \"%s\"", run->arguments[0]);
-    if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
+    if (!endpoints_begin(&iterator, run, NULL)) return run->exit_code;
     while (leader == 0 && endpoints_next(&iterator)) {
         const Etcdserverpb__StatusResponse *status = call_request(run, ETCD_STATUS, &status_request.base);
         if (status == NULL) return run->exit_code;

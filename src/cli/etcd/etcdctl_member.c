@@ -20,7 +20,6 @@ static const char *peer_urls, *consistency = "l";
 
 static int ctl_member_list(struct call_run *run)
 {
-    static const char *const heads[] = {"ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER"};
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     request.linearizable = strcmp(consistency, "l") == 0;
     if (!request.linearizable && strcmp(consistency, "s") != 0) {
@@ -30,24 +29,20 @@ static int ctl_member_list(struct call_run *run)
     const Etcdserverpb__MemberListResponse *list = call_request(run, method, &request.base);
     if (list == NULL) return run->exit_code;
     if (run->format != CALL_TABLE && call_print_response(run, ETCD_MEMBER_LIST, &list->base)) return run->exit_code;
-    struct ctl_cells cells = {.heads = heads, .column_count = ARRAY_COUNT(heads)};
+    struct buffer table = {0};
+    buffer_append_format(&table, "ID\tSTATUS\tNAME\tPEER ADDRS\tCLIENT ADDRS\tIS LEARNER\n");
     for (size_t i = 0; i < list->n_members; i++) {
         const Etcdserverpb__Member *member = list->members[i];
-        struct buffer peers = {0}, clients = {0};
+        buffer_append_format(&table, "%" PRIx64 "\t%s\t%s\t", member->id,
+                             member->name[0] != '\0' ? "started" : "unstarted", member->name);
         for (size_t j = 0; j < member->n_peerurls; j++)
-            buffer_append_format(&peers, "%s%s", j == 0 ? "" : ",", member->peerurls[j]);
+            buffer_append_format(&table, "%s%s", j == 0 ? "" : ",", member->peerurls[j]);
+        buffer_append_byte(&table, '\t');
         for (size_t j = 0; j < member->n_clienturls; j++)
-            buffer_append_format(&clients, "%s%s", j == 0 ? "" : ",", member->clienturls[j]);
-        ctl_add_cell(&cells, "%" PRIx64, member->id);
-        ctl_add_cell(&cells, "%s", member->name[0] != '\0' ? "started" : "unstarted");
-        ctl_add_cell(&cells, "%s", member->name);
-        ctl_add_cell(&cells, "%.*s", (int)peers.size, (const char *)peers.data);
-        ctl_add_cell(&cells, "%.*s", (int)clients.size, (const char *)clients.data);
-        ctl_add_cell(&cells, "%s", member->islearner ? "true" : "false");
-        buffer_free(&peers);
-        buffer_free(&clients);
+            buffer_append_format(&table, "%s%s", j == 0 ? "" : ",", member->clienturls[j]);
+        buffer_append_format(&table, "\t%s\n", member->islearner ? "true" : "false");
     }
-    ctl_print_cells(&cells, run->format == CALL_TABLE);
+    cli_print_table(&table, run->format == CALL_TABLE ? TABLE_BOXED : TABLE_COMMAS);
     return CTL_OK;
 }
 

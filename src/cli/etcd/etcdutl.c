@@ -24,7 +24,6 @@ static const char *write_out;
 static void etcdutl_print_status(enum call_format format, const struct snapshot_summary *summary,
                                  const struct etcd_db_status *status)
 {
-    static const char *const heads[] = {"HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"};
     int64_t revision = summary->header.position;
     if (format == CALL_JSON) {
         struct buffer out = {0};
@@ -36,13 +35,12 @@ static void etcdutl_print_status(enum call_format format, const struct snapshot_
                "\n\"Version\" : %s\n",
                status->hash, revision, summary->key_count, status->size_bytes, status->version);
     } else {
-        struct ctl_cells cells = {.heads = heads, .column_count = ARRAY_COUNT(heads)};
-        ctl_add_cell(&cells, "%" PRIx32, status->hash);
-        ctl_add_cell(&cells, "%" PRId64, revision);
-        ctl_add_cell(&cells, "%" PRIu64, summary->key_count);
-        ctl_add_size(&cells, (int64_t)status->size_bytes);
-        ctl_add_cell(&cells, "%s", status->version);
-        ctl_print_cells(&cells, format == CALL_TABLE);
+        char size[CLI_SIZE_TEXT_BYTES];
+        struct buffer table = {0};
+        buffer_append_format(&table, "HASH\tREVISION\tTOTAL KEYS\tTOTAL SIZE\tVERSION\n");
+        buffer_append_format(&table, "%" PRIx32 "\t%" PRId64 "\t%" PRIu64 "\t%s\t%s\n", status->hash, revision,
+                             summary->key_count, cli_size((int64_t)status->size_bytes, size), status->version);
+        cli_print_table(&table, format == CALL_TABLE ? TABLE_BOXED : TABLE_COMMAS);
     }
 }
 

@@ -657,27 +657,26 @@ static int cluster_down_command(int argument_count, char **arguments)
 
 /* ---- status ---- */
 
-/* `width` is that of the widest node name. */
-static void print_node_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
-                           int width)
+static void append_node_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
+                            struct buffer *table)
 {
     struct node_view view;
     char pid[16] = "-";
     const char *node_id = cluster->members.items[i].node_id;
     if (cluster->nodes[i].pid != 0) snprintf(pid, sizeof pid, "%d", (int)cluster->nodes[i].pid);
     if (read_view(cluster, i, response, &view)) {
-        printf("%-*s  %-8s %-14s %-11s %-*s  %6" PRIu64 " %10" PRIu64 " %10" PRIu64 "  %s\n", width, node_id, pid,
-               view.is_witness ? "witness" : view.role,
-               cluster->nodes[i].is_cut ? "partitioned" : node_view_health(&view), width,
-               view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
-               view.is_witness ? "-" : view.apply_hash);
+        buffer_append_format(table, "%s\t%-8s %-14s %-11s %s\t%6" PRIu64 " %10" PRIu64 " %10" PRIu64 "\t%s\n", node_id,
+                             pid, view.is_witness ? "witness" : view.role,
+                             cluster->nodes[i].is_cut ? "partitioned" : node_view_health(&view),
+                             view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index,
+                             view.applied_index, view.is_witness ? "-" : view.apply_hash);
     } else if (error_http_status(response->error) == 401) {
-        printf("%-*s  %-8s %-14s %sauthentication is enabled; use --user\n", width, node_id, pid, "-",
-               cluster->nodes[i].is_cut ? "partitioned; " : "");
+        buffer_append_format(table, "%s\t%-8s %-14s %sauthentication is enabled; use --user\n", node_id, pid, "-",
+                             cluster->nodes[i].is_cut ? "partitioned; " : "");
     } else {
         bool runs = cluster->nodes[i].pid != 0, is_taken = response->error != ERR_NETWORK;
-        printf("%-*s  %-8s %-14s %s%s\n", width, node_id, pid, "-", runs ? "no response" : "not running",
-               !runs && is_taken ? "; another process is using its port" : "");
+        buffer_append_format(table, "%s\t%-8s %-14s %s%s\n", node_id, pid, "-", runs ? "no response" : "not running",
+                             !runs && is_taken ? "; another process is using its port" : "");
     }
 }
 
@@ -697,13 +696,11 @@ static void append_node_json(const struct local_cluster *cluster, uint32_t i, co
 static void print_cluster(const struct local_cluster *cluster, const struct node_response *responses, bool json)
 {
     if (!json) {
-        int width = (int)strlen("LEADER");
-        for (uint32_t i = 0; i < cluster->members.count; i++) {
-            width = MAX(width, (int)strlen(cluster->members.items[i].node_id));
-        }
-        printf("%-*s  %-8s %-14s %-11s %-*s  %6s %10s %10s  %s\n", width, "NODE", "PID", "ROLE", "HEALTH", width,
-               "LEADER", "TERM", "COMMITTED", "APPLIED", "HASH");
-        for (uint32_t i = 0; i < cluster->members.count; i++) print_node_row(cluster, i, &responses[i], width);
+        struct buffer table = {0};
+        buffer_append_format(&table, "%-6s\t%-8s %-14s %-11s LEADER\t%6s %10s %10s\tHASH\n", "NODE", "PID", "ROLE",
+                             "HEALTH", "TERM", "COMMITTED", "APPLIED");
+        for (uint32_t i = 0; i < cluster->members.count; i++) append_node_row(cluster, i, &responses[i], &table);
+        cli_print_table(&table, TABLE_PLAIN);
         return;
     }
     struct buffer out = {0};

@@ -10,5 +10,6 @@ cli_tests = [
     'member',
     'progress',
     'restore',
+    'table',
     'txn',
 ]

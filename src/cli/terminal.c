@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/types.h"
+#include "os/file.h"
 
 /* An output stream to a terminal. A UTF-8 sequence may be split across writes. */
 struct terminal {
@@ -20,17 +21,6 @@ struct terminal {
 
 static struct terminal outputs[] = {{.fd = STDOUT_FILENO}, {.fd = STDERR_FILENO}};
 static bool shows_output; /* stdout is a terminal */
-
-/* Returns false on a write error. Async-signal-safe. */
-static bool terminal_write_all(int fd, struct bytes bytes)
-{
-    for (size_t written = 0; written < bytes.size;) {
-        ssize_t count = write(fd, bytes.data + written, bytes.size - written);
-        if (count < 0 && errno != EINTR) return false;
-        if (count > 0) written += (size_t)count;
-    }
-    return true;
-}
 
 /* ---- the status line ---- */
 
@@ -52,7 +42,7 @@ static struct {
 static void status_interrupted(int signal_number)
 {
     int saved_errno = errno;
-    terminal_write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
+    os_write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
     for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
         if (status_signals[i] == signal_number) sigaction(signal_number, &status.replaced[i], NULL);
     }
@@ -75,7 +65,7 @@ static void status_erase(void)
 {
     if (!status.is_shown) return;
     status.is_shown = false;
-    terminal_write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
+    os_write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
     for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
         struct sigaction current;
         sigaction(status_signals[i], NULL, &current);
@@ -103,7 +93,7 @@ void terminal_show_status(struct bytes text)
     pthread_mutex_lock(&status.lock);
     if (!status.is_shown) status_catch_signals();
     status.is_shown = true;
-    terminal_write_all(STDERR_FILENO, buffer_bytes(&line));
+    os_write_all(STDERR_FILENO, buffer_bytes(&line));
     pthread_mutex_unlock(&status.lock);
     buffer_free(&line);
 }
@@ -147,7 +137,7 @@ static ssize_t terminal_write(void *user, const char *text, size_t size)
 
     pthread_mutex_lock(&status.lock);
     status_erase();
-    bool good = terminal_write_all(terminal->fd, buffer_bytes(&out));
+    bool good = os_write_all(terminal->fd, buffer_bytes(&out));
     pthread_mutex_unlock(&status.lock);
     buffer_free(&out);
     return good ? (ssize_t)size : 0;

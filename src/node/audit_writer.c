@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "codec/json.h"
+#include "os/file.h"
 #include "os/loop.h"
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
@@ -525,14 +526,7 @@ static int audit_write_marker(const char *path, const char *content)
     ssize_t size = (ssize_t)strlen(content);
     int error = write(fd, content, (size_t)size) == size && ftruncate(fd, size) == 0 && fsync(fd) == 0 ? 0 : errno;
     close(fd);
-    if (error != 0) return error;
-
-    char *directory = path_directory(path);
-    fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    error = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
-    if (fd >= 0) close(fd);
-    mem_free(directory);
-    return error;
+    return error != 0 || os_sync_parent(AT_FDCWD, path) ? error : errno;
 }
 
 /* Reads the marker file of the previous run. Returns the reason why audit lines might be missing, or NULL if the audit

@@ -240,7 +240,7 @@ static void format_disk_error(char text[static ERROR_TEXT_BYTES], const char *op
     snprintf(text, ERROR_TEXT_BYTES, "%s %s: %s", operation, path, strerror_r(number, cause, sizeof cause));
 }
 
-static enum error path_failed(struct disk *disk, const char *operation, const char *path)
+enum error os_disk_fail(struct disk *disk, const char *operation, const char *path)
 {
     int number = errno;
     format_disk_error(disk->error_text, operation, path, number);
@@ -298,13 +298,13 @@ static enum error posix_open(struct disk *disk, const char *path, unsigned flags
     bool uncached = flags & DISK_UNCACHED;
 
     int fd = open_waiting_for_fds(disk, path, access);
-    if (fd < 0) return path_failed(disk, "open", path);
+    if (fd < 0) return os_disk_fail(disk, "open", path);
     /* Open a second descriptor with O_DIRECT. The first one is still needed for writes that aren't aligned. */
     int direct_fd = -1;
     if (uncached && !CONTAINER_OF(disk, struct os_disk, port)->avoid_direct) {
         direct_fd = open_waiting_for_fds(disk, path, (access & O_ACCMODE) | O_DIRECT);
         if (direct_fd < 0 && !is_unsupported(errno)) {
-            enum error error = path_failed(disk, "open", path);
+            enum error error = os_disk_fail(disk, "open", path);
             close(fd);
             return error;
         }
@@ -535,12 +535,12 @@ static enum error posix_allocate(struct disk *disk, struct disk_file *file, uint
 static enum error posix_sync_directory(struct disk *disk, const char *path)
 {
     int fd = open_waiting_for_fds(disk, path, O_RDONLY | O_DIRECTORY);
-    if (fd < 0) return path_failed(disk, "open", path);
+    if (fd < 0) return os_disk_fail(disk, "open", path);
     int result;
     do {
         result = fsync(fd);
     } while (result != 0 && errno == EINTR);
-    enum error error = result == 0 ? ERR_OK : path_failed(disk, "fsync", path);
+    enum error error = result == 0 ? ERR_OK : os_disk_fail(disk, "fsync", path);
     close(fd);
     return error;
 }
@@ -556,7 +556,7 @@ static enum error posix_rename(struct disk *disk, const char *from, const char *
 
 static enum error posix_remove(struct disk *disk, const char *path)
 {
-    return unlink(path) == 0 ? ERR_OK : path_failed(disk, "remove", path);
+    return unlink(path) == 0 ? ERR_OK : os_disk_fail(disk, "remove", path);
 }
 
 static bool posix_is_directory(struct disk *disk, const char *path)
@@ -571,7 +571,7 @@ static enum error posix_make_directory(struct disk *disk, char *path)
 {
     if (mkdir(path, DIRECTORY_MODE) != 0) {
         if (errno == EEXIST && posix_is_directory(disk, path)) return ERR_OK;
-        return path_failed(disk, "mkdir", path);
+        return os_disk_fail(disk, "mkdir", path);
     }
     char *slash = strrchr(path, '/');
     if (slash == NULL) return posix_sync_directory(disk, ".");
@@ -611,7 +611,7 @@ static enum error posix_list(struct disk *disk, const char *path, void (*visit)(
                              void *user)
 {
     DIR *directory = opendir(path);
-    if (directory == NULL) return path_failed(disk, "open", path);
+    if (directory == NULL) return os_disk_fail(disk, "open", path);
 
     char **names = NULL;
     size_t count = 0, capacity = 0;
@@ -620,7 +620,7 @@ static enum error posix_list(struct disk *disk, const char *path, void (*visit)(
         errno = 0;
         struct dirent *entry = readdir(directory);
         if (entry == NULL) {
-            if (errno != 0) error = path_failed(disk, "readdir", path);
+            if (errno != 0) error = os_disk_fail(disk, "readdir", path);
             break;
         }
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0) continue;
@@ -657,7 +657,7 @@ static enum error open_lock(struct disk *disk, const char *path, int *out)
 {
     struct stat status;
     int fd = open_retrying(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0 && errno != ELOOP && errno != ENXIO) return path_failed(disk, "open", path);
+    if (fd < 0 && errno != ELOOP && errno != ENXIO) return os_disk_fail(disk, "open", path);
     if (fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) {
         *out = fd;
         return ERR_OK;
@@ -704,7 +704,7 @@ static enum error posix_lock(struct disk *disk, const char *path, struct disk_lo
     }
     if (result < 0) {
         bool is_held = errno == EWOULDBLOCK || errno == EADDRINUSE;
-        enum error error = is_held ? lock_is_held(disk, path, fd) : path_failed(disk, "flock", path);
+        enum error error = is_held ? lock_is_held(disk, path, fd) : os_disk_fail(disk, "flock", path);
         close(fd);
         return error;
     }
@@ -737,7 +737,7 @@ static enum error posix_free_space(struct disk *disk, const char *path, uint64_t
     do {
         result = statvfs(path, &status);
     } while (result != 0 && errno == EINTR);
-    if (result != 0 && !is_unsupported(errno)) return path_failed(disk, "statvfs", path);
+    if (result != 0 && !is_unsupported(errno)) return os_disk_fail(disk, "statvfs", path);
     bool has_size = result == 0 && status.f_blocks > 0 && status.f_frsize > 0;
     *out = has_size ? (uint64_t)status.f_bavail * status.f_frsize : DISK_SPACE_UNKNOWN;
     return ERR_OK;

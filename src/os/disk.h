@@ -41,6 +41,9 @@ void os_disk_destroy(struct os_disk *disk);
    backup in progress. From then on, this process must not list the directory itself. Requires `logger`. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 
+/* Describes `errno` in disk->error_text, and returns the matching error. */
+enum error os_disk_fail(struct disk *disk, const char *operation, const char *path);
+
 /* Returns true if the path is on tmpfs or ramfs, whose files don't survive a reboot. */
 bool os_disk_is_in_memory(const char *path);
 

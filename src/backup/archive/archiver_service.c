@@ -18,6 +18,7 @@
 #include "client/blocking/session.h"
 #include "kv/kv.h"
 #include "kv/lessor.h"
+#include "os/file.h"
 #include "os/loop.h"
 #include "os/notify.h"
 #include "os/thread.h"
@@ -785,18 +786,18 @@ static void write_archive_metrics(struct archiver_service *service, const struct
         {"errors_total", "Failed requests to the cluster and to the archive's storage.", (double)status->error_count},
     };
     const char *path = service->options->metrics_file;
-    char unfinished[4096];
-    snprintf(unfinished, sizeof unfinished, "%s.tmp", path);
-    FILE *file = fopen(unfinished, "we");
-    for (size_t i = 0; file != NULL && i < ARRAY_COUNT(rows); i++) {
+    struct buffer text = {0};
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
         const char *name = rows[i].name, *type = strstr(name, "_total") != NULL ? "counter" : "gauge";
-        fprintf(file, "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s %.16g\n", name,
-                rows[i].help, name, type, name, rows[i].value);
+        buffer_append_format(&text,
+                             "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s %.16g\n",
+                             name, rows[i].help, name, type, name, rows[i].value);
     }
-    if (file == NULL || fclose(file) != 0 || rename(unfinished, path) != 0) {
+    if (!os_file_write(path, buffer_bytes(&text), 0666, 0)) {
         logger_warn(service->options->logger, "can't write the metrics file", "file=%s reason=\"%s\"", path,
                     strerror(errno));
     }
+    buffer_free(&text);
 }
 
 /* Publishes the archiver's failure. The metrics file outlives the process, so it is rewritten to show no restorable

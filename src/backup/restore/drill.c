@@ -30,6 +30,7 @@
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "node/join.h"
+#include "os/file.h"
 #include "os/limits.h"
 #include "os/loop.h"
 #include "replog/files/disk_tools.h"
@@ -354,11 +355,7 @@ struct drill_message {
 
 static void message_send(int fd, const struct drill_message *message)
 {
-    for (size_t sent = 0; sent < sizeof *message;) {
-        ssize_t count = write(fd, (const char *)message + sent, sizeof *message - sent);
-        if (count < 0 && errno != EINTR) _exit(1);
-        if (count > 0) sent += (size_t)count;
-    }
+    if (!os_write_all(fd, bytes_of(message, sizeof *message))) _exit(1);
 }
 
 /* Returns false if the worker has exited. */

@@ -18,10 +18,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/crypto/crypto.h"
 #include "os/disk.h"
+#include "os/file.h"
 
-#define TEMPORARY_PREFIX ".unfinished-"
 #define ABANDONED_AFTER_S 3600
 
 struct directory {
@@ -116,38 +115,19 @@ static enum error write_content(int fd, struct storage_source *source, char *tex
         size_t size = MIN(sizeof piece, source->size_bytes - offset);
         enum error error = source->read(source, offset, piece, size, text);
         if (error != ERR_OK) return error;
-        if (!storage_write_at(fd, offset, bytes_of(piece, size))) return storage_fail_system(text, "write");
+        if (!os_write_all(fd, bytes_of(piece, size))) return storage_fail_system(text, "write");
     }
-    return fsync(fd) == 0 ? ERR_OK : storage_fail_system(text, "fsync");
-}
-
-static enum error rename_unless_taken(int directory_fd, const char *temporary, const char *name, char *text)
-{
-    /* Try renameat2 first, and fall back to a hard link. Neither works everywhere: NFS doesn't support
-       RENAME_NOREPLACE, and some other file systems have no hard links. */
-    if (renameat2(directory_fd, temporary, directory_fd, name, RENAME_NOREPLACE) == 0) return ERR_OK;
-    if (errno != EEXIST && linkat(directory_fd, temporary, directory_fd, name, 0) == 0) {
-        unlinkat(directory_fd, temporary, 0);
-        return ERR_OK;
-    }
-    return errno == EEXIST ? ERR_EXISTS : storage_fail_system(text, "link");
+    return ERR_OK;
 }
 
 static enum error create_in(int directory_fd, const char *name, struct storage_source *source, char *text)
 {
-    char temporary[sizeof TEMPORARY_PREFIX + KEY_TEXT_BYTES] = TEMPORARY_PREFIX;
-    os_key_generate_text(temporary + strlen(TEMPORARY_PREFIX));
-    int fd = openat(directory_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) return storage_fail_system(text, "open");
-    enum error error = write_content(fd, source, text);
-    close(fd);
-
-    if (error == ERR_OK) error = rename_unless_taken(directory_fd, temporary, name, text);
-    if (error != ERR_OK) {
-        unlinkat(directory_fd, temporary, 0);
-        return error;
-    }
-    return fsync(directory_fd) == 0 ? ERR_OK : storage_fail_system(text, "fsync of the directory");
+    struct os_file file = {
+        .directory_fd = directory_fd, .path = name, .mode = 0600, .flags = OS_FILE_DURABLE | OS_FILE_EXCLUSIVE};
+    if (!os_file_begin(&file)) return storage_fail_system(text, "open");
+    enum error error = write_content(file.fd, source, text);
+    if (os_file_end(&file, error == ERR_OK) || error != ERR_OK) return error;
+    return errno == EEXIST ? ERR_EXISTS : storage_fail_system(text, "fsync and rename");
 }
 
 static enum error directory_create(struct storage *storage, const char *name, struct storage_source *source, char *text)
@@ -180,7 +160,7 @@ static void remove_if_abandoned(void *directory, const char *name)
 {
     char path[PATH_MAX];
     struct stat status;
-    if (strncmp(name, TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) != 0) return;
+    if (strncmp(name, OS_FILE_TEMPORARY_PREFIX, strlen(OS_FILE_TEMPORARY_PREFIX)) != 0) return;
     snprintf(path, sizeof path, "%s/%.127s", ((struct directory *)directory)->path, name);
     if (lstat(path, &status) == 0 && status.st_mtime < time(NULL) - ABANDONED_AFTER_S) unlink(path);
 }

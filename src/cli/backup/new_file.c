@@ -4,14 +4,12 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "os/disk.h"
-#include "replog/files/disk_tools.h"
 
 bool new_file_is_stdout(const char *path)
 {
@@ -63,27 +61,10 @@ static void replace_handler(void (*old)(int signal_number), void (*new)(int sign
     }
 }
 
-/* Opens a temporary file next to `final_path`. The temporary name is random, because another process may be creating
-   `final_path` at the same time. */
-static enum error open_temporary(struct new_file *file, const char *final_path)
+static enum error new_file_fail_write(const struct new_file *file)
 {
-    uint32_t number = 0;
-    if (getrandom(&number, sizeof number, 0) != sizeof number) number = (uint32_t)getpid();
-    unfinished = mem_format("%s.%08x.tmp", final_path, number);
-    replace_handler(SIG_DFL, new_file_interrupted);
-    return disk_open(file->disk, unfinished, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &file->file);
-}
-
-static enum error new_file_commit(struct new_file *file, const char *final_path)
-{
-    if (final_path == NULL)
-        return fflush(stdout) == 0 ? ERR_OK : new_file_fail(file->disk, ERR_IO, "stdout", strerror(errno));
-    char *directory = path_directory(final_path);
-    enum error error = disk_sync(file->disk, file->file);
-    if (error == ERR_OK) error = disk_rename(file->disk, unfinished, final_path);
-    if (error == ERR_OK) error = disk_sync_directory(file->disk, directory);
-    mem_free(directory);
-    return error;
+    if (file->file == NULL) return new_file_fail(file->disk, ERR_IO, "stdout", strerror(errno));
+    return os_disk_fail(file->disk, "write", file->file->path);
 }
 
 int new_file_create(const char *path, bool json, new_file_writer *write, void *user)
@@ -93,16 +74,20 @@ int new_file_create(const char *path, bool json, new_file_writer *write, void *u
     char *final_path = NULL;
     os_disk_init(&disk);
     enum error error = new_file_is_stdout(path) ? ERR_OK : resolve_final_path(&disk.port, path, &final_path);
-    if (error == ERR_OK && final_path != NULL) error = open_temporary(&file, final_path);
-    int exit_code = error == ERR_OK ? write(user, &file) : CLI_OK;
-    if (error == ERR_OK && exit_code == CLI_OK) error = new_file_commit(&file, final_path);
-    if (error != ERR_OK) exit_code = cli_fail_with(json, error, "%s", disk.port.error_text);
-    if (file.file != NULL) {
-        disk_close(&disk.port, file.file);
-        if (exit_code != CLI_OK) disk_remove(&disk.port, unfinished);
+    struct os_file target = {.directory_fd = AT_FDCWD, .path = final_path, .mode = 0600, .flags = OS_FILE_DURABLE};
+    unfinished = target.temporary;
+    replace_handler(SIG_DFL, new_file_interrupted);
+    if (error == ERR_OK && final_path != NULL) {
+        file.file = os_file_begin(&target) ? &target : NULL;
+        if (file.file == NULL) error = os_disk_fail(file.disk, "open", final_path);
     }
+
+    int exit_code = error == ERR_OK ? write(user, &file) : CLI_FAILED;
+    bool is_written = file.file != NULL ? os_file_end(&target, exit_code == CLI_OK) : fflush(stdout) == 0;
+    if (exit_code == CLI_OK && !is_written) error = new_file_fail_write(&file);
+    if (error != ERR_OK) exit_code = cli_fail_with(json, error, "%s", disk.port.error_text);
+
     replace_handler(new_file_interrupted, SIG_DFL);
-    mem_free(unfinished);
     unfinished = NULL;
     mem_free(final_path);
     os_disk_destroy(&disk);
@@ -111,13 +96,9 @@ int new_file_create(const char *path, bool json, new_file_writer *write, void *u
 
 bool new_file_append(struct new_file *file, struct bytes bytes)
 {
-    enum error error = ERR_OK;
-    if (file->file != NULL) {
-        error = disk_write(file->disk, file->file, file->size_bytes, bytes.data, bytes.size);
-    } else if (fwrite(bytes.data, 1, bytes.size, stdout) != bytes.size) {
-        error = new_file_fail(file->disk, ERR_IO, "stdout", strerror(errno));
-    }
-    if (error != ERR_OK) cli_fail_with(file->json, error, "%s", file->disk->error_text);
+    bool good = file->file != NULL ? os_write_all(file->file->fd, bytes)
+                                   : fwrite(bytes.data, 1, bytes.size, stdout) == bytes.size;
+    if (!good) cli_fail_with(file->json, new_file_fail_write(file), "%s", file->disk->error_text);
     file->size_bytes += bytes.size;
-    return error == ERR_OK;
+    return good;
 }

@@ -1,5 +1,5 @@
 /*
- * new_file.h - creates a file atomically and durably: writes a temporary file, fsyncs it, and renames it. The temporary
+ * new_file.h - writes a command's output file atomically and durably, with os/file.h. The temporary
  * file is removed on SIGINT, SIGTERM or SIGHUP. A process can write only one such file at a time.
  *
  * An existing regular file is replaced. If the path is a symbolic link, its target is replaced. A device, pipe or
@@ -8,11 +8,12 @@
 #ifndef CORACLE_CLI_BACKUP_NEW_FILE_H
 #define CORACLE_CLI_BACKUP_NEW_FILE_H
 
+#include "os/file.h"
 #include "port/disk.h"
 
 struct new_file {
     struct disk *disk;
-    struct disk_file *file; /* NULL for stdout */
+    struct os_file *file; /* NULL for stdout */
     uint64_t size_bytes;
     bool json; /* print errors as JSON */
 };

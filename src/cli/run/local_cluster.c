@@ -19,6 +19,7 @@
 #include "node/context.h"
 #include "node/join.h"
 #include "os/crypto/crypto.h"
+#include "os/file.h"
 #include "os/net/socket.h"
 
 #define POLL_MS 10u
@@ -83,14 +84,17 @@ static char *resolve_existing_path(const char *path)
     return copy;
 }
 
-/* Writes `text` to the file, and frees `text`. Only the owner may change a new file, whatever the umask is. On failure,
-   prints the error and returns false. */
+/* On failure, prints the error and returns false. */
+static bool write_cluster_file(const char *path, const char *text, mode_t mode)
+{
+    return os_file_write(path, bytes_of_string(text), mode, 0) ||
+           cli_error("can't write %s: %s", path, strerror(errno));
+}
+
+/* Also frees `text`. Only the owner may change the file, whatever the umask is. */
 static bool write_and_free(const char *path, struct buffer *text)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-    bool good = fd >= 0 && dprintf(fd, "%s", buffer_string(text)) >= 0;
-    good = fd >= 0 && close(fd) == 0 && good;
-    if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
+    bool good = write_cluster_file(path, buffer_string(text), 0644);
     buffer_free(text);
     return good;
 }
@@ -100,13 +104,9 @@ static bool write_and_free(const char *path, struct buffer *text)
 static bool create_secret(const char *directory)
 {
     char *path = local_cluster_path(directory, SECRET, NULL);
-    char secret[KEY_TEXT_BYTES];
+    char secret[KEY_TEXT_BYTES + 1];
     os_key_generate_text(secret);
-    unlink(path);
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    bool good = fd >= 0 && dprintf(fd, "%s\n", secret) == KEY_TEXT_BYTES;
-    good = fd >= 0 && close(fd) == 0 && good;
-    if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
+    bool good = write_cluster_file(path, strcat(secret, "\n"), 0600);
     mem_free(path);
     return good;
 }
@@ -554,11 +554,9 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
     if (pid < 0) return cli_error("can't start a process: %s", strerror(errno));
     node->pid = pid;
     node->is_child = true;
-    FILE *stream = fopen(node->pid_file, "we");
-    bool written = stream != NULL && fprintf(stream, "%d\n", (int)pid) > 0;
-    if (stream != NULL && fclose(stream) != 0) written = false;
-    if (!written) cli_fail(CLI_FAILED, "can't write %s: %s", node->pid_file, strerror(errno));
-    return written;
+    struct buffer text = {0};
+    buffer_append_format(&text, "%d\n", (int)pid);
+    return write_and_free(node->pid_file, &text);
 }
 
 /* If the process can't be signaled, as when another user owns it, prints the error and returns false. */

@@ -15,6 +15,7 @@
 #include <openssl/x509v3.h>
 
 #include "base/mem.h"
+#include "os/file.h"
 
 #define SERIAL_BYTES 16
 #define HOST_BYTES_MAX 253u /* RFC 1035 §2.3.4 */
@@ -652,54 +653,12 @@ enum error certificate_create(const struct certificate_request *request, const s
 
 /* ---- writing files ---- */
 
-static bool write_pem_bytes(int fd, struct bytes bytes)
-{
-    while (bytes.size > 0) {
-        ssize_t written = write(fd, bytes.data, bytes.size);
-        if (written < 0 && errno == EINTR) continue;
-        if (written < 0) return false;
-        bytes = bytes_of(bytes.data + written, bytes.size - (size_t)written);
-    }
-    return true;
-}
-
-static bool fsync_pem_directory(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char *directory = mem_copy_string(slash == NULL ? "." : path);
-    if (slash != NULL) directory[slash == path ? 1 : slash - path] = '\0';
-    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool good = fd >= 0 && fsync(fd) == 0;
-    if (fd >= 0) close(fd);
-    mem_free(directory);
-    return good;
-}
-
-/* Moves the temporary file to `path`. Without `replace`, uses link(2), which fails if `path` exists. */
-static bool publish_pem_file(const char *temporary, const char *path, bool replace)
-{
-    return replace ? rename(temporary, path) == 0 : link(temporary, path) == 0 && unlink(temporary) == 0;
-}
-
 static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode, bool replace, char *text)
 {
-    char *temporary = mem_format("%s.XXXXXX", path);
-    int failure = 0;
-    int fd = mkostemp(temporary, O_CLOEXEC);
-    if (fd < 0) {
-        failure = errno;
-    } else {
-        if (!write_pem_bytes(fd, pem) || fchmod(fd, mode) != 0 || fsync(fd) != 0) failure = errno;
-        if (close(fd) != 0 && failure == 0) failure = errno;
-        if (failure == 0 && !publish_pem_file(temporary, path, replace)) failure = errno;
-        if (failure != 0) unlink(temporary);
-        if (failure == 0 && !fsync_pem_directory(path)) failure = errno;
-    }
-    mem_free(temporary);
-    if (failure == 0) return ERR_OK;
-    if (failure == EEXIST)
-        return certificate_error(text, ERR_EXISTS, "%s already exists, and was not overwritten", path);
-    return certificate_errno_error(text, path, "written", failure);
+    unsigned flags = OS_FILE_DURABLE | OS_FILE_EXACT_MODE | (replace ? 0 : OS_FILE_EXCLUSIVE);
+    if (os_file_write(path, pem, mode, flags)) return ERR_OK;
+    if (errno == EEXIST) return certificate_error(text, ERR_EXISTS, "%s already exists, and was not overwritten", path);
+    return certificate_errno_error(text, path, "written", errno);
 }
 
 enum error certificate_write(const struct certificate *certificate, const char *path, bool replace,

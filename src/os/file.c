@@ -1,0 +1,80 @@
+#include "os/file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+bool os_write_all(int fd, struct bytes bytes)
+{
+    for (size_t written = 0; written < bytes.size;) {
+        ssize_t count = write(fd, bytes.data + written, bytes.size - written);
+        if (count < 0 && errno != EINTR) return false;
+        if (count > 0) written += (size_t)count;
+    }
+    return true;
+}
+
+/* Writes the path of `name` in the directory that contains `path`. */
+static bool sibling_path(const char *path, const char *name, char out[static PATH_MAX])
+{
+    const char *slash = strrchr(path, '/');
+    if (snprintf(out, PATH_MAX, "%.*s%s", slash != NULL ? (int)(slash + 1 - path) : 0, path, name) < PATH_MAX)
+        return true;
+    errno = ENAMETOOLONG;
+    return false;
+}
+
+bool os_sync_parent(int directory_fd, const char *path)
+{
+    char parent[PATH_MAX];
+    int fd = sibling_path(path, ".", parent) ? openat(directory_fd, parent, O_RDONLY | O_CLOEXEC) : -1;
+    bool good = fd >= 0 && TEMP_FAILURE_RETRY(fsync(fd)) == 0;
+    if (fd >= 0) close(fd);
+    return good;
+}
+
+bool os_file_begin(struct os_file *file)
+{
+    uint64_t number;
+    char name[sizeof OS_FILE_TEMPORARY_PREFIX + 2 * sizeof number];
+    if (getrandom(&number, sizeof number, 0) != sizeof number) number = (uint64_t)getpid();
+    snprintf(name, sizeof name, OS_FILE_TEMPORARY_PREFIX "%016" PRIx64, number);
+    if (!sibling_path(file->path, name, file->temporary)) return false;
+    file->fd = openat(file->directory_fd, file->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, file->mode);
+    return file->fd >= 0;
+}
+
+static bool file_publish(const struct os_file *file)
+{
+    int at = file->directory_fd;
+    if (!(file->flags & OS_FILE_EXCLUSIVE)) return renameat(at, file->temporary, at, file->path) == 0;
+
+    /* Neither way works everywhere: NFS lacks RENAME_NOREPLACE, and some other file systems have no hard links. */
+    if (renameat2(at, file->temporary, at, file->path, RENAME_NOREPLACE) == 0) return true;
+    if (errno == EEXIST || linkat(at, file->temporary, at, file->path, 0) != 0) return false;
+    unlinkat(at, file->temporary, 0);
+    return true;
+}
+
+bool os_file_end(struct os_file *file, bool is_complete)
+{
+    bool good = is_complete, is_durable = file->flags & OS_FILE_DURABLE;
+    if (good && (file->flags & OS_FILE_EXACT_MODE)) good = fchmod(file->fd, file->mode) == 0;
+    if (good && is_durable) good = TEMP_FAILURE_RETRY(fsync(file->fd)) == 0;
+    good = close(file->fd) == 0 && good;
+    if (good && file_publish(file)) return !is_durable || os_sync_parent(file->directory_fd, file->path);
+
+    int number = errno;
+    unlinkat(file->directory_fd, file->temporary, 0);
+    errno = number;
+    return false;
+}
+
+bool os_file_write(const char *path, struct bytes content, mode_t mode, unsigned flags)
+{
+    struct os_file file = {.directory_fd = AT_FDCWD, .path = path, .mode = mode, .flags = flags};
+    return os_file_begin(&file) && os_file_end(&file, os_write_all(file.fd, content));
+}

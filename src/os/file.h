@@ -1,0 +1,46 @@
+/*
+ * file.h - creates or replaces a file atomically: writes it under a temporary name in its directory, and renames it.
+ *
+ * It blocks, and is for commands and services. Code that is simulated uses port/disk.h instead. All functions return
+ * false and set `errno` if they fail.
+ */
+#ifndef CORACLE_OS_FILE_H
+#define CORACLE_OS_FILE_H
+
+#include <fcntl.h>
+#include <limits.h>
+
+#include "base/bytes.h"
+
+/* A random part follows, since another process may be creating the same file. A crash leaves such a file behind. */
+#define OS_FILE_TEMPORARY_PREFIX ".unfinished-"
+
+enum os_file_flags {
+    OS_FILE_DURABLE = 1,    /* fsync the file and its directory */
+    OS_FILE_EXCLUSIVE = 2,  /* fail with EEXIST instead of replacing a file */
+    OS_FILE_EXACT_MODE = 4, /* ignore the umask */
+};
+
+/* The caller sets the first four fields. */
+struct os_file {
+    int directory_fd; /* where a relative path starts, or AT_FDCWD; borrowed, like the path */
+    const char *path;
+    mode_t mode;
+    unsigned flags;
+    int fd; /* for the content */
+    char temporary[PATH_MAX];
+};
+
+bool os_file_begin(struct os_file *file);
+/* Must follow a successful os_file_begin. If `is_complete`, publishes the file. If not, removes it, keeps `errno`, and
+   returns false. */
+bool os_file_end(struct os_file *file, bool is_complete);
+/* Does both, with this content. */
+bool os_file_write(const char *path, struct bytes content, mode_t mode, unsigned flags);
+
+/* Like write(2), but continues after a short write or a signal. Async-signal-safe. */
+bool os_write_all(int fd, struct bytes bytes);
+/* Fsyncs the directory that contains `path`. */
+bool os_sync_parent(int directory_fd, const char *path);
+
+#endif

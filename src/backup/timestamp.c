@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "kv/revision_times.h"
+#include "os/file.h"
 
 #define MINUTE_S 60
 #define HOUR_S 3600
@@ -37,15 +38,11 @@ static int64_t utc_offset_at(int64_t seconds)
 /* Returns true if the file that tzset(3) would read has the magic number of RFC 8536 §3.1. */
 static bool has_zone_file(const char *name)
 {
-    char path[PATH_MAX], magic[4];
+    char path[PATH_MAX], magic[sizeof "TZif"];
     const char *directory = getenv("TZDIR");
     if (directory == NULL || directory[0] == '\0') directory = "/usr/share/zoneinfo";
     snprintf(path, sizeof path, "%s/%s", name[0] == '/' ? "" : directory, name);
-    FILE *file = fopen(path, "re");
-    if (file == NULL) return false;
-    bool found = fread(magic, sizeof magic, 1, file) == 1 && memcmp(magic, "TZif", sizeof magic) == 0;
-    fclose(file);
-    return found;
+    return os_file_read_text(path, magic, sizeof magic) && strcmp(magic, "TZif") == 0;
 }
 
 #define TZ_NAME "([A-Za-z]{3,}|<[A-Za-z0-9+-]{3,}>)"

@@ -11,6 +11,7 @@
 #include "base/options.h"
 #include "base/types.h"
 #include "codec/json.h"
+#include "os/file.h"
 
 char *cli_executable_path(void)
 {
@@ -184,22 +185,10 @@ void cli_print_and_free(struct buffer *text)
 
 bool cli_read_file(const char *path, size_t bytes_max, struct buffer *out)
 {
-    FILE *stream = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    char chunk[65536];
-    if (stream == NULL) return cli_error("%s: %s", path, strerror(errno));
-    /* Check for EOF first: reading a terminal again after EOF would block. */
-    while (out->size <= bytes_max && !feof(stream) && !ferror(stream)) {
-        buffer_append(out, chunk, fread(chunk, 1, sizeof chunk, stream));
-    }
-    int failure = errno;
-    bool good = !ferror(stream) && out->size <= bytes_max;
-    if (ferror(stream)) {
-        cli_fail(CLI_FAILED, "%s: %s", path, strerror(failure));
-    } else if (!good) {
-        cli_fail(CLI_FAILED, "%s is larger than %zu bytes", path, bytes_max);
-    }
-    if (stream != stdin) fclose(stream);
-    return good;
+    bool is_stdin = strcmp(path, "-") == 0;
+    if (is_stdin ? os_read_all(STDIN_FILENO, bytes_max, out) : os_file_read(path, 0, bytes_max, out)) return true;
+    if (errno == EFBIG) return cli_error("%s is larger than %zu bytes", path, bytes_max);
+    return cli_error("%s: %s", path, strerror(errno));
 }
 
 int cli_run_subcommand(const char *command, const char *about, const struct cli_subcommand *rows, size_t row_count,

@@ -533,15 +533,12 @@ static int audit_write_marker(const char *path, const char *content)
    log was closed cleanly or never used. */
 static const char *audit_read_marker(const char *path, uint64_t file_bytes)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL) return errno == ENOENT ? NULL : "unclean_stop";
-    char content[48] = "";
-    bool has_line = fgets(content, sizeof content, file) != NULL;
-    fclose(file);
+    char content[48];
+    if (!os_file_read_text(path, content, sizeof content)) return errno == ENOENT ? NULL : "unclean_stop";
 
     unsigned long long closed_bytes;
-    if (has_line && strcmp(content, "off\n") == 0) return "was_off";
-    if (!has_line || sscanf(content, "closed %llu", &closed_bytes) != 1) return "unclean_stop";
+    if (strncmp(content, "off\n", strlen("off\n")) == 0) return "was_off";
+    if (sscanf(content, "closed %llu", &closed_bytes) != 1) return "unclean_stop";
     return file_bytes < closed_bytes ? "file_shrank_while_stopped" : NULL;
 }
 

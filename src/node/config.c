@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "base/options.h"
 #include "os/crypto/bcrypt.h"
+#include "os/file.h"
 #include "replog/entry/entry.h"
 #include "replog/files/disk_tools.h"
 
@@ -721,16 +722,9 @@ void settings_file_unreadable(enum settings_file file, const char *path, int fai
 
 bool settings_file_read(enum settings_file file, const char *path, struct buffer *out, struct buffer *problems)
 {
-    char chunk[4096];
-    size_t got;
-    FILE *stream = fopen(path, "re");
-    while (stream != NULL && out->size <= FILE_BYTES_MAX && (got = fread(chunk, 1, sizeof chunk, stream)) > 0) {
-        buffer_append(out, chunk, got);
-    }
-    int failure = stream == NULL || ferror(stream) ? errno : out->size > FILE_BYTES_MAX ? EFBIG : 0;
-    if (stream != NULL) fclose(stream);
-    if (failure != 0) settings_file_unreadable(file, path, failure, problems);
-    return failure == 0;
+    bool good = os_file_read(path, 0, FILE_BYTES_MAX, out);
+    if (!good) settings_file_unreadable(file, path, errno, problems);
+    return good;
 }
 
 json_t *settings_file_parse(enum settings_file file, const char *path, struct bytes text, struct arena *arena,

@@ -3,9 +3,42 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define READ_BYTES 65536u
+
+bool os_read_all(int fd, size_t bytes_max, struct buffer *out)
+{
+    while (out->size <= bytes_max) {
+        size_t size = MIN(bytes_max - out->size, READ_BYTES - 1) + 1;
+        buffer_reserve(out, size);
+        ssize_t count = TEMP_FAILURE_RETRY(read(fd, out->data + out->size, size));
+        buffer_truncate(out, out->size + (size_t)MAX(count, 0));
+        if (count <= 0) return count == 0;
+    }
+    errno = EFBIG;
+    return false;
+}
+
+bool os_file_read(const char *path, int open_flags, size_t bytes_max, struct buffer *out)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | open_flags);
+    bool good = fd >= 0 && os_read_all(fd, bytes_max, out);
+    if (fd >= 0) close(fd);
+    return good;
+}
+
+bool os_file_read_text(const char *path, char *text, size_t capacity)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    ssize_t size = fd >= 0 ? read(fd, text, capacity - 1) : -1;
+    if (fd >= 0) close(fd);
+    text[MAX(size, 0)] = '\0';
+    return size >= 0;
+}
 
 bool os_write_all(int fd, struct bytes bytes)
 {

@@ -1,5 +1,5 @@
 /*
- * file.h - creates or replaces a file atomically: writes it under a temporary name in its directory, and renames it.
+ * file.h - reads entire files, and creates or replaces them atomically, by renaming a temporary file.
  *
  * It blocks, and is for commands and services. Code that is simulated uses port/disk.h instead. All functions return
  * false and set `errno` if they fail.
@@ -37,6 +37,13 @@ bool os_file_begin(struct os_file *file);
 bool os_file_end(struct os_file *file, bool is_complete);
 /* Does both, with this content. */
 bool os_file_write(const char *path, struct bytes content, mode_t mode, unsigned flags);
+
+/* These append everything to `out`, and fail with EFBIG once that exceeds `bytes_max`. The buffer doesn't move if it has
+   capacity for one byte more than that. `open_flags` may be O_NONBLOCK, so that a FIFO doesn't block. */
+bool os_read_all(int fd, size_t bytes_max, struct buffer *out);
+bool os_file_read(const char *path, int open_flags, size_t bytes_max, struct buffer *out);
+/* Reads what fits of a regular file, with a NUL after it, and doesn't allocate. If it fails, `text` is empty. */
+bool os_file_read_text(const char *path, char *text, size_t capacity);
 
 /* Like write(2), but continues after a short write or a signal. Async-signal-safe. */
 bool os_write_all(int fd, struct bytes bytes);

@@ -22,6 +22,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/file.h"
 #include "os/thread.h"
 
 #define PATH_BYTES 4096
@@ -321,12 +322,10 @@ void os_lower_priority(void)
 
 static void read_process_memory(struct os_usage *usage)
 {
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL) return;
+    char text[64];
     unsigned long long total_pages, resident_pages;
-    int count = fscanf(file, "%llu %llu", &total_pages, &resident_pages);
-    fclose(file);
-    if (count != 2) return;
+    os_file_read_text("/proc/self/statm", text, sizeof text);
+    if (sscanf(text, "%llu %llu", &total_pages, &resident_pages) != 2) return;
     usage->virtual_bytes = total_pages * (uint64_t)sysconf(_SC_PAGESIZE);
     usage->resident_bytes = resident_pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
@@ -346,11 +345,8 @@ static uint64_t count_open_files(void)
 static uint64_t host_boot_hash(void)
 {
     char id[37] = "";
-    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
-    if (file == NULL) return 0;
-    uint64_t hash = fgets(id, sizeof id, file) != NULL ? name_hash(id) : 0;
-    fclose(file);
-    return hash;
+    os_file_read_text("/proc/sys/kernel/random/boot_id", id, sizeof id);
+    return id[0] != '\0' ? name_hash(id) : 0;
 }
 
 struct os_usage os_usage(void)

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
+#include "os/file.h"
 #include "os/limits.h"
 #include "os/loop.h"
 
@@ -81,12 +82,7 @@ static bool read_proc_stat(pid_t pid, struct proc_stat *out)
 {
     char path[32], text[512];
     snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    int file = open(path, O_RDONLY | O_CLOEXEC);
-    if (file < 0) return false;
-    ssize_t size = read(file, text, sizeof text - 1);
-    close(file);
-    if (size <= 0) return false;
-    text[size] = '\0';
+    if (!os_file_read_text(path, text, sizeof text)) return false;
     /* The format is "PID (NAME) STATE PARENT GROUP SESSION …". The name may contain parentheses. */
     const char *behind = strrchr(text, ')');
     return behind != NULL && sscanf(behind, ") %c %d %*d %d", &out->state, &out->parent, &out->session) == 3;

@@ -12,6 +12,7 @@
 #include "backup/storage/storage.h"
 #include "base/check.h"
 #include "base/digest.h"
+#include "os/file.h"
 
 #define SCRATCH_ADVICE "set TMPDIR to a directory with enough free space for a base backup"
 
@@ -34,7 +35,7 @@ enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_T
 
 enum error scratch_file_append(struct scratch_file *file, struct bytes data, char text[static ERROR_TEXT_BYTES])
 {
-    if (!storage_write_at(file->fd, file->size_bytes, data)) {
+    if (!os_write_all(file->fd, data)) {
         return error_format(text, ERR_IO, "can't write a temporary file: %s; " SCRATCH_ADVICE, strerror(errno));
     }
     file->size_bytes += data.size;

@@ -2,12 +2,13 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
+
+#include "os/file.h"
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
@@ -34,18 +35,7 @@ const char *aws_variable(const char *name)
 
 bool aws_read_file(const char *path, struct buffer *out)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) return false;
-    int problem = 0;
-    uint8_t piece[4096];
-    for (ssize_t count; problem == 0 && (count = read(fd, piece, sizeof piece)) != 0;) {
-        if (count > 0) buffer_append(out, piece, (size_t)count);
-        if (count < 0 && errno != EINTR) problem = errno;
-        if (out->size > AWS_FILE_BYTES_MAX) problem = EFBIG;
-    }
-    close(fd);
-    errno = problem;
-    return problem == 0;
+    return os_file_read(path, O_NONBLOCK, AWS_FILE_BYTES_MAX, out);
 }
 
 static char *trim_characters(char *text, const char *characters)

@@ -53,16 +53,6 @@ enum error storage_fail_system(char *text, const char *what)
     return error_format(text, ERR_IO, "%s: %s; check the path and its disk", what, cause);
 }
 
-bool storage_write_at(int fd, uint64_t offset, struct bytes bytes)
-{
-    for (size_t done = 0; done < bytes.size;) {
-        ssize_t count = pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
-        if (count < 0 && errno != EINTR) return false;
-        if (count > 0) done += (size_t)count;
-    }
-    return true;
-}
-
 int64_t storage_monotonic_ms(void)
 {
     return clock_now() / TIME_NS_PER_MS;

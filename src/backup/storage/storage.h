@@ -69,9 +69,6 @@ void storage_add_file(struct target_listing *listing, const char *name, uint64_t
 /* Maps `errno` to an error and a message, after the system call `what` has failed. */
 enum error storage_fail_system(char *text, const char *what);
 
-/* Returns false and sets `errno` if not all bytes can be written. */
-bool storage_write_at(int fd, uint64_t offset, struct bytes bytes);
-
 int64_t storage_monotonic_ms(void);
 
 /* Appends NAME=VALUE to a NUL-terminated query or form. Escapes the value as Signature Version 4 requires. */

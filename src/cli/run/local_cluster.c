@@ -377,12 +377,11 @@ static bool read_implicit_members(const char *file, struct local_cluster *cluste
                 check_only_user_can_change(cluster->directory, &directory, problems) &&
                 check_only_user_can_change(file, &status, problems);
     if (good) {
-        uint8_t *text = mem_alloc(CLUSTER_FILE_BYTES_MAX + 1);
-        ssize_t size = read(fd, text, CLUSTER_FILE_BYTES_MAX + 1);
-        good = size >= 0 && size <= CLUSTER_FILE_BYTES_MAX;
-        if (!good) buffer_append_format(problems, "can't read %s: %s\n", file, strerror(size < 0 ? errno : EFBIG));
-        good = good && join_static_parse(bytes_of(text, (size_t)size), file, &cluster->members, problems);
-        mem_free(text);
+        struct buffer text = {0};
+        good = os_read_all(fd, CLUSTER_FILE_BYTES_MAX, &text);
+        if (!good) buffer_append_format(problems, "can't read %s: %s\n", file, strerror(errno));
+        good = good && join_static_parse(buffer_bytes(&text), file, &cluster->members, problems);
+        buffer_free(&text);
     }
     if (fd >= 0) close(fd);
     return good && check_addresses_are_loopback(file, &cluster->members, problems);
@@ -470,23 +469,17 @@ void local_cluster_close(struct local_cluster *cluster)
 static bool is_node_process(pid_t pid, const char *config_file)
 {
     char path[64];
-    char line[COMMAND_LINE_BYTES_MAX];
+    char line[COMMAND_LINE_BYTES_MAX] = "";
     snprintf(path, sizeof path, "/proc/%d/cmdline", (int)pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return false;
-    ssize_t size = read(fd, line, sizeof line);
-    close(fd);
-    return size > 0 && memmem(line, (size_t)size, config_file, strlen(config_file) + 1) != NULL;
+    return os_file_read_text(path, line, sizeof line) &&
+           memmem(line, sizeof line, config_file, strlen(config_file) + 1) != NULL;
 }
 
 static pid_t read_pid(const char *path)
 {
     int pid = 0;
-    FILE *stream = fopen(path, "re");
-    if (stream == NULL) return 0;
-    if (fscanf(stream, "%d", &pid) != 1 || pid <= 1) pid = 0;
-    fclose(stream);
-    return pid;
+    char text[32];
+    return os_file_read_text(path, text, sizeof text) && sscanf(text, "%d", &pid) == 1 && pid > 1 ? pid : 0;
 }
 
 void local_cluster_find_running(struct local_cluster *cluster)

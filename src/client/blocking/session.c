@@ -1,6 +1,5 @@
 #include "client/blocking/session.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -11,6 +10,7 @@
 #include "client/blocking/response_check.h"
 #include "client/response_error.h"
 #include "codec/utf8.h"
+#include "os/file.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"
 
@@ -98,9 +98,7 @@ static const char *reload_password_file(void *user)
     if (exists && !S_ISREG(status.st_mode)) return NULL; /* a pipe can be read only once */
 
     char text[sizeof session->password] = "";
-    int fd = open(credentials->password_file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd >= 0 && read(fd, text, sizeof text - 1) > 0) text[strcspn(text, "\r\n")] = '\0';
-    if (fd >= 0) close(fd);
+    if (os_file_read_text(credentials->password_file, text, sizeof text)) text[strcspn(text, "\r\n")] = '\0';
     if (text[0] != '\0') memcpy(session->password, text, sizeof text);
     return session->password[0] != '\0' ? session->password : credentials->password;
 }

@@ -2,7 +2,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -379,19 +378,11 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
 static enum error read_pem_file(const char *path, struct buffer *out, bool *is_public, char *text)
 {
     struct stat status;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return certificate_errno_error(text, path, "read", errno);
+    *is_public = stat(path, &status) == 0 && (status.st_mode & S_IROTH) != 0;
     /* Reserve the maximum size now. Growing the buffer later could leave copies of a private key in freed memory. */
     buffer_reserve(out, CERTIFICATE_FILE_BYTES_MAX + 1);
-    ssize_t got;
-    do {
-        got = read(fd, out->data + out->size, CERTIFICATE_FILE_BYTES_MAX + 1 - out->size);
-        if (got > 0) out->size += (size_t)got;
-    } while (got > 0 || (got < 0 && errno == EINTR));
-    int failure = errno;
-    *is_public = fstat(fd, &status) == 0 && (status.st_mode & S_IROTH) != 0;
-    close(fd);
-    return got == 0 ? ERR_OK : certificate_errno_error(text, path, "read", failure);
+    bool good = os_file_read(path, 0, CERTIFICATE_FILE_BYTES_MAX, out) || errno == EFBIG;
+    return good ? ERR_OK : certificate_errno_error(text, path, "read", errno);
 }
 
 enum error certificate_file_read(const char *path, struct certificate_file *out, char text[static ERROR_TEXT_BYTES])

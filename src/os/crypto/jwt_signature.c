@@ -12,6 +12,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/file.h"
 
 #define KEY_FILE_BYTES_MAX (64u * 1024)
 
@@ -43,16 +44,12 @@ struct os_signer {
 
 static bool read_jwt_key_file(const char *path, struct buffer *out, char text[static ERROR_TEXT_BYTES])
 {
-    FILE *file = fopen(path, "rb");
-    if (file == NULL) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s: %s", path, strerror(errno));
-        return false;
-    }
-    buffer_reserve(out, KEY_FILE_BYTES_MAX);
-    buffer_truncate(out, fread(out->data, 1, KEY_FILE_BYTES_MAX, file));
-    fclose(file);
-    if (out->size == 0) snprintf(text, ERROR_TEXT_BYTES, "%s: the file is empty", path);
-    return out->size > 0;
+    buffer_reserve(out, KEY_FILE_BYTES_MAX); /* growing it would leave copies of the key in freed memory */
+    bool good = os_file_read(path, 0, KEY_FILE_BYTES_MAX - 1, out) || errno == EFBIG;
+    if (good && out->size > 0) return true;
+    snprintf(text, ERROR_TEXT_BYTES, "%s: %s", path, good ? "the file is empty" : strerror(errno));
+    buffer_free(out);
+    return false;
 }
 
 static EVP_PKEY *parse_pem_key(const struct buffer *pem, bool is_private)

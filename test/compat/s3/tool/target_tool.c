@@ -15,6 +15,7 @@
 #include "backup/storage/target.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/file.h"
 
 static enum error read_all(struct target *target, const char *prefix, char *text)
 {
@@ -59,7 +60,7 @@ struct file_sink {
 static enum error write_piece(struct storage_sink *sink, struct bytes piece, char *text)
 {
     struct file_sink *file = (struct file_sink *)sink;
-    if (!storage_write_at(file->fd, file->size_bytes, piece)) return storage_fail_system(text, "write");
+    if (!os_write_all(file->fd, piece)) return storage_fail_system(text, "write");
     file->size_bytes += piece.size;
     return ERR_OK;
 }

@@ -86,7 +86,8 @@ struct client_http2 {
     struct failover_check failover;
     uint32_t stream_round_count; /* how often its streams were ended, although its endpoints are unknown */
     bool is_go_client, is_sent_away;
-    time_ns parked_until, shed_since; /* parked_until is 0 unless the connection is parked */
+    struct timer parked; /* set while the connection is parked */
+    time_ns shed_since;
     /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
        streams needn't be paused again. */
     uint64_t stopped_at;
@@ -171,6 +172,7 @@ struct connections {
     bool leader_is_away; /* no leader for one election timeout: new calls that require a leader are rejected */
     bool leader_is_lost; /* no leader for three election timeouts: open streams that require a leader are aborted */
     bool is_impaired;    /* at the last tick, this member was shedding clients, or was unavailable */
+    struct timer failover_timer; /* the first failover_check_deadline */
     struct ticket *tickets;
     uint32_t ticket_count, ticket_capacity;
     struct staying_clients staying;
@@ -297,6 +299,8 @@ bool connections_shed(const struct connections *clients);
 void connection_park_if_shed(struct client_connection *client);
 /* Continues the failover check, and acts on its verdict. Call it after input, and at each sweep. */
 void connection_review_shedding(struct client_connection *client);
+/* Does that for the checks that can't wait for the next sweep. */
+void connections_continue_failover_checks(struct connections *clients, time_ns now);
 /* Counts the clients that aren't shed, and logs why. Call it after each sweep. */
 void connections_count_staying(struct connections *clients, time_ns now);
 

@@ -514,8 +514,7 @@ static bool note_arrival(struct http2_call *call, struct bytes request)
     if (call->failover != FAILS_OVER_IF_POSSIBLE || clients->api->replog == NULL) return false;
     if (!clients->is_impaired && !lacks_a_leader(clients)) return false;
     call->fingerprint.hash = bytes_hash(request, etcd_method_number(call->method)) | 1;
-    return failover_check_match(&call->client->http2->failover, call->fingerprint, call->began,
-                                replog_current(clients->api->replog)->pause);
+    return failover_check_match(&call->client->http2->failover, call->fingerprint, call->began);
 }
 
 /* Returns true if this member is slow, and the client will repeat the call at another one. */
@@ -900,7 +899,7 @@ void connection_http2_free(struct client_connection *client)
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
 {
     size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
-    if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked_until != 0)
+    if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked.is_set)
         connection_review_shedding(client);
     notify_output(client); /* any input may cause output, such as window updates */
     if (!client->dead && client->http2->had_request) connection_touch(client);
@@ -911,7 +910,7 @@ void connection_http2_flush(struct client_connection *client)
 {
     struct client_http2 *http2 = client->http2;
     bool is_over = !http2_wants_in(http2_of(client));
-    if (!http2->preface_sent && !is_over && (client->clients->api->kv == NULL || http2->parked_until != 0)) return;
+    if (!http2->preface_sent && !is_over && (client->clients->api->kv == NULL || http2->parked.is_set)) return;
     http2->preface_sent = true;
     bool more = http2_out(http2_of(client), &client->out, CLIENT_QUEUE_BYTES_MAX, connection_now(client));
     if (client->dead) return;

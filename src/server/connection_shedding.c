@@ -44,7 +44,7 @@ void connection_park_if_shed(struct client_connection *client)
         if (clients->tickets[i].origin != client->flow.origin) continue;
         PROBE(CONNECTION_PARKED);
         client->http2->shed_since = clients->tickets[i].shed_since;
-        client->http2->parked_until = now + PARKED_TIME;
+        timer_set(&client->http2->parked, now + PARKED_TIME);
         clients->tickets[i] = clients->tickets[--clients->ticket_count];
         return;
     }
@@ -67,16 +67,31 @@ void connection_review_shedding(struct client_connection *client)
     struct client_http2 *http2 = client->http2;
     time_ns now = connection_now(client);
     bool sheds = connections_shed(client->clients);
-    if (http2->parked_until != 0) {
+    if (http2->parked.is_set) {
         bool stays_away = sheds && !http2->had_request && now < http2->shed_since + RECHECK_INTERVAL;
-        if (stays_away && now < http2->parked_until) return;
-        http2->parked_until = 0;
+        if (stays_away && timer_is_running(http2->parked, now)) return;
+        timer_stop(&http2->parked);
         if (stays_away) send_away(client, http2->shed_since);
         return;
     }
 
     if (failover_check_poll(&http2->failover, http2_awaits_ping(http2->grpc), now)) http2_ping(http2->grpc);
+    time_ns due = failover_check_deadline(&http2->failover);
+    if (due > now && due != TIME_NS_NEVER) timer_set_earliest(&client->clients->failover_timer, due);
     if (sheds && http2->failover.verdict == FAILOVER_OTHERS && !http2->is_sent_away) send_away(client, now);
+}
+
+void connections_continue_failover_checks(struct connections *clients, time_ns now)
+{
+    if (!timer_has_expired(clients->failover_timer, now)) return;
+    timer_stop(&clients->failover_timer);
+    struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) {
+        if (client->dead || client->closing || client->http2 == NULL) continue;
+        if (failover_check_deadline(&client->http2->failover) == TIME_NS_NEVER) continue;
+        connection_review_shedding(client);
+        connection_notify_output(client);
+    }
 }
 
 void connections_count_staying(struct connections *clients, time_ns now)
@@ -103,6 +118,6 @@ void connections_count_staying(struct connections *clients, time_ns now)
     if (staying->returned_count + staying->unchecked_count + staying->other_count == 0) return;
     timer_set(&clients->staying_log, now + STAYING_LOG_INTERVAL);
     logger_info(clients->ports->logger, "some clients stay on this slow member",
-                "go_with_one_endpoint=%u go_with_few_calls=%u cannot_be_sent_away=%u", staying->returned_count,
+                "go_that_return=%u go_with_few_calls=%u cannot_be_sent_away=%u", staying->returned_count,
                 staying->unchecked_count, staying->other_count);
 }

@@ -31,6 +31,9 @@ void failover_check_begin(struct failover_check *check, struct call_fingerprint 
 {
     CHECK(failover_check_wants_call(check));
     check->phase = FAILOVER_CONFIRMING;
+    bool polls = call.hash == check->rejected.hash && call.timeout >= COARSE_TIMEOUT && !is_stream;
+    check->poll = polls ? POLL_DUE : POLL_NONE;
+    check->has_early_call = false;
     check->rejected = call;
     check->is_stream = is_stream;
     check->rejected_at = now;
@@ -44,19 +47,19 @@ static void end_round_without_return(struct failover_check *check, uint32_t eigh
     if (check->gone_eighths >= 8 * (check->is_local ? LOCAL_GONE_COUNT : GONE_COUNT)) check->verdict = FAILOVER_OTHERS;
 }
 
-bool failover_check_match(struct failover_check *check, struct call_fingerprint call, time_ns arrived_at, time_ns pause)
+bool failover_check_match(struct failover_check *check, struct call_fingerprint call, time_ns arrived_at)
 {
     if (check->phase == FAILOVER_IDLE || call.hash != check->rejected.hash) return false;
     bool is_coarse = check->rejected.timeout >= COARSE_TIMEOUT;
     if (call.timeout > check->rejected.timeout - (is_coarse ? 0 : TIMEOUT_DIFFERENCE_MIN)) return false;
 
-    if (is_coarse && !check->is_stream) {
-        /* This call is new. But if it were rejected, a client that polls in a loop would send the next just in time. */
-        if (arrived_at + pause < check->rejected_at + REPEAT_DELAY_MIN) return true;
-        if (check->phase != FAILOVER_CONFIRMING && arrived_at - pause > check->confirmed_at + REPEAT_DELAY_MAX) {
-            end_round_without_return(check, 1);
-            return false;
-        }
+    if (check->poll == POLL_OVERDUE) {
+        end_round_without_return(check, 1);
+        return false;
+    }
+    if (check->poll == POLL_DUE && arrived_at < check->rejected_at + REPEAT_DELAY_MIN) {
+        check->has_early_call = true;
+        return true; /* if it were rejected, a client that polls in a loop would send the next one just in time */
     }
     check->phase = FAILOVER_IDLE;
     check->gone_eighths = 0;
@@ -64,9 +67,16 @@ bool failover_check_match(struct failover_check *check, struct call_fingerprint 
     return true;
 }
 
+time_ns failover_check_deadline(const struct failover_check *check)
+{
+    bool is_timed = check->phase == FAILOVER_WAITING && check->poll == POLL_DUE;
+    return is_timed ? check->confirmed_at + REPEAT_DELAY_MAX : TIME_NS_NEVER;
+}
+
 bool failover_check_poll(struct failover_check *check, bool awaits_ping, time_ns now)
 {
     if (awaits_ping) return false;
+    time_ns gone_at = check->confirmed_at + (check->is_stream ? STREAM_WAIT : UNARY_WAIT);
     switch (check->phase) {
     case FAILOVER_IDLE:
         break;
@@ -75,11 +85,17 @@ bool failover_check_poll(struct failover_check *check, bool awaits_ping, time_ns
         check->confirmed_at = now;
         break;
     case FAILOVER_WAITING:
-        if (now < check->confirmed_at + (check->is_stream ? STREAM_WAIT : UNARY_WAIT)) break;
+        if (now < gone_at && now < failover_check_deadline(check)) break;
+        check->fenced_at = now;
         check->phase = FAILOVER_FENCING;
         return true;
     case FAILOVER_FENCING:
-        end_round_without_return(check, check->is_stream ? 0 : 8);
+        if (check->fenced_at < gone_at) {
+            check->phase = FAILOVER_WAITING;
+            check->poll = POLL_OVERDUE;
+        } else {
+            end_round_without_return(check, check->is_stream ? 0 : check->has_early_call ? 1 : 8);
+        }
         break;
     }
     return false;

@@ -277,7 +277,8 @@ static void slow_check_pollers(struct slow_check *check)
     time_ns recently = check->cluster->world->now - LOCKOUT_TIME;
     if (slow_links_carry_log(check) && check->pinned_poller.sent_at < recently)
         sim_checker_violated(checker, "a client that polls only the slow node-%u is locked out", check->victim + 1);
-    if (check->fault.part == SIM_SLOW_DELAY && is_very_slow(check) && check->roaming_poller.late_at > recently)
+    bool has_slow_peers = check->fault.part == SIM_SLOW_DELAY && !check->fault.slows_clients && is_very_slow(check);
+    if (has_slow_peers && check->roaming_poller.late_at > recently)
         sim_checker_violated(checker, "a client that polls without a deadline stays on the slow node-%u",
                              check->victim + 1);
 }

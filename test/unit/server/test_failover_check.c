@@ -25,7 +25,7 @@ TEST(two_calls_in_a_row_that_are_gone_show_another_endpoint)
     assert_int_equal(check.verdict, FAILOVER_UNKNOWN);
 
     failover_check_begin(&check, original, false, 0); /* the client's round robin brings this one back */
-    assert_true(failover_check_match(&check, repeated, 25 * MS, 0));
+    assert_true(failover_check_match(&check, repeated, 25 * MS));
     let_call_go(&check, false);
     assert_int_equal(check.verdict, FAILOVER_UNKNOWN);
     let_call_go(&check, false);
@@ -46,7 +46,7 @@ TEST(a_client_that_always_returns_is_left_alone)
     for (; failover_check_wants_call(&check); rejected_count++) {
         failover_check_begin(&check, original, false, 0);
         assert_false(failover_check_wants_call(&check));
-        assert_true(failover_check_match(&check, repeated, 25 * MS, 0));
+        assert_true(failover_check_match(&check, repeated, 25 * MS));
     }
     assert_int_equal(rejected_count, 8);
     assert_int_equal(check.verdict, FAILOVER_NONE);
@@ -61,7 +61,7 @@ TEST(no_call_is_gone_while_the_link_or_the_server_stalls)
     assert_false(failover_check_poll(&check, false, 60100 * MS));
     assert_true(failover_check_poll(&check, false, 90000 * MS));
     assert_false(failover_check_poll(&check, true, 120000 * MS));
-    assert_true(failover_check_match(&check, repeated, 25 * MS, 0));
+    assert_true(failover_check_match(&check, repeated, 25 * MS));
     assert_int_equal(check.gone_eighths, 0);
 }
 
@@ -69,20 +69,28 @@ TEST(a_new_call_that_looks_the_same_is_no_repetition)
 {
     struct failover_check check = {0};
     failover_check_begin(&check, original, false, 0);
-    assert_false(failover_check_match(&check, original, 25 * MS, 0));
+    assert_false(failover_check_match(&check, original, 25 * MS));
     assert_false(
-        failover_check_match(&check, (struct call_fingerprint){.hash = 3, .timeout = repeated.timeout}, 25 * MS, 0));
+        failover_check_match(&check, (struct call_fingerprint){.hash = 3, .timeout = repeated.timeout}, 25 * MS));
 }
 
-/* Rejects calls without a deadline until there is a verdict. The same call arrives `delay` later, but for each tenth. */
-static enum failover_verdict check_poller(time_ns delay, time_ns tenth_delay, time_ns pause)
+struct poller {
+    time_ns delay, tenth_delay; /* after which the rejected call seems to return, usually and in each tenth round */
+    bool is_server_paused;      /* for that time */
+    bool varies;                /* each round has another request */
+};
+
+/* Rejects calls without a deadline until there is a verdict. */
+static enum failover_verdict check_poller(struct poller poller)
 {
-    const struct call_fingerprint endless = {.hash = 1, .timeout = TIME_NS_NEVER};
     struct failover_check check = {0};
-    for (int round = 1; round < 100 && check.verdict == FAILOVER_UNKNOWN; round++) {
-        failover_check_begin(&check, endless, false, 0);
-        failover_check_poll(&check, false, MS);
-        failover_check_match(&check, endless, round % 10 == 0 ? tenth_delay : delay, pause);
+    for (uint64_t round = 1; round < 100 && check.verdict == FAILOVER_UNKNOWN; round++) {
+        struct call_fingerprint call = {.hash = poller.varies ? round : 1, .timeout = TIME_NS_NEVER};
+        time_ns delay = round % 10 == 0 && poller.tenth_delay != 0 ? poller.tenth_delay : poller.delay;
+        failover_check_begin(&check, call, false, 0);
+        for (time_ns now = 0; now < (poller.is_server_paused ? MS : delay); now += MS)
+            failover_check_poll(&check, false, now);
+        failover_check_match(&check, call, delay);
         while (check.phase != FAILOVER_IDLE) failover_check_poll(&check, false, 2000 * MS);
     }
     return check.verdict;
@@ -90,11 +98,15 @@ static enum failover_verdict check_poller(time_ns delay, time_ns tenth_delay, ti
 
 TEST(without_a_deadline_the_timing_tells_a_repetition_from_the_next_call)
 {
-    assert_int_equal(check_poller(23 * MS, 28 * MS, 0), FAILOVER_NONE);
-    assert_int_equal(check_poller(100 * MS, 100 * MS, 0), FAILOVER_OTHERS);
-    assert_int_equal(check_poller(2 * MS, 2 * MS, 0), FAILOVER_OTHERS);
+    assert_int_equal(check_poller((struct poller){.delay = 23 * MS}), FAILOVER_NONE);
+    assert_int_equal(check_poller((struct poller){.delay = 28 * MS}), FAILOVER_NONE);
+    assert_int_equal(check_poller((struct poller){.delay = 100 * MS}), FAILOVER_OTHERS);
+    assert_int_equal(check_poller((struct poller){.delay = 2 * MS}), FAILOVER_OTHERS);
+}
 
-    /* Neither a busy client nor a paused server is taken for another endpoint. */
-    assert_int_equal(check_poller(100 * MS, 25 * MS, 0), FAILOVER_UNKNOWN);
-    assert_int_equal(check_poller(450 * MS, 450 * MS, 450 * MS), FAILOVER_NONE);
+TEST(a_busy_client_a_paused_server_or_a_longer_backoff_is_no_other_endpoint)
+{
+    assert_int_equal(check_poller((struct poller){.delay = 100 * MS, .tenth_delay = 25 * MS}), FAILOVER_UNKNOWN);
+    assert_int_equal(check_poller((struct poller){.delay = 450 * MS, .is_server_paused = true}), FAILOVER_NONE);
+    assert_int_equal(check_poller((struct poller){.delay = 100 * MS, .varies = true}), FAILOVER_NONE);
 }

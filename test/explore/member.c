@@ -394,7 +394,7 @@ static bool counts_too_early(const struct iteration *iteration, const struct raf
     return after->recovering && (!lost->extent_known || had_more);
 }
 
-/* Stands in for core/leadership_transfer.c, at the same moments. The bound `transfers` tries all other targets. */
+/* Stands in for core/leadership_transfer.c, on the same events. The bound `transfers` tries all other targets. */
 static void hand_over_if_ineligible(const struct iteration *iteration, struct raft_effects *effects)
 {
     struct member *member = iteration->member;

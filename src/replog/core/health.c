@@ -8,6 +8,8 @@
 #define USUAL_RANK 4u
 #define HIGH_RANK 2u
 #define BURST_COUNT 3u
+/* On a busy host, any process waits nearly this long for the CPU now and then. */
+#define BURST_FLOOR (50 * TIME_NS_PER_MS)
 
 #define WORSE_FACTOR 4
 #define LINK_FLOOR (25 * TIME_NS_PER_MS)
@@ -72,7 +74,7 @@ struct health_figure health_window_figure(const struct health_window *window, en
     struct health_figure figure = {.high = peak_of_rank(window, HEALTH_PEAK_COUNT, HIGH_RANK)};
     for (uint32_t i = 1; i < HEALTH_PEAK_COUNT; i++) {
         time_ns time = MIN(peak_of_age(window, i - 1), peak_of_age(window, i));
-        bool may_matter = time > MAX(figure.usual, LINK_FLOOR); /* that is the lowest floor */
+        bool may_matter = time > MAX(figure.usual, BURST_FLOOR);
         if (may_matter && count_bursts(window, time) >= BURST_COUNT) figure.usual = time;
     }
     return figure;

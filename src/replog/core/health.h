@@ -14,7 +14,7 @@
  *
  *      span           the usual time is reached by                      which finds
  *      the last 4 s   four peaks                                        a fault that has lasted for two seconds
- *      the last 20 s  three separate bursts, each of two peaks or more  one that comes and goes, such as throttling
+ *      the last 20 s  three separate bursts of two peaks above 50 ms    one that comes and goes, such as throttling
  *
  * So single hiccups don't count, nor does a change that reaches all members within a second.
  *

@@ -31,10 +31,10 @@
    against this member. Each counts as a reference for the others, or the first to finish its snapshot would be slow. */
 #define HANGING_TIME (2 * TIME_NS_PER_S)
 /* The least time between two changes of leader that this member takes part in. If they keep coming for the same cause,
-   they don't help, as when all links lose packets. Then it doubles, until no leader has been slow for CALM_TIME. */
+   they don't help, as when all links lose packets. Then it doubles, until no leader has been slow for SERIES_GAP. */
 #define HANDOVER_PAUSE (4 * TIME_NS_PER_S)
 #define HANDOVER_DOUBLINGS_MAX 5u
-#define CALM_TIME (45 * TIME_NS_PER_S)
+#define SERIES_GAP (45 * TIME_NS_PER_S)
 /* More than a jumbo frame, so that a link which drops large packets is found out. */
 #define PADDING_BYTES_MIN (16u * 1024)
 /* A link that stays good under padding gets it only for this many reports out of so many: 5 s of each 2 minutes. */
@@ -202,7 +202,7 @@ static void monitor_pause_handovers(struct replog *replog)
     CHECK(replog->current.leader != 0);
     series->counts[monitor_leader_cause(replog)]++;
     series->last_at = replog->current.now;
-    timer_set(&series->calm, replog->current.now + CALM_TIME);
+    timer_set(&series->end, replog->current.now + SERIES_GAP);
 }
 
 static void monitor_count_handover(struct replog *replog)
@@ -291,8 +291,8 @@ static void monitor_act(struct replog *replog, uint32_t self, uint32_t leader, c
 {
     struct health_monitor *monitor = &replog->health;
     enum health_cause cause = judgment->verdicts[leader].cause;
-    if (timer_has_expired(monitor->series.calm, replog->current.now)) monitor->series = (struct handover_series){0};
-    if (judgment->successors != 0) timer_set(&monitor->series.calm, replog->current.now + CALM_TIME);
+    if (timer_has_expired(monitor->series.end, replog->current.now)) monitor->series = (struct handover_series){0};
+    if (judgment->successors != 0) timer_set(&monitor->series.end, replog->current.now + SERIES_GAP);
 
     monitor->successor = monitor_choose_successor(replog, judgment->successors);
     bool is_my_move =

@@ -162,11 +162,11 @@ struct health_monitor {
     struct timer shedding_timer; /* unless the leader renews that */
 
     uint64_t handover_count;
-    /* The changes of leader since the last calm. */
+    /* The changes of leader since the last long time without a slow leader. */
     struct handover_series {
         uint32_t counts[HEALTH_CAUSE_COUNT];
         time_ns last_at;
-        struct timer calm; /* ends the series; restarted whenever a leader should give way */
+        struct timer end; /* restarted whenever a leader should give way */
     } series;
     member_id successor;    /* who campaigns first if the leader is deposed */
     raft_term deposed_term; /* the leader of this term is ignored while deposed_timer runs */

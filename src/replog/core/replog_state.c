@@ -95,7 +95,7 @@ void replog_check_invariants(const struct replog *replog)
     /* Each reaction to slowness ends by itself. */
     const struct health_monitor *monitor = &replog->health;
     CHECK(!replog->current.sheds || (monitor->shedding_timer.is_set && replog->config.avoids_slow_members));
-    CHECK(monitor->series.last_at == 0 || monitor->series.calm.is_set);
+    CHECK(monitor->series.last_at == 0 || monitor->series.end.is_set);
     CHECK(monitor->own.statement.against != replog->config.raft.self);
 }
 

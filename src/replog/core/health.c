@@ -24,18 +24,11 @@ void health_window_add(struct health_window *window, time_ns now, time_ns value)
     int64_t period = now / HEALTH_PEAK_PERIOD;
     CHECK(period >= window->period);
     value = MIN(value, HEALTH_DOWN);
-    for (int64_t i = MAX(window->period, period - (int64_t)HEALTH_PEAK_COUNT) + 1; i <= period; i++)
-        window->peaks[i % HEALTH_PEAK_COUNT] = value;
+    size_t passed = (size_t)MIN(period - window->period, HEALTH_PEAK_COUNT);
+    memmove(window->peaks + passed, window->peaks, (HEALTH_PEAK_COUNT - passed) * sizeof window->peaks[0]);
+    for (size_t i = 0; i < passed; i++) window->peaks[i] = value;
+    window->peaks[0] = MAX(window->peaks[0], value);
     window->period = period;
-
-    time_ns *peak = &window->peaks[period % HEALTH_PEAK_COUNT];
-    *peak = MAX(*peak, value);
-}
-
-/* The latest peak has the age 0. */
-static time_ns peak_of_age(const struct health_window *window, uint32_t age)
-{
-    return window->peaks[(uint64_t)(window->period + HEALTH_PEAK_COUNT - age) % HEALTH_PEAK_COUNT];
 }
 
 /* Returns the highest time that `rank` of the last `count` peaks reach. */
@@ -44,7 +37,7 @@ static time_ns peak_of_rank(const struct health_window *window, uint32_t count, 
     CHECK(rank >= 1 && rank <= USUAL_RANK);
     time_ns highest[USUAL_RANK + 1] = {0}; /* in descending order */
     for (uint32_t age = 0; age < count; age++) {
-        time_ns peak = peak_of_age(window, age);
+        time_ns peak = window->peaks[age];
         uint32_t slot = rank;
         for (; slot > 0 && peak > highest[slot - 1]; slot--) highest[slot] = highest[slot - 1];
         highest[slot] = peak;
@@ -58,7 +51,7 @@ static uint32_t count_bursts(const struct health_window *window, time_ns time)
     uint32_t count = 0;
     bool is_in_burst = false;
     for (uint32_t age = 1; age < HEALTH_PEAK_COUNT; age++) {
-        time_ns lower = MIN(peak_of_age(window, age - 1), peak_of_age(window, age));
+        time_ns lower = MIN(window->peaks[age - 1], window->peaks[age]);
         count += !is_in_burst && lower >= time;
         is_in_burst = (is_in_burst ? WORSE_FACTOR : 1) * lower >= time;
     }
@@ -72,8 +65,12 @@ struct health_figure health_window_figure(const struct health_window *window, en
                                       .high = peak_of_rank(window, SHORT_PEAK_COUNT, HIGH_RANK)};
     }
     struct health_figure figure = {.high = peak_of_rank(window, HEALTH_PEAK_COUNT, HIGH_RANK)};
+    time_ns lowest = HEALTH_DOWN;
+    for (uint32_t i = 0; i < HEALTH_PEAK_COUNT; i++) lowest = MIN(lowest, window->peaks[i]);
+    if (figure.high <= MAX(BURST_FLOOR, WORSE_FACTOR * lowest)) return figure;
+
     for (uint32_t i = 1; i < HEALTH_PEAK_COUNT; i++) {
-        time_ns time = MIN(peak_of_age(window, i - 1), peak_of_age(window, i));
+        time_ns time = MIN(window->peaks[i - 1], window->peaks[i]);
         bool may_matter = time > MAX(figure.usual, BURST_FLOOR);
         if (may_matter && count_bursts(window, time) >= BURST_COUNT) figure.usual = time;
     }

@@ -51,8 +51,8 @@
 
 /* The recent peaks of one measurement. Zero-initialize it. */
 struct health_window {
-    time_ns peaks[HEALTH_PEAK_COUNT];
-    int64_t period; /* the number of the latest period, whose peak is peaks[period % HEALTH_PEAK_COUNT] */
+    time_ns peaks[HEALTH_PEAK_COUNT]; /* the latest first */
+    int64_t period;                   /* the number of the latest period */
 };
 struct health_figure {
     time_ns usual, high;

@@ -54,6 +54,7 @@ if get_option('b_sanitize') == 'none' and not get_option('simulation')
         '-U_FORTIFY_SOURCE',
         '-D_FORTIFY_SOURCE=3',
         compiler.get_supported_arguments(
+            '-ftrivial-auto-var-init=zero', # under sanitizers or simulation, it would hide an uninitialized read
             '-fstack-clash-protection',
             '-fcf-protection=full', # x86
             '-mbranch-protection=standard', # ARM

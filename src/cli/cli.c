@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "base/options.h"
 #include "base/types.h"
 #include "codec/json.h"
 #include "os/file.h"

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/run/local_cluster.h"
 #include "os/net/tls.h"

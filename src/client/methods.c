@@ -1,7 +1,6 @@
 #include "client/methods.h"
 
 #include "base/check.h"
-#include "codec/protobuf_message.h"
 
 #define METHOD_ROW(name, path, response, traits) [ETCD_##name] = {path, &response##__descriptor, traits},
 static const struct client_method_row rows[ETCD_METHOD_COUNT] = {ETCD_METHODS(METHOD_ROW)};

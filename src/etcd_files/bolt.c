@@ -1,6 +1,7 @@
+#include "etcd_files/bolt.h"
+
 /* bolt.c - the reader treats the file as untrusted. It never reads out of bounds, and every traversal terminates,
    because keys must be strictly ascending and only a root page may be empty. */
-#include "etcd_files/bolt.h"
 #include "base/check.h"
 
 static enum error bolt_set_corrupt(struct bolt *bolt, uint64_t page, const char *what)

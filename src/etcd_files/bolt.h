@@ -34,7 +34,6 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "etcd_files/bolt.h"
 
 #define BOLT_PAGE_BYTES 4096u
 /* The maximum depth of a tree. Real databases are much shallower. */

@@ -3,7 +3,6 @@
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/random.h"
-#include "store/store.h"
 #include "store/store_leases.h"
 
 #define CONTENT_SCRUB_VERSION 1u

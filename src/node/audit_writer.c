@@ -16,9 +16,7 @@
 #include "base/mem.h"
 #include "codec/json.h"
 #include "os/file.h"
-#include "os/loop.h"
 #include "os/thread.h"
-#include "replog/files/disk_tools.h"
 
 /* There are two buffers of this size: the queue, and the batch that is being written. */
 #define QUEUE_BYTES_MAX (16u * 1024 * 1024)

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,12 +14,9 @@
 #include "base/mem.h"
 #include "base/release.h"
 #include "node/audit_writer.h"
-#include "node/config.h"
 #include "node/credentials.h"
 #include "node/data_dir.h"
-#include "node/join.h"
 #include "node/join_k8s.h"
-#include "node/lifecycle.h"
 #include "node/memory_budget.h"
 #include "node/pod.h"
 #include "node/tls_config.h"

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "node/config.h"
 #include "os/crypto/crypto.h"
 #include "replog/join/join_token.h"
 

@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "base/types.h"
-#include "node/config.h"
 #include "node/join_k8s.h"
 #include "node/tls_config.h"
 #include "os/net/socket.h"

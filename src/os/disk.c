@@ -27,7 +27,6 @@
 #include "base/types.h"
 #include "os/limits.h"
 #include "os/loop.h"
-#include "port/disk.h"
 
 /*
  * ---- read-ahead ----

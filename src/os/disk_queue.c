@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/loop.h"
 #include "os/thread.h"
 
 /* ---- io_uring writes ---- */

@@ -2,7 +2,6 @@
 
 #include <signal.h>
 #include <stdio.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/mem.h"

@@ -17,7 +17,6 @@
 #include "base/types.h"
 #include "os/file.h"
 #include "os/limits.h"
-#include "os/loop.h"
 
 /*
  * The supervisor is a small process between this process (the parent) and the child. It ensures that the child

@@ -4,8 +4,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/sort.h"
-#include "base/work.h"
 #include "store/store_internal.h"
 
 /* The number of records that are read from a cursor at a time. */

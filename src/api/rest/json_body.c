@@ -1,5 +1,4 @@
 /* json_body.c - parses JSON request bodies, and reads and writes keys and values as JSON fields. */
-#include "api/handlers.h"
 
 #include <inttypes.h>
 

@@ -1,6 +1,5 @@
 #include "api/status/backup_status.h"
 #include "codec/protobuf_message.h"
-#include "kv/backup_registry.h"
 #include "proto/binary.h"
 #include "proto/coracle.pb-c.h"
 

@@ -6,7 +6,6 @@
 #include "backup/key_pages.h"
 #include "backup/mirror/batch.h"
 #include "backup/mirror/position.h"
-#include "backup/observer.h"
 
 /* ---- verifying the source's history ---- */
 

@@ -26,7 +26,6 @@
 #include "backup/restore/restore.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
-#include "client/blocking/session.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "node/join.h"

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "backup/observer.h"
 #include "backup/restore/offline_log.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
@@ -16,7 +15,6 @@
 #include "replog/core/dedup.h"
 #include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
-#include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
 #include "replog/log/wal_salvage.h"
 #include "store/store_snapshot.h"

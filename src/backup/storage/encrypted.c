@@ -29,7 +29,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/crc32c.h"
 #include "base/hex.h"
 #include "base/mem.h"

@@ -21,7 +21,6 @@
 #include "kv/kv_snapshot.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/snapshot_format.h"
-#include "replog/log/wal_format.h"
 
 /* ==== formatting ==== */
 

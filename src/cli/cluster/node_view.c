@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "cli/remote.h"
 #include "client/blocking/response_check.h"
 #include "codec/json.h"
 #include "codec/utf8.h"

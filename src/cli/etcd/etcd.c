@@ -29,7 +29,6 @@
 #include "cli/etcd/etcd_flags.h"
 #include "cli/progress.h"
 #include "node/config.h"
-#include "node/context.h"
 #include "node/join.h"
 #include "node/tls_config.h"
 #include "os/net/dns_srv.h"

@@ -10,7 +10,6 @@
 
 #include "cli/backup/backup.h"
 #include "cli/cli.h"
-#include "cli/etcd/etcdctl_common.h"
 #include "client/response_text.h"
 
 static bool learner;

@@ -14,7 +14,6 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/etcd/etcdctl_common.h"
 #include "codec/json.h"
 
 /* --write-out may also come before a command's name. */

@@ -9,8 +9,6 @@
 
 #include "base/calendar.h"
 #include "base/mem.h"
-#include "cli/backup/archive.h"
-#include "cli/call.h"
 #include "cli/cluster/node_view.h"
 #include "cli/keys/history.h"
 #include "cli/remote.h"

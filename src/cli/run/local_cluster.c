@@ -17,7 +17,6 @@
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
 #include "node/context.h"
-#include "node/join.h"
 #include "os/crypto/crypto.h"
 #include "os/file.h"
 #include "os/net/socket.h"

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "cli/call.h"
-#include "cli/cli.h"
 
 /* Returns true if the cluster has several members but no cluster secret. Returns false if the server doesn't report
    this, as with etcd. */

@@ -4,7 +4,6 @@
 #include <strings.h>
 
 #include "cli/call.h"
-#include "cli/cli.h"
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
 #include "cli/users/role.h"

@@ -11,7 +11,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/net/socket.h"
 #include "os/net/tls_handshakes.h"
 #include "os/thread.h"
 

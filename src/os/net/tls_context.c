@@ -18,7 +18,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/crypto/certificate.h"
 #include "os/loop.h"
 
 #define HOSTS_TEXT_BYTES 200 /* for a certificate's host names; longer lists are truncated */

@@ -255,11 +255,7 @@ static enum error file_failed(struct disk *disk, const char *operation, const st
 
 static int open_retrying(const char *path, int flags)
 {
-    int fd;
-    do {
-        fd = open(path, flags | O_CLOEXEC, FILE_MODE);
-    } while (fd < 0 && errno == EINTR);
-    return fd;
+    return (int)TEMP_FAILURE_RETRY(open(path, flags | O_CLOEXEC, FILE_MODE));
 }
 
 /* Opens a file. If descriptors have run out and `waits_for_files` is set, waits for a free one, so that the node
@@ -344,11 +340,7 @@ static enum error posix_size(struct disk *disk, struct disk_file *file, uint64_t
 static int sync_retrying(int fd)
 {
     /* EINTR means that fdatasync was interrupted, not that writeback failed, so retrying is safe. */
-    int result;
-    do {
-        result = fdatasync(fd);
-    } while (result != 0 && errno == EINTR);
-    return result;
+    return (int)TEMP_FAILURE_RETRY(fdatasync(fd));
 }
 
 /* Drops the range from the page cache. Dirty pages can't be dropped, so they are written back first. */
@@ -506,20 +498,14 @@ static enum error posix_truncate(struct disk *disk, struct disk_file *file, uint
 {
     CHECK(size <= INT64_MAX);
     drop_read_ahead(disk);
-    int result;
-    do {
-        result = ftruncate(file->fd, (off_t)size);
-    } while (result != 0 && errno == EINTR);
+    int result = (int)TEMP_FAILURE_RETRY(ftruncate(file->fd, (off_t)size));
     return result == 0 ? ERR_OK : file_failed(disk, "ftruncate", file);
 }
 
 static enum error posix_allocate(struct disk *disk, struct disk_file *file, uint64_t offset, uint64_t size)
 {
     CHECK(offset <= INT64_MAX && size <= INT64_MAX - offset);
-    int result;
-    do {
-        result = fallocate(file->fd, 0, (off_t)offset, (off_t)size);
-    } while (result != 0 && errno == EINTR);
+    int result = (int)TEMP_FAILURE_RETRY(fallocate(file->fd, 0, (off_t)offset, (off_t)size));
     if (result == 0) return ERR_OK;
     if (!is_unsupported(errno)) return file_failed(disk, "fallocate", file);
 
@@ -535,10 +521,7 @@ static enum error posix_sync_directory(struct disk *disk, const char *path)
 {
     int fd = open_waiting_for_fds(disk, path, O_RDONLY | O_DIRECTORY);
     if (fd < 0) return os_disk_fail(disk, "open", path);
-    int result;
-    do {
-        result = fsync(fd);
-    } while (result != 0 && errno == EINTR);
+    int result = (int)TEMP_FAILURE_RETRY(fsync(fd));
     enum error error = result == 0 ? ERR_OK : os_disk_fail(disk, "fsync", path);
     close(fd);
     return error;
@@ -688,10 +671,8 @@ static enum error posix_lock(struct disk *disk, const char *path, struct disk_lo
     int fd = -1;
     enum error opened = open_lock(disk, path, &fd);
     if (opened != ERR_OK) return opened;
-    int result, name_fd = -1;
-    do {
-        result = flock(fd, LOCK_EX | LOCK_NB);
-    } while (result != 0 && errno == EINTR);
+    int name_fd = -1;
+    int result = (int)TEMP_FAILURE_RETRY(flock(fd, LOCK_EX | LOCK_NB));
     if (result != 0 && errno != EWOULDBLOCK) {
         result = name_fd = bind_lock_socket(fd);
         struct logger *logger = CONTAINER_OF(disk, struct os_disk, port)->logger;
@@ -732,10 +713,7 @@ static void posix_unlock(struct disk *disk, struct disk_lock *lock)
 static enum error posix_free_space(struct disk *disk, const char *path, uint64_t *out)
 {
     struct statvfs status;
-    int result;
-    do {
-        result = statvfs(path, &status);
-    } while (result != 0 && errno == EINTR);
+    int result = (int)TEMP_FAILURE_RETRY(statvfs(path, &status));
     if (result != 0 && !is_unsupported(errno)) return os_disk_fail(disk, "statvfs", path);
     bool has_size = result == 0 && status.f_blocks > 0 && status.f_frsize > 0;
     *out = has_size ? (uint64_t)status.f_bavail * status.f_frsize : DISK_SPACE_UNKNOWN;

@@ -245,10 +245,7 @@ static void append_json_fields(struct buffer *line, const char *fields)
 static bool is_writable_now(int fd)
 {
     struct pollfd ready = {.fd = fd, .events = POLLOUT};
-    int count;
-    do {
-        count = poll(&ready, 1, 0);
-    } while (count < 0 && errno == EINTR);
+    int count = (int)TEMP_FAILURE_RETRY(poll(&ready, 1, 0));
     return count != 0;
 }
 

@@ -56,11 +56,7 @@ void connection_reset_when_closed(int fd)
 
 static ssize_t plain_receive(struct os_connection *connection, void *data, size_t size)
 {
-    ssize_t received;
-    do {
-        received = recv(connection->fd, data, size, 0);
-    } while (received < 0 && errno == EINTR);
-    return received;
+    return TEMP_FAILURE_RETRY(recv(connection->fd, data, size, 0));
 }
 
 static ssize_t plain_send(struct os_connection *connection, const struct bytes *parts, size_t part_count)
@@ -70,12 +66,8 @@ static ssize_t plain_send(struct os_connection *connection, const struct bytes *
     for (size_t i = 0; part_count > 1 && i < part_count; i++) {
         vectors[i] = (struct iovec){.iov_base = (void *)parts[i].data, .iov_len = parts[i].size};
     }
-    ssize_t sent;
-    do {
-        sent = part_count == 1 ? send(connection->fd, parts->data, parts->size, MSG_NOSIGNAL)
-                               : sendmsg(connection->fd, &message, MSG_NOSIGNAL);
-    } while (sent < 0 && errno == EINTR);
-    return sent;
+    return TEMP_FAILURE_RETRY(part_count == 1 ? send(connection->fd, parts->data, parts->size, MSG_NOSIGNAL)
+                                              : sendmsg(connection->fd, &message, MSG_NOSIGNAL));
 }
 
 static bool plain_pending(const struct os_connection *connection)

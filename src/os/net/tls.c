@@ -120,10 +120,7 @@ static int socket_write(BIO *bio, const char *data, int size)
         buffer_append(&session->batch, data, (size_t)size);
         return size;
     }
-    ssize_t sent;
-    do {
-        sent = send(session->fd, data, (size_t)size, MSG_NOSIGNAL);
-    } while (sent < 0 && errno == EINTR);
+    ssize_t sent = TEMP_FAILURE_RETRY(send(session->fd, data, (size_t)size, MSG_NOSIGNAL));
     if (sent < 0 && connection_would_block(errno)) BIO_set_retry_write(bio);
     if (sent < 0) session->failure = errno;
     return (int)sent;
@@ -597,10 +594,7 @@ static bool flush_batch(struct tls_session *session)
 {
     struct buffer *batch = &session->batch;
     size_t offset = session->batch_sent_bytes;
-    ssize_t sent;
-    do {
-        sent = send(session->fd, batch->data + offset, batch->size - offset, MSG_NOSIGNAL);
-    } while (sent < 0 && errno == EINTR);
+    ssize_t sent = TEMP_FAILURE_RETRY(send(session->fd, batch->data + offset, batch->size - offset, MSG_NOSIGNAL));
     if (sent < 0) {
         if (!connection_would_block(errno)) session->send_failure = errno;
         return false;

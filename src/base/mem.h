@@ -77,6 +77,13 @@ void mem_set_overflow(const struct mem_overflow *new_overflow);
         UNPOISON((array) + (count), sizeof(array)[0]);                                                                 \
     } while (0)
 
+/* Does that, and adds `item` at the end. */
+#define MEM_APPEND(array, count, capacity, item)                                                                       \
+    do {                                                                                                               \
+        MEM_GROW(array, count, capacity);                                                                              \
+        (array)[(count)++] = (item);                                                                                   \
+    } while (0)
+
 /* Blocks that are kept for reuse. Their first word links them, and the rest is preserved. A zeroed list is empty. */
 struct free_list {
     void *first;

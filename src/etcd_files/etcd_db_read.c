@@ -213,8 +213,7 @@ static enum error import_version(struct etcd_db_importer *importer, const struct
     *kept = (struct imported_version){item->element, version.mod_revision, version.sub_revision,
                                       (uint32_t)version.key.size};
     if (version.key.size > 0) memcpy(kept->key, version.key.data, version.key.size);
-    MEM_GROW(importer->versions, importer->version_count, importer->version_capacity);
-    importer->versions[importer->version_count++] = kept;
+    MEM_APPEND(importer->versions, importer->version_count, importer->version_capacity, kept);
     return version.mod_revision == header->floor ? import_record_gaps(importer, version.sub_revision) : ERR_OK;
 }
 

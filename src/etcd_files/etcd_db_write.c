@@ -69,8 +69,7 @@ struct etcd_db_writer {
 
 static void append_pointer(struct pointer_array *pointer_array, const void *pointer)
 {
-    MEM_GROW(pointer_array->items, pointer_array->count, pointer_array->capacity);
-    pointer_array->items[pointer_array->count++] = pointer;
+    MEM_APPEND(pointer_array->items, pointer_array->count, pointer_array->capacity, pointer);
 }
 
 static void free_pointers(struct pointer_array *pointer_array)

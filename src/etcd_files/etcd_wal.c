@@ -33,8 +33,7 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
     if (wal->count > 0 && entry.index != wal->entries[wal->count - 1].index + 1) {
         return etcd_wal_set_corrupt(offset, "gap in the log before this entry", text);
     }
-    MEM_GROW(wal->entries, wal->count, wal->capacity);
-    wal->entries[wal->count++] = entry;
+    MEM_APPEND(wal->entries, wal->count, wal->capacity, entry);
     return ERR_OK;
 }
 

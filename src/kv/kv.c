@@ -15,8 +15,7 @@ void kv_outcome_free(struct kv_outcome *outcome)
 void kv_add_result(struct kv *kv, const struct kv_result *result)
 {
     struct kv_results *results = &kv->results;
-    MEM_GROW(results->items, results->count, results->capacity);
-    results->items[results->count++] = *result;
+    MEM_APPEND(results->items, results->count, results->capacity, *result);
 }
 
 static void kv_results_clear(struct kv_results *results)

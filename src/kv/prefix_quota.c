@@ -243,8 +243,7 @@ static void plan_add_write(void *user, const struct txn_op *op)
         if (quotas_match(plan->quotas, op->put.key) == NULL) return;
         struct planned_put *put = arena_alloc(&plan->arena, sizeof *put);
         *put = (struct planned_put){.key = op->put.key, .request = &op->put};
-        MEM_GROW(plan->puts, plan->put_count, plan->put_capacity);
-        plan->puts[plan->put_count++] = put;
+        MEM_APPEND(plan->puts, plan->put_count, plan->put_capacity, put);
         return;
     }
 
@@ -254,8 +253,7 @@ static void plan_add_write(void *user, const struct txn_op *op)
     if (span->one)
         span->end = bytes_of(arena_copy(&plan->arena, span->first.data, span->first.size), span->first.size + 1);
     if (range_span_is_empty(span)) return;
-    MEM_GROW(plan->deletes, plan->delete_count, plan->delete_capacity);
-    plan->deletes[plan->delete_count++] = span;
+    MEM_APPEND(plan->deletes, plan->delete_count, plan->delete_capacity, span);
 }
 
 /* Returns true if `key` is below the end of a range. An empty `end` means unbounded. */

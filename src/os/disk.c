@@ -606,8 +606,7 @@ static enum error posix_list(struct disk *disk, const char *path, void (*visit)(
             break;
         }
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0) continue;
-        MEM_GROW(names, count, capacity);
-        names[count++] = mem_copy_string(entry->d_name);
+        MEM_APPEND(names, count, capacity, mem_copy_string(entry->d_name));
     }
     closedir(directory);
 

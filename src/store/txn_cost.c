@@ -108,8 +108,7 @@ static void own_puts_gather_branch(struct own_puts *own, const struct txn_op *op
     for (uint32_t i = 0; i < count; i++) {
         if (ops[i].kind == TXN_NESTED) own_puts_gather(own, &ops[i].nested);
         if (ops[i].kind != TXN_PUT) continue;
-        MEM_GROW(own->puts, own->count, own->capacity);
-        own->puts[own->count++] = &ops[i].put;
+        MEM_APPEND(own->puts, own->count, own->capacity, &ops[i].put);
     }
 }
 

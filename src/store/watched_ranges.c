@@ -88,8 +88,7 @@ static bool target_ends_after(const struct watch_target *target, struct bytes ke
 
 void watch_matches_append(struct watch_matches *matches, struct watch_target *target)
 {
-    MEM_GROW(matches->targets, matches->count, matches->capacity);
-    matches->targets[matches->count++] = target;
+    MEM_APPEND(matches->targets, matches->count, matches->capacity, target);
 }
 
 static void target_match_ranges(struct treap_link *link, struct bytes key, unsigned unwanted,

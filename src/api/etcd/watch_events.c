@@ -37,8 +37,8 @@ void watch_events_unref(struct watch_events *events)
 
 static void watch_events_add_record(struct watch_events *events, struct store_record *record)
 {
-    MEM_GROW(events->records, events->record_count, events->record_capacity);
-    events->records[events->record_count++] = record != NULL ? store_record_ref(record) : NULL;
+    MEM_APPEND(events->records, events->record_count, events->record_capacity,
+               record != NULL ? store_record_ref(record) : NULL);
 }
 
 void watch_events_add(struct watch_events *events, const struct watch_event *event, bool is_last)

@@ -217,8 +217,7 @@ static void client_return_handle(struct s3_client *client, CURL *curl)
 {
     libcurl.easy_reset(curl); /* keeps the connection */
     pthread_mutex_lock(&client->lock);
-    MEM_GROW(client->idle, client->idle_count, client->idle_capacity);
-    client->idle[client->idle_count++] = curl;
+    MEM_APPEND(client->idle, client->idle_count, client->idle_capacity, curl);
     pthread_mutex_unlock(&client->lock);
 }
 

@@ -166,8 +166,7 @@ static bool append_changes_of_file(const struct archived_changes *query, struct 
         struct bytes compared = change.key;
         if (query->is_prefix && compared.size > query->key.size) compared.size = query->key.size;
         if (!bytes_equal(compared, query->key)) continue;
-        MEM_GROW(found, count, capacity);
-        found[count++] = change;
+        MEM_APPEND(found, count, capacity, change);
     }
     for (size_t i = count; i > 0; i--) append_archived_change(&found[i - 1], out);
     mem_free(found);
@@ -323,8 +322,7 @@ static struct writers *writers_new(struct call_run *run, const char *files, bool
             break;
         }
         ungetc(first, file);
-        MEM_GROW(writers->files, writers->file_count, writers->file_capacity);
-        writers->files[writers->file_count++] = file;
+        MEM_APPEND(writers->files, writers->file_count, writers->file_capacity, file);
     }
     mem_free(paths);
     return writers;
@@ -528,8 +526,7 @@ static bool writers_look_up(struct writers *writers, const json_t *changes)
     /* Keep the author of the previous page's last revision, since one revision can span several pages. */
     struct writer last = writers->count > 0 ? writers->items[--writers->count] : (struct writer){0};
     writers_clear_page(writers);
-    MEM_GROW(writers->items, writers->count, writers->capacity);
-    writers->items[writers->count++] = last;
+    MEM_APPEND(writers->items, writers->count, writers->capacity, last);
     if (json_array_size(changes) == 0 || json_get_integer(json_array_get(changes, 0), "revision") != last.revision)
         writers_clear_page(writers);
     size_t index;

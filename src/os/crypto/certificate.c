@@ -259,8 +259,7 @@ static enum error add_certificate(const struct pem_block *block, const char *pat
                                  "certificate %zu in %s is corrupt; copy or create the file again",
                                  file->certificate_count + 1, path);
     }
-    MEM_GROW(file->certificates, file->certificate_count, *capacity);
-    file->certificates[file->certificate_count++] = certificate;
+    MEM_APPEND(file->certificates, file->certificate_count, *capacity, certificate);
     return ERR_OK;
 }
 

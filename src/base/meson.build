@@ -20,6 +20,7 @@ base_sources = files(
     'shares.c',
     'sort.c',
     'types.c',
+    'utf8.c',
     'work.c',
 )
 base_dependencies = [isal, openssl]

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 
 #include "base/types.h"
+#include "base/utf8.h"
 #include "codec/json.h"
 #include "codec/protobuf_message.h"
-#include "codec/utf8.h"
 
 /* ---- fields of any message ---- */
 

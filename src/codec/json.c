@@ -2,9 +2,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "base/work.h"
 #include "codec/base64.h"
-#include "codec/utf8.h"
 
 /* ---- writing ---- */
 

@@ -3,6 +3,5 @@ codec_sources = files(
     'json.c',
     'protobuf_message.c',
     'transcode.c',
-    'utf8.c',
 )
 codec_dependencies = [proto_dep, jansson, openssl]

@@ -2,8 +2,8 @@
 
 #include "base/check.h"
 #include "base/protobuf_wire.h"
+#include "base/utf8.h"
 #include "base/work.h"
-#include "codec/utf8.h"
 
 /*
  * protobuf-c's memory overhead beyond the structs. While parsing, it keeps a record for each field: the first 16 on the

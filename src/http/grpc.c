@@ -2,8 +2,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "base/work.h"
-#include "codec/utf8.h"
 #include "http/http1.h"
 #include "http/http2_internal.h"
 

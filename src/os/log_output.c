@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 
 #define RECENT_LINES_MAX 16
 #define REPEAT_SPAN (10 * TIME_NS_PER_S)
@@ -72,33 +73,12 @@ static void append_escaped_text(struct buffer *line, const char *text, size_t si
     for (size_t i = 0; i < size; i++) append_escaped_byte(line, (unsigned char)text[i]);
 }
 
-/* Returns the length of the UTF-8 sequence at `at` (RFC 3629 §4), or 0 if it isn't valid. */
-static size_t utf8_size(const unsigned char *at, size_t left)
-{
-    unsigned char first = at[0];
-    size_t size = first < 0x80                    ? 1
-                  : first >= 0xc2 && first < 0xe0 ? 2
-                  : first >= 0xe0 && first < 0xf0 ? 3
-                  : first >= 0xf0 && first < 0xf5 ? 4
-                                                  : 0;
-    if (size == 0 || size > left) return 0;
-    for (size_t i = 1; i < size; i++) {
-        if ((at[i] & 0xc0) != 0x80) return 0;
-    }
-    /* Reject overlong forms, surrogates, and code points above U+10FFFF. */
-    if (first == 0xe0 && at[1] < 0xa0) return 0;
-    if (first == 0xed && at[1] >= 0xa0) return 0;
-    if (first == 0xf0 && at[1] < 0x90) return 0;
-    if (first == 0xf4 && at[1] >= 0x90) return 0;
-    return size;
-}
-
 static void append_json_string(struct buffer *line, const char *text, size_t size)
 {
     const unsigned char *at = (const unsigned char *)text;
     buffer_append_byte(line, '"');
     while (size > 0) {
-        size_t consumed = utf8_size(at, size);
+        size_t consumed = utf8_character_bytes(bytes_of(at, size));
         if (consumed == 0) {
             buffer_append_string(line, "\xef\xbf\xbd"); /* U+FFFD */
             consumed = 1;

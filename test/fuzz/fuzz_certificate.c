@@ -7,7 +7,7 @@
 #include <openssl/x509.h>
 
 #include "base/check.h"
-#include "codec/utf8.h"
+#include "base/utf8.h"
 #include "os/crypto/certificate.h"
 #include "os/crypto/crypto.h"
 

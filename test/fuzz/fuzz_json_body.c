@@ -7,9 +7,9 @@
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "codec/base64.h"
 #include "codec/json.h"
-#include "codec/utf8.h"
 #include "test/unit/api/fixture.h"
 #include "test/unit/commands.h"
 

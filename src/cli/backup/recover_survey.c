@@ -1,5 +1,5 @@
 #include "cli/backup/recover_survey.h"
-#include "codec/utf8.h"
+#include "base/utf8.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,9 +3,9 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "client/blocking/response_check.h"
 #include "codec/json.h"
-#include "codec/utf8.h"
 
 /* ==== querying several nodes ==== */
 

@@ -7,12 +7,12 @@
 #include <unistd.h>
 
 #include "base/types.h"
+#include "base/utf8.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"
 #include "cli/keys/txn.h"
 #include "codec/transcode.h"
-#include "codec/utf8.h"
 
 /* ==== the text format ==== */
 

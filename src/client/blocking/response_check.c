@@ -1,7 +1,7 @@
 #include "client/blocking/response_check.h"
 
 #include "base/mem.h"
-#include "codec/utf8.h"
+#include "base/utf8.h"
 #include "kv/lessor.h"
 #include "store/store_request.h"
 

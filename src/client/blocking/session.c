@@ -5,10 +5,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "client/blocking/rejection.h"
 #include "client/blocking/response_check.h"
 #include "client/response_error.h"
-#include "codec/utf8.h"
 #include "os/file.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"

@@ -4,7 +4,7 @@
 
 #include "../unit.h"
 #include "base/random.h"
-#include "codec/utf8.h"
+#include "base/utf8.h"
 
 static void assert_written(struct bytes text, const char *expected)
 {

@@ -94,7 +94,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/(core_names|crypto)\.h$"): {"base", "os"},
     re.compile(r"^openssl/evp\.h$"): {"base", "codec", "os"},
-    re.compile(r"^openssl/asn1\.h$"): {"codec", "os"},
+    re.compile(r"^openssl/asn1\.h$"): {"base", "os"},
     re.compile(r"^openssl/"): {"os"},
 }
 # Headers generated from proto/*.proto. "peer" is the protocol between members, and "etcd_files" describes the files in an etcd's
@@ -250,7 +250,8 @@ LIBRARY_SYMBOLS = [
     (re.compile(r"^nghttp2_\w+$"), {"http"}),  # its clock only feeds rate limiters, which http2.c disables
     (re.compile(r"^LZ4_\w+$"), {"replog", "store"}),
     (re.compile(r"^protobuf_c_\w+$"), {"codec", "api", "proto", "replog", "peer_proto"}),
-    (re.compile(r"^(?:EVP_(?:En|De)codeBlock|UTF8_(?:get|put)c)$"), {"codec"}),
+    (re.compile(r"^EVP_(?:En|De)codeBlock$"), {"codec"}),
+    (re.compile(r"^UTF8_(?:get|put)c$"), {"base"}),
     # jansson has a global seed, but it only chooses buckets: objects keep the order of their text.
     (re.compile(r"^json_(?:loadb|delete|set_alloc_funcs|integer|string\w+|array_\w+|object_\w+)$"), {"codec"}),
     (re.compile(r"^json_(?:integer_value|array_(?:get|size)|object_(?:get|iter\w*|key_to_iter))$"), {"codec", "api"}),

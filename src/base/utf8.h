@@ -1,8 +1,8 @@
 /*
  * utf8.h - UTF-8 encoding and validation (RFC 3629: no overlong forms, no surrogates, nothing above U+10FFFF).
  */
-#ifndef CORACLE_CODEC_UTF8_H
-#define CORACLE_CODEC_UTF8_H
+#ifndef CORACLE_BASE_UTF8_H
+#define CORACLE_BASE_UTF8_H
 
 #include "base/bytes.h"
 

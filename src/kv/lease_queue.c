@@ -110,12 +110,3 @@ time_ns lease_queue_due(const struct lease_queue *queue, const struct lease *lea
 {
     return heap_item(queue, heap_slot_of(queue, lease))->due;
 }
-
-void lease_queue_verify(const struct lease_queue *queue)
-{
-    CHECK(queue->count <= queue->capacity);
-    for (uint32_t slot = 1; slot <= queue->count; slot++) {
-        CHECK(heap_item(queue, slot)->lease->heap_slot == slot);
-        CHECK(slot == 1 || heap_item(queue, slot / 2)->due <= heap_item(queue, slot)->due);
-    }
-}

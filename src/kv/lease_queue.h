@@ -40,7 +40,4 @@ static inline bool lease_queue_has(const struct lease *lease)
 }
 time_ns lease_queue_due(const struct lease_queue *queue, const struct lease *lease);
 
-/* Checks the whole queue. For tests. */
-void lease_queue_verify(const struct lease_queue *queue);
-
 #endif

@@ -264,16 +264,6 @@ uint64_t lease_table_memory_bytes(const struct lease_table *table)
            table->keyless.capacity;
 }
 
-bool lease_table_has_key(const struct lease_table *table, const struct store_record *record)
-{
-    const struct lease *lease = lease_of_record(table, record);
-    if (lease == NULL) return false;
-    if (lease->key_tree != NULL) return index_find(lease->key_tree, store_record_key(record)) == record;
-    uint32_t at = 0;
-    while (at < lease->key_count && lease->keys[at] != record) at++;
-    return at < lease->key_count;
-}
-
 void lease_table_verify(const struct lease_table *table, uint64_t attached)
 {
     size_t slots_taken = 0;

@@ -90,6 +90,5 @@ void lease_table_key_changed(struct lease_table *table, struct store_record *bef
 uint64_t lease_table_memory_bytes(const struct lease_table *table);
 /* CHECKs the table's invariants. `attached` is the number of attached keys that the caller counted in the index. */
 void lease_table_verify(const struct lease_table *table, uint64_t attached);
-bool lease_table_has_key(const struct lease_table *table, const struct store_record *record);
 
 #endif

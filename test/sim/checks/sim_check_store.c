@@ -43,6 +43,17 @@ static void store_verify_record(const struct store *store, const struct store_re
     }
 }
 
+static bool lease_table_has_key(const struct lease_table *table, const struct store_record *record)
+{
+    if (store_record_lease(record) == 0) return false;
+    const struct lease *lease = lease_table_find(table, store_record_lease(record));
+    if (lease == NULL) return false;
+    if (lease->key_tree != NULL) return index_find(lease->key_tree, store_record_key(record)) == record;
+    uint32_t at = 0;
+    while (at < lease->key_count && lease->keys[at] != record) at++;
+    return at < lease->key_count;
+}
+
 void store_verify(const struct store *store)
 {
     store_check_invariants(store);

@@ -16,6 +16,15 @@ static time_ns earliest(const struct lease *leases)
     return first;
 }
 
+static void lease_queue_verify(const struct lease_queue *queue)
+{
+    assert_true(queue->count <= queue->capacity);
+    for (uint32_t slot = 1; slot <= queue->count; slot++) {
+        assert_int_equal(queue->items[slot - 1].lease->heap_slot, slot);
+        assert_true(slot == 1 || queue->items[slot / 2 - 1].due <= queue->items[slot - 1].due);
+    }
+}
+
 static void assert_first(const struct lease_queue *queue, const struct lease *leases)
 {
     lease_queue_verify(queue);

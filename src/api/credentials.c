@@ -3,22 +3,11 @@
 #include "codec/base64.h"
 #include "http/http1.h"
 
-/* Schemes are case-insensitive (RFC 9110 §11.1). */
-static bool strip_auth_scheme(struct bytes *header, const char *scheme)
-{
-    size_t size = strlen(scheme);
-    if (header->size <= size || header->data[size] != ' ' || !http1_equals(bytes_of(header->data, size), scheme)) {
-        return false;
-    }
-    *header = bytes_of(header->data + size + 1, header->size - size - 1);
-    return true;
-}
-
 struct credentials credentials_of(struct bytes header)
 {
     if (header.size == 0) return (struct credentials){.kind = CREDENTIALS_NONE};
-    enum credentials_kind kind = strip_auth_scheme(&header, "basic") ? CREDENTIALS_PASSWORD : CREDENTIALS_TOKEN;
-    if (kind == CREDENTIALS_TOKEN) strip_auth_scheme(&header, "bearer");
+    enum credentials_kind kind = bytes_skip_ignoring_case(&header, "basic ") ? CREDENTIALS_PASSWORD : CREDENTIALS_TOKEN;
+    if (kind == CREDENTIALS_TOKEN) bytes_skip_ignoring_case(&header, "bearer ");
     return (struct credentials){.kind = kind, .text = header};
 }
 

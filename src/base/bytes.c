@@ -297,3 +297,10 @@ void text_format(char *out, size_t out_size, const char *format, ...)
     text_vformat(out, out_size, format, arguments);
     va_end(arguments);
 }
+
+unsigned text_find(const char *word, const char *const *words, unsigned count)
+{
+    unsigned index = 0;
+    while (index < count && strcmp(word, words[index]) != 0) index++;
+    return index;
+}

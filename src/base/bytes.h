@@ -172,6 +172,9 @@ void buffer_append_u16(struct buffer *buffer, uint16_t value);
 void buffer_append_u32(struct buffer *buffer, uint32_t value);
 void buffer_append_u64(struct buffer *buffer, uint64_t value);
 
+/* Returns the index of `word` in `words`, or `count` if it isn't there. */
+unsigned text_find(const char *word, const char *const *words, unsigned count);
+
 /* Replacements for snprintf and vsnprintf, for the deterministic modules, which must not call those functions. The
    result is truncated to fit, and NUL-terminated. */
 void text_format(char *out, size_t out_size, const char *format, ...) __attribute__((format(printf, 3, 4)));

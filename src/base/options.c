@@ -374,3 +374,13 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
     }
     return problems->size == problems_before ? OPTIONS_OK : OPTIONS_BAD;
 }
+
+const char *options_variable_name(const char *prefix, const char *flag, char out[static 64])
+{
+    text_format(out, 64, "%s%s", prefix, flag);
+    for (char *at = out; *at != '\0'; at++) {
+        if (*at == '-') *at = '_';
+        if (*at >= 'a' && *at <= 'z') *at -= 'a' - 'A';
+    }
+    return out;
+}

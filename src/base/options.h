@@ -85,6 +85,9 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
 /* Appends a paragraph for each flag, as --help shows it. */
 void options_describe(const struct option_row *rows, size_t row_count, struct buffer *out);
 
+/* Writes the name of a flag's environment variable, such as ETCD_DATA_DIR for "ETCD_" and "data-dir". Returns `out`. */
+const char *options_variable_name(const char *prefix, const char *flag, char out[static 64]);
+
 /* Parses an unsigned decimal number. Returns false on any non-digit or on overflow. */
 bool options_parse_number(const char *text, uint64_t *out);
 /* Like options_parse_number, but KiB, MiB or GiB may follow. */

@@ -140,18 +140,11 @@ int cli_exit_of_options(enum options_outcome outcome)
     return outcome == OPTIONS_BAD ? CLI_USAGE : CLI_OK;
 }
 
-unsigned cli_find_word(const char *word, const char *const *words, unsigned count)
-{
-    unsigned index = 0;
-    while (index < count && strcmp(word, words[index]) != 0) index++;
-    return index;
-}
-
 bool cli_print_completion(const char *shell, const char *bash, const char *zsh, const char *fish)
 {
     static const char *const shells[] = {"bash", "zsh", "fish"};
     const char *const scripts[] = {bash, zsh, fish};
-    unsigned index = cli_find_word(shell, shells, ARRAY_COUNT(shells));
+    unsigned index = text_find(shell, shells, ARRAY_COUNT(shells));
     if (index < ARRAY_COUNT(shells)) fputs(scripts[index], stdout);
     return index < ARRAY_COUNT(shells);
 }

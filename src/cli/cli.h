@@ -53,9 +53,6 @@ static inline const char *cli_plural(uint64_t count)
     return count == 1 ? "" : "s";
 }
 
-/* Returns the index of `word` in `words`, or `count` if it isn't there. */
-unsigned cli_find_word(const char *word, const char *const *words, unsigned count);
-
 /* Prefixes all errors with "Error: ", as etcd's tools do. */
 void cli_fail_as_etcd(void);
 /* Prints "coracle: …" to stderr and returns `code`, so that a command can `return cli_fail(…)`. */

@@ -87,10 +87,8 @@ static bool is_zero_field(const ProtobufCFieldDescriptor *field, const uint8_t *
 static bool is_id_field(const ProtobufCFieldDescriptor *field)
 {
     static const char *const names[] = {"cluster_id", "member_id", "ID", "memberID"};
-    for (size_t i = 0; i < ARRAY_COUNT(names) && field->type == PROTOBUF_C_TYPE_UINT64; i++) {
-        if (strcmp(field->name, names[i]) == 0) return true;
-    }
-    return false;
+    return field->type == PROTOBUF_C_TYPE_UINT64 &&
+           text_find(field->name, names, ARRAY_COUNT(names)) < ARRAY_COUNT(names);
 }
 
 /* ---- JSON ---- */

@@ -401,19 +401,6 @@ const char *settings_nearest_field(const char *name)
     return nearest.best;
 }
 
-void settings_environment_name(const char *flag, char *out)
-{
-    static const char prefix[] = "CORACLE_";
-    size_t used = sizeof prefix - 1;
-    memcpy(out, prefix, used);
-    CHECK(used + strlen(flag) < 64);
-    for (; *flag != '\0'; flag++) {
-        char c = *flag;
-        out[used++] = c == '-' ? '_' : c >= 'a' && c <= 'z' ? (char)(c - 'a' + 'A') : c;
-    }
-    out[used] = '\0';
-}
-
 char *settings_unquote(const char *text)
 {
     char *copy = mem_copy_string(text);

@@ -157,9 +157,6 @@ enum setting_id settings_find_field(const char *name);
 /* Returns the closest field name to a misspelled one, or NULL. The string is static. */
 const char *settings_nearest_field(const char *name);
 
-/* Writes the name of the flag's environment variable to `out` (64 bytes): "CORACLE_API_PORT" for api-port. */
-void settings_environment_name(const char *flag, char *out);
-
 /*
  * Returns a copy of a flag's or environment variable's value, without surrounding quotes or a trailing CR. Container
  * engines pass such quotes through, and a CR comes from a file written on Windows. The caller owns the copy.

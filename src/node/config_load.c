@@ -190,7 +190,7 @@ static void config_apply_environment(struct config *config, char *const *environ
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const struct setting *setting = &settings_table[i];
         char name[64];
-        settings_environment_name(setting->flag, name);
+        options_variable_name("CORACLE_", setting->flag, name);
         const char *origin = name;
         const char *value = environment_get(environment, name);
         if (value != NULL && is_service_link(config, (enum setting_id)i, name, value)) value = NULL;

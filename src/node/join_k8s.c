@@ -86,11 +86,7 @@ static bool is_rfc1123_name(const char *name)
 {
     size_t size = strlen(name);
     if (size == 0 || name[0] == '-' || name[size - 1] == '-' || name[0] == '.' || name[size - 1] == '.') return false;
-    for (size_t i = 0; i < size; i++) {
-        char c = name[i];
-        if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '-' && c != '.') return false;
-    }
-    return true;
+    return strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-.") == size;
 }
 
 /* Strips the line breaks at the end. */
@@ -293,12 +289,10 @@ bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struc
 
 void join_k8s_read_namespace(const char *path, char *out, size_t size)
 {
-    struct buffer text = {0}, problems = {0};
-    char *file = downward_api_path(path, "k8s-ns");
-    const char *name = settings_file_read(SETTINGS_FILE_CLUSTER, file, &text, &problems) ? buffer_string(&text) : "";
+    struct buffer text = {0};
+    read_optional_file(path, "k8s-ns", &text);
+    const char *name = buffer_string(&text);
     snprintf(out, size, "%.*s", (int)strcspn(name, "\r\n"), name);
     if (!is_rfc1123_name(out)) out[0] = '\0';
-    mem_free(file);
-    buffer_free(&problems);
     buffer_free(&text);
 }

@@ -60,8 +60,7 @@ static const struct {
 
 bool etcd_is_json_path(struct bytes path)
 {
-    size_t size = strlen(ETCD_JSON_ROOT);
-    return path.size >= size && memcmp(path.data, ETCD_JSON_ROOT, size) == 0;
+    return bytes_has_prefix(path, bytes_of_string(ETCD_JSON_ROOT));
 }
 
 static bool has_path(const struct etcd_method *method, struct bytes path)

@@ -622,7 +622,7 @@ int debug_command(int argument_count, char **arguments)
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     static const char *const kinds[] = {
         [DEBUG_PRINT_LOG] = "log", [DEBUG_PRINT_SNAPSHOT] = "snapshot", [DEBUG_PRINT_STATE] = "state"};
-    options.kind = cli_find_word(positional[0], kinds, ARRAY_COUNT(kinds));
+    options.kind = text_find(positional[0], kinds, ARRAY_COUNT(kinds));
     if (options.kind == ARRAY_COUNT(kinds)) {
         return cli_fail(CLI_USAGE, "debug: unknown file type \"%s\"; use log, snapshot or state", positional[0]);
     }

@@ -458,7 +458,7 @@ int bench_command(int argument_count, char **arguments)
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    enum bench_operation operation = cli_find_word(options.operation, operation_names, ARRAY_COUNT(operation_names));
+    enum bench_operation operation = text_find(options.operation, operation_names, ARRAY_COUNT(operation_names));
     if (operation == ARRAY_COUNT(operation_names)) {
         return cli_fail(CLI_USAGE,
                         "--op: unknown operation \"%s\"; use put, get, mixed, fill, verify, txn, lease or watch",

@@ -89,10 +89,7 @@ static bool etcd_next_part(const char **text, struct bytes *part)
 static const char *value_of_variable(const char *flag)
 {
     char name[64];
-    if (flag == NULL) return NULL;
-    snprintf(name, sizeof name, "ETCD_%s", flag);
-    for (char *at = name; *at != '\0'; at++) *at = *at == '-' ? '_' : (char)toupper(*at);
-    return getenv(name);
+    return flag != NULL ? getenv(options_variable_name("ETCD_", flag, name)) : NULL;
 }
 
 /* Warns of each ETCD_ environment variable that matches no flag, so that a misspelled name doesn't go unnoticed. */

@@ -53,15 +53,6 @@ struct call_flags ctl_common_flags(void)
     return (struct call_flags)CALL_FLAGS(rows);
 }
 
-static void append_variable(const char *flag, struct buffer *out)
-{
-    buffer_append_string(out, "ETCDCTL_");
-    for (const char *at = flag; *at != '\0'; at++) {
-        buffer_append_byte(out, *at == '-' ? '_' : (uint8_t)(*at >= 'a' && *at <= 'z' ? *at - 32 : *at));
-    }
-    buffer_append_byte(out, '\0');
-}
-
 char **ctl_with_variables(struct arena *arena, int *count, char **arguments)
 {
     char **all = arena_alloc(arena, (2 * ARRAY_COUNT(rows) + (size_t)*count + 1) * sizeof *all);
@@ -71,10 +62,9 @@ char **ctl_with_variables(struct arena *arena, int *count, char **arguments)
         const char *name = i % 2 == 0 ? row->name : row->second_name;
         struct buffer text = {0};
         if (name == NULL) continue;
-        append_variable(name, &text);
-        const char *value = getenv((const char *)text.data);
+        char variable[64];
+        const char *value = getenv(options_variable_name("ETCDCTL_", name, variable));
         if (value != NULL && value[0] != '\0') {
-            buffer_clear(&text);
             buffer_append_format(&text, "--%s=%s", name, value);
             all[all_count++] = arena_copy(arena, text.data, text.size);
         }
@@ -135,7 +125,7 @@ int ctl_apply_flags(struct call_run *run)
         return cli_fail(CTL_FAILED, "--command-timeout: invalid duration \"%s\"; use one such as 5s or 300ms",
                         given.timeout);
     }
-    run->format = cli_find_word(given.format, call_format_names, CALL_FORMAT_COUNT);
+    run->format = text_find(given.format, call_format_names, CALL_FORMAT_COUNT);
     if (run->format == CALL_FORMAT_COUNT) {
         return cli_fail(CTL_BAD_FORMAT,
                         "--write-out: unknown format \"%s\"; use simple, fields, json, table or protobuf",

@@ -143,7 +143,7 @@ static void fill_downgrade(struct call_run *run, void *message)
     /* Indexed by the values of etcd's protobuf enum. */
     static const char *const actions[] = {"validate", "enable", "cancel"};
     Etcdserverpb__DowngradeRequest *request = message;
-    request->action = cli_find_word(run->call->ctl_done, actions, ARRAY_COUNT(actions));
+    request->action = text_find(run->call->ctl_done, actions, ARRAY_COUNT(actions));
     if (run->argument_count > 0) request->version = (char *)run->arguments[0];
 }
 

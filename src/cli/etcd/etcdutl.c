@@ -58,7 +58,7 @@ static int etcdutl_snapshot_status(int argument_count, char **arguments)
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &path, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    enum call_format format = cli_find_word(write_out, call_format_names, CALL_FORMAT_COUNT);
+    enum call_format format = text_find(write_out, call_format_names, CALL_FORMAT_COUNT);
     if (format == CALL_FORMAT_COUNT || format == CALL_PROTOBUF)
         return cli_fail(CLI_USAGE, "--write-out: unknown format \"%s\"; use simple, fields, json or table", write_out);
 

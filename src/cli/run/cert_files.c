@@ -180,9 +180,7 @@ struct host_list {
 /* Adds a host, unless it is in the list. Returns false if the list is full. */
 static bool host_list_add(struct host_list *list, const char *host)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->items[i], host) == 0) return true;
-    }
+    if (text_find(host, list->items, (unsigned)list->count) < list->count) return true;
     if (list->count == HOSTS_MAX) return false;
     list->items[list->count++] = host;
     return true;

@@ -66,10 +66,7 @@ static const char *name_after(const char *text, const char *prefix)
 
 static bool has_name(char *const *names, size_t count, const char *name)
 {
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(names[i], name) == 0) return true;
-    }
-    return false;
+    return text_find(name, (const char *const *)names, (unsigned)count) < count;
 }
 
 static void report_change(struct provision *provision, const char *what, const char *name)

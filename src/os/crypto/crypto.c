@@ -90,10 +90,7 @@ static bool has_small_order(const struct public_key *key)
     y.bytes[KEY_BYTES - 1] &= 0x7f;
     char hex[HEX_TEXT_BYTES(KEY_BYTES)];
     hex_encode(bytes_of(y.bytes, KEY_BYTES), hex);
-    for (size_t i = 0; i < ARRAY_COUNT(points); i++) {
-        if (strcmp(hex, points[i]) == 0) return true;
-    }
-    return false;
+    return text_find(hex, points, ARRAY_COUNT(points)) < ARRAY_COUNT(points);
 }
 
 static bool ed25519_verify(const struct public_key *key, struct bytes text,

@@ -11,6 +11,7 @@
 
 #include "../unit.h"
 #include "base/mem.h"
+#include "base/options.h"
 #include "node/config.h"
 #include "node/join.h"
 #include "os/limits.h"
@@ -225,7 +226,7 @@ TEST(every_setting_has_a_flag_a_variable_and_a_field)
         assert_non_null(setting->help);
         assert_int_equal(settings_find_field(setting->field), i);
         char name[64];
-        settings_environment_name(setting->flag, name);
+        options_variable_name("CORACLE_", setting->flag, name);
         assert_int_equal(strncmp(name, "CORACLE_", 8), 0);
         for (const char *at = name; *at != '\0'; at++) assert_true(*at == '_' || (*at >= 'A' && *at <= 'Z'));
     }

@@ -26,7 +26,6 @@ int etcdutl_command(int argument_count, char **arguments);
 /* `etcdutl snapshot restore`: a restore with etcd's flags. */
 int etcd_restore_command(int argument_count, char **arguments);
 int debug_command(int argument_count, char **arguments);
-int completion_command(int argument_count, char **arguments);
 int connection_command(int argument_count, char **arguments);
 
 /* Runs `coracle COMMAND …`, where COMMAND is a client command (call.h) such as "put", or a group of them such as

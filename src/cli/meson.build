@@ -29,7 +29,6 @@ cli_sources = files(
     'cluster/node_view.c',
     'cluster/status.c',
     'cluster/usage.c',
-    'completion.c',
     'credentials.c',
     'etcd/etcd.c',
     'etcd/etcd_config_file.c',
@@ -65,8 +64,7 @@ cli_sources = files(
     'users/auth.c',
     'users/provision.c',
     'users/provision_file.c',
-    'users/role.c',
-    'users/user.c',
+    'users/user_role.c',
 )
 completion = configuration_data()
 foreach name : ['bash', 'zsh', 'fish', 'etcdctl.bash', 'etcdctl.zsh', 'etcdctl.fish']

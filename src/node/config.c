@@ -541,46 +541,31 @@ static void append_setting_size(struct buffer *out, uint64_t bytes)
 void settings_remedy(enum setting_id id, struct buffer *out)
 {
     const struct setting *setting = &settings_table[id];
-    const unsigned long long low = setting->low;
-    const unsigned long long high = setting->high;
-    switch (setting->kind) {
-    case SETTING_IS_TEXT:
-        buffer_append_string(out, "give a nonempty string");
-        break;
-    case SETTING_IS_PATH:
-        buffer_append_string(out, "give a path");
-        break;
-    case SETTING_IS_PORT:
-        buffer_append_format(out, "give a port from %llu to %llu", low, high);
-        break;
-    case SETTING_IS_MILLIS:
-        buffer_append_format(out, "give milliseconds from %llu to %llu, without a unit", low, high);
-        break;
-    case SETTING_IS_NUMBER:
-        buffer_append_format(out, "give a number from %llu to %llu", low, high);
-        break;
-    case SETTING_IS_PERCENT:
-        buffer_append_format(out, "give a percentage from %llu to %llu, without a percent sign", low, high);
-        break;
-    case SETTING_IS_BYTES:
-        buffer_append_string(out, "give bytes, KiB, MiB or GiB, from ");
-        append_setting_size(out, low);
+    static const char *const nouns[] = {
+        [SETTING_IS_TEXT] = "a nonempty string",
+        [SETTING_IS_PATH] = "a path",
+        [SETTING_IS_PORT] = "a port",
+        [SETTING_IS_MILLIS] = "milliseconds",
+        [SETTING_IS_NUMBER] = "a number",
+        [SETTING_IS_PERCENT] = "a percentage",
+        [SETTING_IS_BYTES] = "bytes",
+        [SETTING_IS_SWITCH] = "true or false",
+        [SETTING_IS_CHOICE] = "one of ",
+    };
+    buffer_append_format(out, "give %s", nouns[setting->kind]);
+
+    if (setting->kind == SETTING_IS_BYTES) {
+        buffer_append_string(out, ", KiB, MiB or GiB, from ");
+        append_setting_size(out, setting->low);
         buffer_append_string(out, " to ");
-        append_setting_size(out, high);
-        break;
-    case SETTING_IS_SWITCH:
-        buffer_append_string(out, "give true or false");
-        break;
-    case SETTING_IS_CHOICE:
-        buffer_append_string(out, "give one of ");
-        for (const char *at = setting->choices; *at != '\0'; at++) {
-            if (*at == '|') {
-                buffer_append_string(out, ", ");
-            } else {
-                buffer_append_byte(out, (uint8_t)*at);
-            }
-        }
-        break;
+        append_setting_size(out, setting->high);
+    } else if (setting->kind == SETTING_IS_CHOICE) {
+        for (const char *at = setting->choices; *at != '\0'; at++)
+            buffer_append_format(out, *at == '|' ? ", " : "%c", *at);
+    } else if (setting->kind != SETTING_IS_SWITCH && !setting_kind_is_string(setting->kind)) {
+        buffer_append_format(out, " from %" PRIu64 " to %" PRIu64, setting->low, setting->high);
+        if (setting->kind == SETTING_IS_MILLIS) buffer_append_string(out, ", without a unit");
+        if (setting->kind == SETTING_IS_PERCENT) buffer_append_string(out, ", without a percent sign");
     }
 }
 
@@ -604,26 +589,13 @@ void config_problem(const struct config *config, struct buffer *problems, enum s
                     const char *remedy)
 {
     const struct setting_value *value = &config->values[id];
-    enum setting_kind kind = settings_table[id].kind;
-    bool quoted = setting_kind_is_string(kind);
     if (value->text == NULL) {
         config_add_problem(problems, "%s: %s (not set); %s", config_field(id), what, remedy);
-    } else if (quoted || value->text[0] == '\0') {
-        config_add_problem(problems, "%s: %s (\"%s\", from %s); %s", config_field(id), what, value->text, value->origin,
-                           remedy);
     } else {
-        config_add_problem(problems, "%s: %s (%s, from %s); %s", config_field(id), what, value->text, value->origin,
-                           remedy);
+        const char *quote = setting_kind_is_string(settings_table[id].kind) || value->text[0] == '\0' ? "\"" : "";
+        config_add_problem(problems, "%s: %s (%s%s%s, from %s); %s", config_field(id), what, quote, value->text, quote,
+                           value->origin, remedy);
     }
-}
-
-void config_warn(struct config *config, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    buffer_append_vformat(&config->warnings, format, arguments);
-    va_end(arguments);
-    buffer_append_byte(&config->warnings, '\n');
 }
 
 void config_record_given(struct config *config, const char *name, const char *value)

@@ -235,9 +235,6 @@ void config_add_problem(struct buffer *problems, const char *format, ...) __attr
 void config_problem(const struct config *config, struct buffer *problems, enum setting_id id, const char *what,
                     const char *remedy);
 
-/* Appends one line to config->warnings. */
-void config_warn(struct config *config, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
 /* Adds a name=value pair to config->given, the non-default settings that are logged at startup. config_load does this
    for the settings that it reads. */
 void config_record_given(struct config *config, const char *name, const char *value);

@@ -168,9 +168,9 @@ static const char *environment_get(char *const *environment, const char *name)
 static bool is_service_link(struct config *config, enum setting_id id, const char *name, const char *value)
 {
     if (settings_table[id].kind != SETTING_IS_PORT || strstr(value, "://") == NULL) return false;
-    config_warn(config,
-                "%s: ignored %s=%s, which is a Kubernetes or Docker service link; set enableServiceLinks: false",
-                config_field(id), name, value);
+    config_add_problem(&config->warnings,
+                       "%s: ignored %s=%s, which is a Kubernetes or Docker service link; set enableServiceLinks: false",
+                       config_field(id), name, value);
     return true;
 }
 

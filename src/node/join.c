@@ -189,10 +189,10 @@ static void adopt_listed_port(struct config *config, enum setting_id id, uint16_
     if (config->values[id].source == CONFIG_DEFAULT) {
         if (config_number(config, id) != listed) config_derive_number(config, id, listed, "cluster_config_path");
     } else if (config_number(config, id) != listed) {
-        config_warn(config,
-                    "%s: differs from the cluster configuration, which the other members use (%" PRIu64
-                    ", from %s; the cluster configuration has %u)",
-                    config_field(id), config_number(config, id), config->values[id].origin, listed);
+        config_add_problem(&config->warnings,
+                           "%s: differs from the cluster configuration, which the other members use (%" PRIu64
+                           ", from %s; the cluster configuration has %u)",
+                           config_field(id), config_number(config, id), config->values[id].origin, listed);
     }
 }
 
@@ -200,10 +200,11 @@ static void warn_about_extra_ports(struct config *config, enum setting_id id, co
 {
     for (uint32_t i = 1; i < urls->count; i++) {
         if (urls->items[i].port == config_number(config, id)) continue;
-        config_warn(config,
-                    "%s: the cluster configuration also lists port %u, on which this node doesn't listen; forward that "
-                    "port, or remove it",
-                    config_field(id), urls->items[i].port);
+        config_add_problem(
+            &config->warnings,
+            "%s: the cluster configuration also lists port %u, on which this node doesn't listen; forward that "
+            "port, or remove it",
+            config_field(id), urls->items[i].port);
     }
 }
 
@@ -414,8 +415,9 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
     join_parse_metrics_urls(config, &(struct member_urls){0}, problems);
     check_ports_differ(config, problems);
     if (out->count > 0 && out->count % 2 == 0 && !out->joins) {
-        config_warn(config, "cluster_config_path: %u members tolerate no more failures than %u; use an odd number",
-                    out->count, out->count - 1);
+        config_add_problem(&config->warnings,
+                           "cluster_config_path: %u members tolerate no more failures than %u; use an odd number",
+                           out->count, out->count - 1);
     }
     return problems->size == problems_before;
 }

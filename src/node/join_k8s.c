@@ -196,13 +196,6 @@ void join_k8s_list_pods(const struct configured_member *first, struct configurat
     }
 }
 
-/* Returns the file's content. An empty file yields "", because join_k8s_parse treats a NULL pointer as a file that
-   couldn't be read. */
-static struct bytes downward_api_text(const struct buffer *read)
-{
-    return read->size > 0 ? buffer_bytes(read) : bytes_of_string("");
-}
-
 static char *downward_api_path(const char *path, const char *name)
 {
     struct stat about;
@@ -214,13 +207,21 @@ static char *downward_api_path(const char *path, const char *name)
     return mem_format("%.*s%s%s", (int)size, path, size > 0 && path[size - 1] != '/' ? "/" : "", name);
 }
 
+/* Returns the content, which `storage` holds. Its `data` is NULL only if the file can't be read. */
+static struct bytes downward_api_read(const char *path, const char *name, struct buffer *storage,
+                                      struct buffer *problems)
+{
+    char *file = downward_api_path(path, name);
+    bool good = settings_file_read(SETTINGS_FILE_CLUSTER, file, storage, problems);
+    mem_free(file);
+    return good ? bytes_of(buffer_string(storage), storage->size) : bytes_of(NULL, 0);
+}
+
 /* Leaves `out` empty if the file can't be read. */
 static void read_optional_file(const char *path, const char *name, struct buffer *out)
 {
     struct buffer problems = {0};
-    char *file = downward_api_path(path, name);
-    if (!settings_file_read(SETTINGS_FILE_CLUSTER, file, out, &problems)) buffer_clear(out);
-    mem_free(file);
+    if (downward_api_read(path, name, out, &problems).data == NULL) buffer_clear(out);
     buffer_free(&problems);
 }
 
@@ -269,21 +270,15 @@ bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struc
 {
     struct buffer labels = {0};
     struct buffer name_space = {0};
-    char *labels_path = downward_api_path(path, "labels");
-    char *name_space_path = downward_api_path(path, "k8s-ns");
-    struct bytes nothing = bytes_of(NULL, 0);
-    bool labels_read = settings_file_read(SETTINGS_FILE_CLUSTER, labels_path, &labels, problems);
-    bool name_space_read = settings_file_read(SETTINGS_FILE_CLUSTER, name_space_path, &name_space, problems);
+    struct bytes labels_text = downward_api_read(path, "labels", &labels, problems);
+    struct bytes name_space_text = downward_api_read(path, "k8s-ns", &name_space, problems);
     size_t problems_before = problems->size;
     uint32_t size = join_k8s_has_size(path) ? check_size_and_uid(path, problems) : 0;
-    join_k8s_parse(labels_read ? downward_api_text(&labels) : nothing,
-                   name_space_read ? downward_api_text(&name_space) : nothing, size, rpc_port, api_port, out, problems);
+    join_k8s_parse(labels_text, name_space_text, size, rpc_port, api_port, out, problems);
     out->joins = size != 0;
-    bool good = problems->size == problems_before && labels_read && name_space_read;
+    bool good = problems->size == problems_before && labels_text.data != NULL && name_space_text.data != NULL;
     buffer_free(&labels);
     buffer_free(&name_space);
-    mem_free(labels_path);
-    mem_free(name_space_path);
     return good;
 }
 

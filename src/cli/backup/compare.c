@@ -16,7 +16,6 @@
 
 #include "backup/key_pages.h"
 #include "backup/mirror/position.h"
-#include "base/mem.h"
 #include "base/sort.h"
 #include "base/types.h"
 #include "cli/progress.h"
@@ -298,7 +297,7 @@ static bool list_leases(struct comparison *comparison, struct compared_cluster *
         session_call(side->session, ETCD_LEASE_LEASES, &request.base, 0);
     if (response == NULL) return compare_fail(comparison, side);
     out->count = response->n_leases;
-    out->items = mem_alloc((out->count + 1) * sizeof out->items[0]);
+    out->items = arena_alloc(&comparison->run->arena, (out->count + 1) * sizeof out->items[0]);
     for (size_t i = 0; i < out->count; i++) out->items[i] = response->leases[i]->id;
     sort_numbers(out->items, out->count);
     return true;
@@ -320,8 +319,6 @@ static bool compare_leases(struct comparison *comparison)
         a += in_first;
         b += in_second;
     }
-    mem_free(leases[0].items);
-    mem_free(leases[1].items);
     return good;
 }
 
@@ -362,18 +359,12 @@ static int compare_name_pointers(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static struct sorted_names copy_names(char **items, size_t count)
+static struct sorted_names copy_names(struct arena *arena, char **items, size_t count)
 {
-    struct sorted_names names = {.items = mem_alloc((count + 1) * sizeof names.items[0]), .count = count};
-    for (size_t i = 0; i < count; i++) names.items[i] = mem_copy_string(items[i]);
+    struct sorted_names names = {.items = arena_alloc(arena, (count + 1) * sizeof names.items[0]), .count = count};
+    for (size_t i = 0; i < count; i++) names.items[i] = arena_copy(arena, items[i], strlen(items[i]) + 1);
     qsort(names.items, count, sizeof names.items[0], compare_name_pointers);
     return names;
-}
-
-static void free_names(struct sorted_names *names)
-{
-    for (size_t i = 0; i < names->count; i++) mem_free(names->items[i]);
-    mem_free(names->items);
 }
 
 static bool list_users_or_roles(struct comparison *comparison, struct compared_cluster *side, bool users,
@@ -385,12 +376,12 @@ static bool list_users_or_roles(struct comparison *comparison, struct compared_c
         const Etcdserverpb__AuthUserListResponse *response =
             session_call(side->session, ETCD_USER_LIST, &user_request.base, 0);
         if (response == NULL) return compare_fail(comparison, side);
-        *out = copy_names(response->users, response->n_users);
+        *out = copy_names(&comparison->run->arena, response->users, response->n_users);
     } else {
         const Etcdserverpb__AuthRoleListResponse *response =
             session_call(side->session, ETCD_ROLE_LIST, &role_request.base, 0);
         if (response == NULL) return compare_fail(comparison, side);
-        *out = copy_names(response->roles, response->n_roles);
+        *out = copy_names(&comparison->run->arena, response->roles, response->n_roles);
     }
     return true;
 }
@@ -434,8 +425,6 @@ static bool compare_users_or_roles(struct comparison *comparison, bool users)
         a += order <= 0;
         b += order >= 0;
     }
-    free_names(&names[0]);
-    free_names(&names[1]);
     return good;
 }
 

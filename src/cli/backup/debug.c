@@ -39,9 +39,7 @@ struct debug_print {
 
 static void debug_line_begin(struct debug_print *print, const char *name)
 {
-    buffer_append_string(print->out, print->options.json ? "{\"line\":\"" : "");
-    buffer_append_string(print->out, name);
-    buffer_append_string(print->out, print->options.json ? "\"" : "");
+    buffer_append_format(print->out, print->options.json ? "{\"line\":\"%s\"" : "%s", name);
 }
 
 static void debug_line_end(struct debug_print *print)
@@ -51,9 +49,7 @@ static void debug_line_end(struct debug_print *print)
 
 static void field_name(struct debug_print *print, const char *name)
 {
-    buffer_append_string(print->out, print->options.json ? ",\"" : " ");
-    buffer_append_string(print->out, name);
-    buffer_append_string(print->out, print->options.json ? "\":" : "=");
+    buffer_append_format(print->out, print->options.json ? ",\"%s\":" : " %s=", name);
 }
 
 static void field_number(struct debug_print *print, const char *name, uint64_t value)
@@ -501,14 +497,13 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
 
     debug_line_begin(print, "slot");
     field_number(print, "offset", offset);
+    field_text(print, "kind", kind);
     if (error != ERR_OK) {
-        field_text(print, "kind", kind);
         field_text(print, "state", error == ERR_NO_FILE ? "empty" : error_code(error));
         print->bad = true;
         debug_line_end(print);
         return magic == WAL_METADATA_MAGIC || magic == SNAPSHOT_METADATA_MAGIC || magic == RAFT_STATE_MAGIC;
     }
-    field_text(print, "kind", kind);
     field_text(print, "state", "good");
     field_number(print, "generation", generation);
     if (magic == WAL_METADATA_MAGIC) {

@@ -35,9 +35,11 @@
 #define TAR_CHECKSUM 148
 #define TAR_CHECKSUM_BYTES 8
 
+/* Pads a file. Two blocks of zeros end the archive. */
+static const uint8_t zeros[2 * TAR_BLOCK];
+
 static bool tar_append_file(struct new_file *tar, const char *directory, const char *name, struct bytes content)
 {
-    static const uint8_t zeros[TAR_BLOCK];
     char header[TAR_BLOCK] = {0};
     snprintf(header, 100, "coracle-report/%s%s%s", directory, directory[0] != '\0' ? "/" : "", name);
     /* Mode, user, group, size and time are NUL-terminated octal fields. */
@@ -52,12 +54,6 @@ static bool tar_append_file(struct new_file *tar, const char *directory, const c
     size_t rest = (TAR_BLOCK - content.size % TAR_BLOCK) % TAR_BLOCK;
     return new_file_append(tar, bytes_of(header, sizeof header)) && new_file_append(tar, content) &&
            new_file_append(tar, bytes_of(zeros, rest));
-}
-
-static bool tar_append_end(struct new_file *tar)
-{
-    static const uint8_t zeros[2 * TAR_BLOCK];
-    return new_file_append(tar, bytes_of(zeros, sizeof zeros));
 }
 
 /* ---- data from the nodes ---- */
@@ -219,7 +215,7 @@ static int write_report(void *user, struct new_file *tar)
     bool good = bundle_append_versions(tar) && bundle_append_nodes(tar, remote) &&
                 (config_file == NULL || bundle_append_settings(tar, config_file)) &&
                 (log_file != NULL ? bundle_append_log_file(tar, log_file) : bundle_append_journal(tar)) &&
-                tar_append_end(tar);
+                new_file_append(tar, bytes_of(zeros, sizeof zeros));
     return good ? CLI_OK : CLI_FAILED;
 }
 

@@ -136,10 +136,6 @@ bool node_view_read(const char *text, struct node_view *out)
     struct arena arena = {0};
     const json_t *root = node_view_parse(text, &arena);
     *out = (struct node_view){0};
-    if (root == NULL) {
-        arena_free(&arena);
-        return false;
-    }
     view_copy_text(root, "cluster_id", out->cluster_id, sizeof out->cluster_id);
     view_copy_text(root, "version", out->version, sizeof out->version);
     view_copy_text(root, "cluster_release", out->cluster_release, sizeof out->cluster_release);
@@ -167,7 +163,7 @@ bool node_view_read(const char *text, struct node_view *out)
         if (member->leads) memcpy(out->leader, member->node_id, sizeof out->leader);
     }
     arena_free(&arena);
-    return true;
+    return root != NULL;
 }
 
 const char *node_view_query(struct session *session)

@@ -124,31 +124,32 @@ static void print_usage_table(const json_t *response)
     cli_print_and_free(&out);
 }
 
-static void print_json_response(const json_t *response)
+/* Returns the response only if the caller still has to print it as text. Sets run->exit_code. */
+static const json_t *usage_request(struct call_run *run, const char *method, const char *path, const char *field)
 {
+    if (!call_connect(run, false)) return NULL;
+    const json_t *response = session_call_json(run->session, method, path, "", field, &run->arena);
+    run->exit_code = response != NULL ? CLI_OK : remote_fail(run->session, NULL);
+    if (response == NULL || !run->remote.json) return response;
+
     struct buffer out = {0};
     json_append_value(&out, response, "");
     buffer_append_byte(&out, '\n');
     cli_print_and_free(&out);
+    return NULL;
 }
 
 static int run_usage(struct call_run *run)
 {
-    if (!call_connect(run, false)) return run->exit_code;
     struct buffer path = {0};
     buffer_append_format(&path, "/v1/usage?limit=%" PRIu64 "&separator=", limit);
     buffer_append_for_url(&path, bytes_of_string(separator));
     buffer_append_string(&path, "&prefix=");
     if (run->argument_count > 0) buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
-    const json_t *response = session_call_json(run->session, "GET", buffer_string(&path), "", "largest", &run->arena);
+    const json_t *response = usage_request(run, "GET", buffer_string(&path), "largest");
     buffer_free(&path);
-    if (response == NULL) return remote_fail(run->session, NULL);
-    if (run->remote.json) {
-        print_json_response(response);
-    } else {
-        print_usage_table(response);
-    }
-    return CLI_OK;
+    if (response != NULL) print_usage_table(response);
+    return run->exit_code;
 }
 
 static const struct option_row usage_flags[] = {
@@ -233,33 +234,21 @@ static void print_quota_table(const json_t *quotas)
 
 static int run_quota_list(struct call_run *run)
 {
-    if (!call_connect(run, false)) return run->exit_code;
-    const json_t *response = session_call_json(run->session, "GET", "/v1/quotas", "", "quotas", &run->arena);
-    if (response == NULL) return remote_fail(run->session, NULL);
-
-    const json_t *quotas = json_object_get(response, "quotas");
-    if (run->remote.json) {
-        print_json_response(response);
-    } else if (json_array_size(quotas) > 0) {
-        print_quota_table(quotas);
-    }
-    return CLI_OK;
+    const json_t *quotas = json_object_get(usage_request(run, "GET", "/v1/quotas", "quotas"), "quotas");
+    if (json_array_size(quotas) > 0) print_quota_table(quotas);
+    return run->exit_code;
 }
 
 static int request_quota_change(struct call_run *run, const char *method)
 {
-    if (!call_connect(run, false)) return run->exit_code;
     struct buffer path = {0};
     buffer_append_string(&path, "/v1/quotas?prefix=");
     buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
     if (quota_limit.keys != 0) buffer_append_format(&path, "&keys=%" PRIu64, quota_limit.keys);
     if (quota_limit.bytes != 0) buffer_append_format(&path, "&bytes=%" PRIu64, quota_limit.bytes);
-    const json_t *response = session_call_json(run->session, method, buffer_string(&path), "", "revision", &run->arena);
+    usage_request(run, method, buffer_string(&path), "revision");
     buffer_free(&path);
-
-    if (response == NULL) return remote_fail(run->session, NULL);
-    if (run->remote.json) print_json_response(response);
-    return CLI_OK;
+    return run->exit_code;
 }
 
 static int run_quota_set(struct call_run *run)

@@ -66,11 +66,7 @@ static size_t split_urls(struct call_run *run, char ***out)
     char *text = arena_copy(&run->arena, peer_urls, size);
     for (size_t i = 0; i < size; i++) count += text[i] == ',';
     *out = arena_alloc(&run->arena, count * sizeof **out);
-    for (size_t i = 0; i < count; i++) {
-        (*out)[i] = text;
-        text += strcspn(text, ",");
-        *text++ = '\0';
-    }
+    for (size_t i = 0; i < count; i++) (*out)[i] = strsep(&text, ",");
     return count;
 }
 

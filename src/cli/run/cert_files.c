@@ -112,10 +112,7 @@ static const char **keep_hosts(struct certificate_request *request, const struct
 {
     const char **hosts = mem_alloc((old->host_count + request->host_count + 1) * sizeof hosts[0]);
     size_t count = 0;
-    while (count < old->host_count) {
-        hosts[count] = old->hosts[count];
-        count++;
-    }
+    for (; count < old->host_count; count++) hosts[count] = old->hosts[count];
     for (size_t i = 0; i < request->host_count; i++) {
         if (!certificate_covers_host(old, request->hosts[i])) hosts[count++] = request->hosts[i];
     }

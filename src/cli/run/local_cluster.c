@@ -91,10 +91,10 @@ static bool write_cluster_file(const char *path, const char *text, mode_t mode)
 }
 
 /* Also frees `text`. Only the owner may change the file, whatever the umask is. */
-static bool write_and_free(const char *path, struct buffer *text)
+static bool write_and_free(const char *path, struct buffer text)
 {
-    bool good = write_cluster_file(path, buffer_string(text), 0644);
-    buffer_free(text);
+    bool good = write_cluster_file(path, buffer_string(&text), 0644);
+    buffer_free(&text);
     return good;
 }
 
@@ -205,8 +205,7 @@ static bool create_node(const char *directory, const char *cluster_file, const s
 {
     char *node = local_cluster_path(directory, member->node_id, NULL);
     char *file = local_cluster_path(directory, member->node_id, "config.json");
-    struct buffer text = node_json(directory, cluster_file, member);
-    bool good = create_cluster_directory(node) && write_and_free(file, &text);
+    bool good = create_cluster_directory(node) && write_and_free(file, node_json(directory, cluster_file, member));
     mem_free(node);
     mem_free(file);
     return good;
@@ -230,10 +229,8 @@ bool local_cluster_create(const char *directory, const struct configuration *mem
     for (uint32_t i = 0; good && i < members->count; i++) {
         good = create_node(base, cluster_file, &members->items[i]);
     }
-    if (good) { /* written last, since this file marks the cluster as existing */
-        struct buffer list = cluster_json(members);
-        good = write_and_free(cluster_file, &list);
-    }
+    /* written last, since this file marks the cluster as existing */
+    good = good && write_and_free(cluster_file, cluster_json(members));
     mem_free(cluster_file);
     mem_free(base);
     return good;
@@ -244,8 +241,7 @@ bool local_cluster_create(const char *directory, const struct configuration *mem
 bool local_cluster_write_ports(const struct local_cluster *cluster)
 {
     char *cluster_file = local_cluster_path(cluster->directory, "cluster.json", NULL);
-    struct buffer list = cluster_json(&cluster->members);
-    bool good = write_and_free(cluster_file, &list);
+    bool good = write_and_free(cluster_file, cluster_json(&cluster->members));
     mem_free(cluster_file);
     return good;
 }
@@ -548,7 +544,7 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
     node->is_child = true;
     struct buffer text = {0};
     buffer_append_format(&text, "%d\n", (int)pid);
-    return write_and_free(node->pid_file, &text);
+    return write_and_free(node->pid_file, text);
 }
 
 /* If the process can't be signaled, as when another user owns it, prints the error and returns false. */

@@ -36,24 +36,6 @@ static const char examples[] =
     "  coracle serve --id=node-1 --cluster-config-path=cluster.json --data-dir=/var/lib/coracle\n"
     "  coracle serve --config-file=/etc/coracle/coracle.json --check\n";
 
-static int print_serve_help(void)
-{
-    struct buffer text = {0};
-    buffer_append_string(&text, usage);
-    config_help(&text);
-    buffer_append_string(&text, examples);
-    cli_print_and_free(&text);
-    return NODE_EXIT_OK;
-}
-
-static int print_config(const struct config *config)
-{
-    struct buffer text = {0};
-    config_print(config, &text);
-    cli_print_and_free(&text);
-    return NODE_EXIT_OK;
-}
-
 /* For --single-node. `url` is the address at which a client on this host reaches the node. */
 static void print_next_steps(const struct config *config, const struct member_url *url)
 {
@@ -117,16 +99,17 @@ int serve_command(int argument_count, char **arguments)
 {
     struct config config;
     struct configuration cluster;
-    struct buffer problems = {0};
+    struct buffer problems = {0}, out = {0};
     char listen_host[ADDRESS_BYTES_MAX + 1];
-    int exit_code;
+    int exit_code = NODE_EXIT_OK;
 
     config_load(&config, argument_count, arguments, environ, &problems);
     if (config.help) {
-        exit_code = print_serve_help();
+        buffer_append_string(&out, usage);
+        config_help(&out);
+        buffer_append_string(&out, examples);
     } else if (config.version) {
         printf("coracle %s\n", version_string());
-        exit_code = NODE_EXIT_OK;
     } else {
         join_resolve(&config, &cluster, listen_host, &problems);
         config_check_paths(&config, &problems);
@@ -135,16 +118,16 @@ int serve_command(int argument_count, char **arguments)
             cli_print_error(buffer_bytes(&problems));
             exit_code = NODE_EXIT_CONFIG;
         } else if (config.print_config) {
-            exit_code = print_config(&config);
+            config_print(&config, &out);
         } else if (config.check) {
             cli_print_error(buffer_bytes(&config.warnings));
             puts("ok");
-            exit_code = NODE_EXIT_OK;
         } else {
             struct join_listen listen = join_listen_on(&config, listen_host);
             exit_code = serve_run(&config, &cluster, &listen, true);
         }
     }
+    cli_print_and_free(&out);
     buffer_free(&problems);
     config_free(&config);
     return exit_code;

@@ -391,16 +391,6 @@ static void fail_endpoint(struct client *client)
         drain_current_connection(client);
 }
 
-static void unlink_connection(struct endpoint_connection *connection)
-{
-    struct client *client = connection->client;
-    if (client->current == connection) {
-        client->current = NULL;
-    } else {
-        LIST_REMOVE(connection, in_draining);
-    }
-}
-
 /* Closes a connection. Its calls are retried on another connection, or fail. If it was the current connection, the
    client also fails over to the next endpoint. The exception is an idle connection that had received the server's
    HTTP/2 preface: closing that isn't a failure of the endpoint. */
@@ -409,7 +399,11 @@ static void client_close_connection(struct endpoint_connection *connection)
     struct client *client = connection->client;
     bool was_idle = TAILQ_EMPTY(&client->waiting) && http2_stream_count(connection->http2) == 0;
     bool was_current = client->current == connection;
-    unlink_connection(connection);
+    if (was_current) {
+        client->current = NULL;
+    } else {
+        LIST_REMOVE(connection, in_draining);
+    }
     if (was_current && (!connection->got_preface || !was_idle)) fail_endpoint(client);
     client->due = true;
 

@@ -203,22 +203,6 @@ static bool is_integer(const char *text, size_t size)
     return true;
 }
 
-static void append_json_fields(struct buffer *line, const char *fields)
-{
-    struct log_field field;
-    while (next_log_field(&fields, &field)) {
-        buffer_append_byte(line, ',');
-        append_json_string(line, field.key != NULL ? field.key : "text",
-                           field.key != NULL ? field.key_size : strlen("text"));
-        buffer_append_byte(line, ':');
-        if (is_integer(field.value, field.value_size)) {
-            buffer_append(line, field.value, field.value_size);
-        } else {
-            append_json_string(line, field.value, field.value_size);
-        }
-    }
-}
-
 /* ---- lines ---- */
 
 /* Returns true if a write of PIPE_BUF bytes wouldn't block. */
@@ -232,7 +216,18 @@ static bool is_writable_now(int fd)
 /* Appends the log fields and the repeat count to a JSON object, and closes it. */
 static void append_json_rest(struct buffer *line, const char *fields, uint64_t repeated)
 {
-    append_json_fields(line, fields);
+    struct log_field field;
+    while (next_log_field(&fields, &field)) {
+        buffer_append_byte(line, ',');
+        append_json_string(line, field.key != NULL ? field.key : "text",
+                           field.key != NULL ? field.key_size : strlen("text"));
+        buffer_append_byte(line, ':');
+        if (is_integer(field.value, field.value_size)) {
+            buffer_append(line, field.value, field.value_size);
+        } else {
+            append_json_string(line, field.value, field.value_size);
+        }
+    }
     if (repeated > 0) buffer_append_format(line, ",\"repeated\":%llu", (unsigned long long)repeated);
     buffer_append_string(line, "}");
 }

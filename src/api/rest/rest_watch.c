@@ -159,22 +159,6 @@ static bool sse_read_request(const struct http1_request *http, struct watch_requ
     return true;
 }
 
-static void sse_create_watch(struct api_call *call, const struct watch_request *request)
-{
-    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    create.key = proto_binary(buffer_bytes(&request->key));
-    create.range_end = proto_binary(buffer_bytes(&request->range_end));
-    create.start_revision = request->from;
-    create.progress_notify = true;
-    create.fragment = true;
-
-    Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    message.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    message.create_request = &create;
-    sse_send_request(call, &message);
-    sse_request_progress(call);
-}
-
 static enum error sse_validate_watch(const struct api_call *call, const struct watch_request *request)
 {
     const struct api *api = call->api;
@@ -212,7 +196,19 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
     }
     const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
     etcd_text_stream_open(call, method, &server_sent_events);
-    sse_create_watch(call, request);
+
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    create.key = proto_binary(buffer_bytes(&request->key));
+    create.range_end = proto_binary(buffer_bytes(&request->range_end));
+    create.start_revision = request->from;
+    create.progress_notify = true;
+    create.fragment = true;
+
+    Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    message.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    message.create_request = &create;
+    sse_send_request(call, &message);
+    sse_request_progress(call);
     return API_STREAM;
 }
 

@@ -96,15 +96,10 @@ struct archiver {
     uint64_t boundary, missing_count;
 };
 
-static inline bool header_has_checksum(const struct change_header *head, const uint8_t *checksum)
-{
-    return memcmp(head->checksum, checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
-}
-
 static inline bool archiver_wrote_head(const struct archiver *archiver)
 {
     return archiver->write.head.number != 0 &&
-           header_has_checksum(&archiver->archive->newest, archiver->write.head.checksum);
+           memcmp(archiver->archive->newest.checksum, archiver->write.head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
 }
 
 static inline uint64_t archiver_intervals_ms(const struct archiver *archiver, uint64_t count)

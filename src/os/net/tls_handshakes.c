@@ -489,18 +489,6 @@ void handshakes_cancel_all(struct handshakes *handshakes, void *user)
     }
 }
 
-static void set_handshake_limits(struct handshakes *all)
-{
-    struct rlimit limit;
-    size_t fd_count =
-        getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > INT_MAX ? INT_MAX : (size_t)limit.rlim_cur;
-    size_t quarter = fd_count / 4;
-    all->count_max = quarter > HANDSHAKES_MAX ? HANDSHAKES_MAX : quarter < HANDSHAKES_MIN ? HANDSHAKES_MIN : quarter;
-    all->reserved_fd_min = (int)(fd_count - (quarter < HANDSHAKE_RESERVED_FDS ? quarter : HANDSHAKE_RESERVED_FDS));
-    all->job_count_max = all->accepts && all->security->is_peer_port ? PEER_PORT_JOBS_MAX : JOBS_MAX;
-    all->has_low_priority = all->accepts && !all->security->is_peer_port;
-}
-
 struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, struct connection_security *security,
                                   enum handshakes_direction direction)
 {
@@ -509,7 +497,16 @@ struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, s
     all->logger = logger;
     all->security = security;
     all->accepts = direction == HANDSHAKES_ACCEPTED;
-    set_handshake_limits(all);
+
+    struct rlimit limit;
+    size_t fd_count =
+        getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > INT_MAX ? INT_MAX : (size_t)limit.rlim_cur;
+    size_t quarter = fd_count / 4;
+    all->count_max = quarter > HANDSHAKES_MAX ? HANDSHAKES_MAX : quarter < HANDSHAKES_MIN ? HANDSHAKES_MIN : quarter;
+    all->reserved_fd_min = (int)(fd_count - (quarter < HANDSHAKE_RESERVED_FDS ? quarter : HANDSHAKE_RESERVED_FDS));
+    all->job_count_max = all->accepts && all->security->is_peer_port ? PEER_PORT_JOBS_MAX : JOBS_MAX;
+    all->has_low_priority = all->accepts && !all->security->is_peer_port;
+
     random_seed(&all->random, uv_hrtime());
     all->references = 2;
     TAILQ_INIT(&all->all);

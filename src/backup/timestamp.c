@@ -70,8 +70,7 @@ static bool check_zone(struct buffer *problem)
             buffer_append_format(problem, "unknown time zone TZ=%s (is tzdata installed?)", zone);
         }
     }
-    buffer_append_string(problem, "; set TZ to a zone such as Europe/Berlin, or give an offset, as in 14:02+01:00");
-    return false;
+    return buffer_fail(problem, "; set TZ to a zone such as Europe/Berlin, or give an offset, as in 14:02+01:00");
 }
 
 /* ---- parsing ---- */
@@ -153,8 +152,7 @@ static bool choose_day(struct typed_time *typed, int64_t now_s)
 
 static bool reject_timestamp(const char *text, struct buffer *problem)
 {
-    buffer_append_format(problem, "\"%s\" isn't a valid time; examples: " TIMESTAMP_EXAMPLES, text);
-    return false;
+    return buffer_fail(problem, "\"%s\" isn't a valid time; examples: " TIMESTAMP_EXAMPLES, text);
 }
 
 bool timestamp_parse(const char *text, int64_t now_s, int64_t *out, struct buffer *problem)
@@ -168,27 +166,24 @@ bool timestamp_parse(const char *text, int64_t now_s, int64_t *out, struct buffe
     bool is_yesterday = !typed.has_date && choose_day(&typed, now_s);
     struct candidates found = find_candidates(&typed);
     if (found.count == 0) {
-        buffer_append_format(problem,
-                             "%s doesn't exist in the local time zone, because clocks were set forward; give "
-                             "another time, or an offset, as in 14:02+01:00",
-                             text);
-        return false;
+        return buffer_fail(problem,
+                           "%s doesn't exist in the local time zone, because clocks were set forward; give "
+                           "another time, or an offset, as in 14:02+01:00",
+                           text);
     }
     int64_t first = found.seconds[0], last = found.seconds[found.count - 1];
     if (first < 0 || last > CALENDAR_SECONDS_MAX) return reject_timestamp(text, problem);
 
     char one[CALENDAR_TEXT_BYTES], other[CALENDAR_TEXT_BYTES];
     if (found.count > 1) {
-        buffer_append_format(problem,
-                             "%s is ambiguous: it occurs twice in the local time zone, because clocks were set back; "
-                             "write %s for the first, or %s for the second",
-                             text, timestamp_format(first, one), timestamp_format(last, other));
-        return false;
+        return buffer_fail(problem,
+                           "%s is ambiguous: it occurs twice in the local time zone, because clocks were set back; "
+                           "write %s for the first, or %s for the second",
+                           text, timestamp_format(first, one), timestamp_format(last, other));
     }
     if (is_yesterday && first < now_s - DAY_S / 2) {
-        buffer_append_format(problem, "%s is in the future today; for yesterday, write %s", text,
-                             timestamp_format(first, one));
-        return false;
+        return buffer_fail(problem, "%s is in the future today; for yesterday, write %s", text,
+                           timestamp_format(first, one));
     }
     *out = first;
     return true;

@@ -166,6 +166,15 @@ void buffer_append_vformat(struct buffer *buffer, const char *format, va_list ar
     POISON(buffer->data + buffer->size, available - (size_t)length);
 }
 
+bool buffer_fail(struct buffer *problem, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_append_vformat(problem, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
 void buffer_append_format(struct buffer *buffer, const char *format, ...)
 {
     va_list arguments;

@@ -112,6 +112,8 @@ void buffer_append_byte(struct buffer *buffer, uint8_t byte);
 void buffer_append_format(struct buffer *buffer, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void buffer_append_vformat(struct buffer *buffer, const char *format, va_list arguments)
     __attribute__((format(printf, 2, 0)));
+/* Appends the reason for a failure in the same way, and returns false. */
+bool buffer_fail(struct buffer *problem, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void buffer_append_decimal(struct buffer *buffer, uint64_t number);
 /* Appends the first 100 bytes in human-readable form: quoted, with unprintable bytes escaped as \xNN. */
 void buffer_append_quoted(struct buffer *buffer, struct bytes bytes);

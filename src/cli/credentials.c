@@ -150,10 +150,9 @@ static const char *credential_source_name(int source, const char *flag, const ch
 static bool reject_conflicting_credentials(int source, const char *flag, const char *variable_end,
                                            const char *other_flag, const char *other_end, struct buffer *problem)
 {
-    buffer_append_format(problem, "%s%s and %s%s are mutually exclusive", prefixes[source],
-                         credential_source_name(source, flag, variable_end), prefixes[source],
-                         credential_source_name(source, other_flag, other_end));
-    return false;
+    return buffer_fail(problem, "%s%s and %s%s are mutually exclusive", prefixes[source],
+                       credential_source_name(source, flag, variable_end), prefixes[source],
+                       credential_source_name(source, other_flag, other_end));
 }
 
 bool credentials_choose(const struct credentials_options *options, struct credentials_choice *out,
@@ -171,8 +170,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     if (user != NULL && token != NULL)
         return reject_conflicting_credentials(who, "user", "USER", "auth-jwt-token", "AUTH_JWT_TOKEN", problem);
     if (secret == CREDENTIALS_FLAGS && user == NULL) {
-        buffer_append_string(problem, "--password and --password-file require --user");
-        return false;
+        return buffer_fail(problem, "--password and --password-file require --user");
     }
     if (token != NULL) {
         out->token = token;
@@ -187,9 +185,8 @@ bool credentials_choose(const struct credentials_options *options, struct creden
         out->password = colon + 1;
         if (who == CREDENTIALS_FLAGS) out->exposed = "--user";
         if (out->user.size > 0) return true;
-        buffer_append_format(problem, "%s%s: the user name before the colon is empty", prefixes[who],
-                             credential_source_name(who, "user", "USER"));
-        return false;
+        return buffer_fail(problem, "%s%s: the user name before the colon is empty", prefixes[who],
+                           credential_source_name(who, "user", "USER"));
     }
     if (secret == CREDENTIALS_SOURCE_COUNT) return true;
     out->password = options->from[secret].password;

@@ -56,8 +56,7 @@ bool rest_check_parameters(const struct http1_request *request, const char *cons
             return false;
         }
         if ((seen & 1u << i) != 0 && !may_repeat(i, names)) {
-            buffer_append_format(why, "duplicate parameter \"%s\"", names[i]);
-            return false;
+            return buffer_fail(why, "duplicate parameter \"%s\"", names[i]);
         }
         seen |= 1u << i;
     }
@@ -98,8 +97,7 @@ bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t
     int64_t number;
     if (text.data == NULL) return true;
     if (!bytes_parse_decimal(text, max, &number) || number == 0) {
-        buffer_append_format(why, "the parameter \"%s\" must be a number from 1 to %" PRId64, name, max);
-        return false;
+        return buffer_fail(why, "the parameter \"%s\" must be a number from 1 to %" PRId64, name, max);
     }
     *out = number;
     return true;
@@ -111,8 +109,7 @@ bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buff
     bool is_true = bytes_equal(text, bytes_of_string("true"));
     if (text.data == NULL) return true;
     if (!is_true && !bytes_equal(text, bytes_of_string("false"))) {
-        buffer_append_format(why, "the parameter \"%s\" must be true or false", name);
-        return false;
+        return buffer_fail(why, "the parameter \"%s\" must be true or false", name);
     }
     *out = is_true;
     return true;
@@ -147,8 +144,7 @@ static bool parse_etag(struct bytes text, const char *name, struct api_etag *tag
     if (is_quoted) text = bytes_of(text.data + 1, text.size - 2);
     bool is_plain = text.size > 0 && text.data[0] != '0';
     if (is_plain && !is_second && bytes_parse_decimal(text, INT64_MAX, &tag->revision)) return true;
-    buffer_append_format(why, "%s must be * or one ETag, which is a key's revision in quotes", name);
-    return false;
+    return buffer_fail(why, "%s must be * or one ETag, which is a key's revision in quotes", name);
 }
 
 static void keep_newest_etag(struct bytes text, struct api_etag *tag)

@@ -134,8 +134,7 @@ static bool read_listing(const struct api_call *call, struct bytes query, struct
     out->is_prefix = http1_query_parameter(query, "key").data == NULL;
     if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
     if (!out->is_prefix && (out->key.size == 0 || http1_query_parameter(query, "prefix").data != NULL)) {
-        buffer_append_string(why, "the parameter \"key\" must not be empty or combined with \"prefix\"");
-        return false;
+        return buffer_fail(why, "the parameter \"key\" must not be empty or combined with \"prefix\"");
     }
     return rest_read_number(query, "limit", REST_LIMIT_MAX, &out->limit, why) &&
            rest_read_number(query, "skip", INT64_MAX, &out->skip, why) &&

@@ -411,9 +411,8 @@ static bool check_target_reached(const struct replay *replay, struct buffer *pro
         }
         return true;
     }
-    buffer_append_format(problem, "the newest restorable point before it is %s, which is revision %" PRIu64 "\n", good,
-                         replay->revision);
-    return false;
+    return buffer_fail(problem, "the newest restorable point before it is %s, which is revision %" PRIu64 "\n", good,
+                       replay->revision);
 }
 
 /* Tries the eligible base backups, newest first. Returns false with the reason in `problem`. */
@@ -426,8 +425,7 @@ static bool replay_best_backup(struct replay *replay, struct buffer *problem)
         observer_progress_end(archive->observer);
         if (error == ERR_OK) return check_target_reached(replay, problem);
         if (error != ERR_CORRUPT_FILE) {
-            buffer_append_format(problem, "%s\n", archive->text);
-            return false;
+            return buffer_fail(problem, "%s\n", archive->text);
         }
         replay->has_skipped_backup = true;
         observer_warn(archive->observer, "%s; looking for an older base backup, whose users and roles may differ",
@@ -444,8 +442,7 @@ static bool replay_best_backup(struct replay *replay, struct buffer *problem)
         buffer_append_format(problem, "%s has no intact base backup from before the recovery target",
                              archive->location);
     }
-    buffer_append_string(problem, "; `coracle archive check` lists the restorable ranges\n");
-    return false;
+    return buffer_fail(problem, "; `coracle archive check` lists the restorable ranges\n");
 }
 
 static struct replay replay_of(struct archive *archive, struct recovery_target target_point,

@@ -37,14 +37,12 @@ static bool is_source_plausible(const struct mirror_status *status, struct buffe
 {
     const struct mirror_position *position = &status->position;
     if (status->source_id != position->source_id) {
-        buffer_append_format(reason, "it is cluster %" PRIx64 ", and the destination is a mirror of cluster %" PRIx64,
-                             status->source_id, position->source_id);
-        return false;
+        return buffer_fail(reason, "it is cluster %" PRIx64 ", and the destination is a mirror of cluster %" PRIx64,
+                           status->source_id, position->source_id);
     }
     if (status->source_revision < position->to) {
-        buffer_append_format(reason, "it is at revision %" PRId64 ", and was at %" PRId64 " before",
-                             status->source_revision, position->to);
-        return false;
+        return buffer_fail(reason, "it is at revision %" PRId64 ", and was at %" PRId64 " before",
+                           status->source_revision, position->to);
     }
     return true;
 }

@@ -32,14 +32,12 @@ bool range_read(const struct range_options *options, const char *const *keys, si
     const char *second = key_count > 1 ? keys[1] : NULL;
     *key = proto_binary(bytes_of_string(key_count > 0 ? keys[0] : ""));
     if (options->prefix + options->from_key + (options->end != NULL) + (second != NULL) > 1) {
-        buffer_append_string(problem, "--prefix, --from-key, --range and a second key are mutually exclusive");
-        return false;
+        return buffer_fail(problem, "--prefix, --from-key, --range and a second key are mutually exclusive");
     }
     const char *last = second != NULL ? second : options->end;
     bool open = options->from_key || (last != NULL && last[0] == '\0');
     if (key->len == 0 && !options->prefix && !open) {
-        buffer_append_string(problem, "the key is empty; for all keys, add --prefix");
-        return false;
+        return buffer_fail(problem, "the key is empty; for all keys, add --prefix");
     }
     struct buffer text = {0};
     if (options->prefix) {

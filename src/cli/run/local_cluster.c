@@ -342,9 +342,8 @@ static bool check_only_user_can_change(const char *path, const struct stat *stat
     bool is_own = status->st_uid == geteuid();
     bool is_shared = !S_ISLNK(status->st_mode) && (status->st_mode & (S_IWGRP | S_IWOTH)) != 0;
     if (is_own && !is_shared) return true;
-    buffer_append_format(problems, UNTRUSTED_TEXT "%s %s" TRUST_HINT, path,
-                         is_own ? "is writable by other users" : "belongs to another user");
-    return false;
+    return buffer_fail(problems, UNTRUSTED_TEXT "%s %s" TRUST_HINT, path,
+                       is_own ? "is writable by other users" : "belongs to another user");
 }
 
 static bool check_addresses_are_loopback(const char *file, const struct configuration *members, struct buffer *problems)
@@ -352,9 +351,8 @@ static bool check_addresses_are_loopback(const char *file, const struct configur
     for (uint32_t i = 0; i < members->count; i++) {
         const char *host = members->items[i].client_urls.items[0].host;
         if (join_host_is_loopback(host) && strchr(host, '/') == NULL) continue;
-        buffer_append_format(problems, UNTRUSTED_TEXT "the address of %s in %s isn't a loopback address" TRUST_HINT,
-                             members->items[i].node_id, file);
-        return false;
+        return buffer_fail(problems, UNTRUSTED_TEXT "the address of %s in %s isn't a loopback address" TRUST_HINT,
+                           members->items[i].node_id, file);
     }
     return true;
 }

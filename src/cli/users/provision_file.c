@@ -13,8 +13,7 @@ struct provision_parser {
 
 static bool reject_declaration(struct provision_parser *parser, const char *text)
 {
-    buffer_append_format(parser->problem, "%s%s", parser->position, text);
-    return false;
+    return buffer_fail(parser->problem, "%s%s", parser->position, text);
 }
 
 /* Returns true if the value is an object that has no fields but `names`, which end with NULL. */
@@ -43,9 +42,7 @@ static bool check_declared_list(struct provision_parser *parser, const json_t *o
 {
     const json_t *list = json_object_get(object, name);
     if (list == NULL || json_is_null(list) || (json_is_array(list) && json_array_size(list) <= most)) return true;
-    buffer_append_format(parser->problem, "%s\"%s\" must be a list of at most %u objects", parser->position, name,
-                         most);
-    return false;
+    return buffer_fail(parser->problem, "%s\"%s\" must be a list of at most %u objects", parser->position, name, most);
 }
 
 /* ---- users ---- */
@@ -94,9 +91,8 @@ static bool parse_user(struct provision_parser *parser, json_t *value, struct pr
     user->name = json_get_text(value, "name");
     user->password_file = json_get_text(value, "password_file");
     if (!is_valid_user_name(user->name)) {
-        buffer_append_format(parser->problem, "%s\"name\" must have 1 to %u bytes, and no colon or control character",
-                             parser->position, PROVISION_NAME_BYTES_MAX);
-        return false;
+        return buffer_fail(parser->problem, "%s\"name\" must have 1 to %u bytes, and no colon or control character",
+                           parser->position, PROVISION_NAME_BYTES_MAX);
     }
     if (strcmp(user->name, USERS_ROOT) == 0)
         return reject_declaration(parser, "root can't be declared; see --root-password-file in `coracle help serve`");
@@ -152,10 +148,9 @@ static bool parse_quota(struct provision_parser *parser, json_t *value, struct p
         return reject_declaration(parser, "\"keys\" must be a number up to 2^53");
     if (!prefix_quota_has_limit(quota)) return reject_declaration(parser, "a quota needs \"bytes\", \"keys\" or both");
     if (!prefix_quota_is_valid(quota)) {
-        buffer_append_format(parser->problem,
-                             "%s\"prefix\" must have 1 to %u bytes, and * only as its last component, before a slash",
-                             parser->position, PREFIX_QUOTA_PATTERN_BYTES_MAX);
-        return false;
+        return buffer_fail(parser->problem,
+                           "%s\"prefix\" must have 1 to %u bytes, and * only as its last component, before a slash",
+                           parser->position, PREFIX_QUOTA_PATTERN_BYTES_MAX);
     }
     for (uint32_t i = 0; i < index; i++) {
         if (bytes_equal(quotas[i].pattern, quota->pattern))

@@ -243,24 +243,3 @@ uint64_t history_memory_bytes(const struct history *history)
 {
     return history->count * sizeof(struct history_block) + history->capacity * sizeof history->blocks[0];
 }
-
-void history_verify(const struct history *history)
-{
-    CHECK(history->begin <= history->compacted && history->compacted <= history->end);
-    if (history->compacted == history->end) CHECK(history->cost_compacted == history->cost_end);
-    uint64_t cost = history->cost_compacted;
-    const struct store_record *before = NULL;
-    for (uint64_t sequence = history->begin; sequence < history->end; sequence++) {
-        const struct store_record *record = history_record(history, sequence);
-        if (before) {
-            CHECK(record->mod_revision == before->mod_revision
-                      ? store_record_sub_revision(record) == store_record_sub_revision(before) + 1
-                      : record->mod_revision == before->mod_revision + 1 && store_record_sub_revision(record) == 0);
-        }
-        before = record;
-        if (sequence < history->compacted) continue;
-        if (sequence % HISTORY_BLOCK_SLOTS == 0) CHECK(cost_before(history, sequence) == cost);
-        cost += record_cost(record);
-    }
-    CHECK(cost == history->cost_end);
-}

@@ -87,7 +87,4 @@ void history_fill_end(struct history *history);
 
 uint64_t history_memory_bytes(const struct history *history);
 
-/* CHECKs the costs, and that (mod_revision, sub_revision) increases. O(n). */
-void history_verify(const struct history *history);
-
 #endif

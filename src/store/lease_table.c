@@ -10,9 +10,6 @@
 #define TABLE_CAPACITY_MIN 16u
 /* Estimated allocator overhead of a lease and its key array. */
 #define LEASE_OVERHEAD_BYTES 32u
-/* The longest linear-probing distance in the hash table that lease_table_verify accepts. A longer distance would
-   suggest that clients can choose lease IDs that collide. */
-#define SLOT_DISTANCE_MAX 256u
 
 /* ---- the keys of one lease ---- */
 
@@ -124,20 +121,6 @@ static void lease_free(struct lease *lease)
 {
     lease_detach_all(lease);
     mem_free(lease);
-}
-
-/* CHECKs that all attached keys are live and name this lease. */
-static void lease_verify(const struct lease *lease)
-{
-    const struct store_record **keys = mem_alloc((lease->key_count + 1) * sizeof keys[0]);
-    lease_first_keys(lease, lease->key_count, keys);
-    for (uint32_t i = 0; i < lease->key_count; i++) {
-        CHECK(store_record_lease(keys[i]) == lease->id && !store_record_is_tombstone(keys[i]));
-    }
-    mem_free(keys);
-    if (lease->key_tree == NULL) return;
-    index_verify(lease->key_tree);
-    CHECK(lease->key_tree->keys == lease->key_count && lease->key_tree->live == lease->key_count);
 }
 
 /* ---- the table ---- */
@@ -262,24 +245,6 @@ uint64_t lease_table_memory_bytes(const struct lease_table *table)
     return (table->capacity + table->capacity / 2) * sizeof table->slots[0] +
            table->count * (sizeof(struct lease) + LEASE_OVERHEAD_BYTES) + table->key_memory_bytes +
            table->keyless.capacity;
-}
-
-void lease_table_verify(const struct lease_table *table, uint64_t attached)
-{
-    size_t slots_taken = 0;
-    for (size_t slot = 0; slot < table->capacity; slot++) slots_taken += table->slots[slot] != NULL;
-    CHECK(slots_taken == table->count);
-    uint64_t keys = 0, key_memory_bytes = 0;
-    for (size_t position = 0; position < table->count; position++) {
-        const struct lease *lease = table->leases[position];
-        size_t slot = lease_slot(table, lease->id);
-        CHECK(lease->position == position && table->slots[slot] == lease);
-        CHECK(((slot - lease_home_slot(table, lease->id)) & (table->capacity - 1)) <= SLOT_DISTANCE_MAX);
-        lease_verify(lease);
-        keys += lease->key_count;
-        key_memory_bytes += lease_key_memory_bytes(lease);
-    }
-    CHECK(keys == attached && keys == table->key_count && key_memory_bytes == table->key_memory_bytes);
 }
 
 void lease_table_detach_all(struct lease_table *table, struct lease *lease)

@@ -88,7 +88,5 @@ void lease_table_detach_all(struct lease_table *table, struct lease *lease);
 void lease_table_key_changed(struct lease_table *table, struct store_record *before, struct store_record *after);
 
 uint64_t lease_table_memory_bytes(const struct lease_table *table);
-/* CHECKs the table's invariants. `attached` is the number of attached keys that the caller counted in the index. */
-void lease_table_verify(const struct lease_table *table, uint64_t attached);
 
 #endif

@@ -95,7 +95,4 @@ void watch_index_match(const struct watch_index *index, struct bytes key, unsign
 /* Returns true if the target contains `key`, and has none of the watch_class bits in `unwanted`. */
 bool watch_target_matches(const struct watch_target *target, struct bytes key, unsigned unwanted);
 
-/* CHECKs the tree's order and subtree data, the counts, and that every target can be found. O(n). */
-void watch_index_verify(const struct watch_index *index);
-
 #endif

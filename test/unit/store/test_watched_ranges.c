@@ -6,6 +6,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "test/sim/checks/sim_check_store.h"
 
 #define TARGETS 600u
 #define KEY_BYTES_MAX 5u

@@ -420,33 +420,20 @@ static const struct {
     uint64_t factor;
 } size_units[] = {{"", 1}, {"KiB", KIB}, {"MiB", MIB}, {"GiB", GIB}};
 
-/* Parses digits and, for sizes, an optional unit. Returns false for anything else. Sets *overflow if the number doesn't
-   fit into 64 bits. */
-static bool parse_setting_number(const char *text, bool with_unit, uint64_t *number, bool *overflow)
+static const char *parse_setting_number(const struct setting *setting, const char *text, uint64_t *number)
 {
-    uint64_t value = 0;
-    const char *at = text;
-    *overflow = false;
-    for (; *at >= '0' && *at <= '9'; at++) {
-        if (__builtin_mul_overflow(value, 10u, &value) ||
-            __builtin_add_overflow(value, (unsigned)(*at - '0'), &value)) {
-            *overflow = true;
-        }
-    }
-    if (at == text) return false;
-    for (size_t i = 0; i < (with_unit ? ARRAY_COUNT(size_units) : 1); i++) {
-        if (strcmp(at, size_units[i].suffix) != 0) continue;
-        if (__builtin_mul_overflow(value, size_units[i].factor, &value)) *overflow = true;
-        *number = value;
-        return true;
-    }
-    return false;
+    bool (*parse)(const char *, uint64_t *) =
+        setting->kind == SETTING_IS_BYTES ? options_parse_size : options_parse_number;
+    if (parse(text, number)) return *number < setting->low || *number > setting->high ? "is out of range" : NULL;
+
+    /* If the text is valid from its last digit on, the number only exceeds 64 bits. */
+    size_t digits = strspn(text, "0123456789");
+    return digits > 0 && parse(text + digits - 1, &(uint64_t){0}) ? "is out of range" : "is not an integer";
 }
 
 bool settings_parse_count(const char *text, uint64_t high, uint64_t *out)
 {
-    bool overflow;
-    return parse_setting_number(text, false, out, &overflow) && !overflow && *out <= high;
+    return options_parse_number(text, out) && *out <= high;
 }
 
 /* Returns the length of the time unit at the start of `text`, or 0 if there is none. Stores its value in nanoseconds in
@@ -520,15 +507,12 @@ static const char *parse_setting_choice(const char *choices, const char *text, u
 const char *settings_parse(enum setting_id id, const char *text, uint64_t *number)
 {
     const struct setting *setting = &settings_table[id];
-    bool overflow;
     if (setting->kind == SETTING_IS_TEXT || setting->kind == SETTING_IS_PATH)
         return text[0] == '\0' ? "is empty" : NULL;
     if (setting->kind == SETTING_IS_SWITCH) return parse_setting_switch(text, number);
     if (setting->kind == SETTING_IS_CHOICE) return parse_setting_choice(setting->choices, text, number);
 
-    if (!parse_setting_number(text, setting->kind == SETTING_IS_BYTES, number, &overflow)) return "is not an integer";
-    if (overflow || *number < setting->low || *number > setting->high) return "is out of range";
-    return NULL;
+    return parse_setting_number(setting, text, number);
 }
 
 static void append_setting_size(struct buffer *out, uint64_t bytes)

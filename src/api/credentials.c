@@ -1,7 +1,6 @@
 #include "api/credentials.h"
 
 #include "codec/base64.h"
-#include "http/http1.h"
 
 struct credentials credentials_of(struct bytes header)
 {

@@ -15,7 +15,6 @@
 #include "kv/permissions.h"
 #include "kv/revision_times.h"
 #include "replog/core/replog.h"
-#include "store/store.h"
 #include "store/txn_evaluation.h"
 #include "store/watch_registry.h"
 

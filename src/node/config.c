@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/options.h"

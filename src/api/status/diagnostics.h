@@ -15,7 +15,6 @@
 #include "api/status/backup_status.h"
 #include "api/status/member_report.h"
 #include "kv/prefix_quota.h"
-#include "replog/host/member.h"
 
 enum diagnostic_level {
     DIAGNOSTIC_NOTE,    /* informational; no action needed */

@@ -5,7 +5,6 @@
 #define CORACLE_CLI_ETCD_ETCDCTL_COMMON_H
 
 #include "base/arena.h"
-#include "base/bytes.h"
 #include "cli/call.h"
 
 /* Returns the global flags. Parsing them sets the values that ctl_apply_flags uses. */

@@ -20,7 +20,6 @@
 #define CORACLE_OS_NET_NET_H
 
 #include "base/logger.h"
-#include "os/loop.h"
 #include "os/net/socket.h"
 #include "port/net.h"
 

@@ -31,7 +31,6 @@
 
 #include "base/error.h"
 #include "base/logger.h"
-#include "os/loop.h"
 #include "os/net/socket.h"
 #include "os/net/tls_settings.h"
 

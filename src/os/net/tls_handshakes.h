@@ -22,7 +22,6 @@
 #define CORACLE_OS_NET_TLS_HANDSHAKES_H
 
 #include "base/logger.h"
-#include "os/loop.h"
 #include "os/net/socket.h"
 
 #define HANDSHAKE_MS 10000

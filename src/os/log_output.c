@@ -14,6 +14,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "os/loop.h"
 
 #define RECENT_LINES_MAX 16
 #define REPEAT_SPAN (10 * TIME_NS_PER_S)
@@ -36,13 +37,6 @@ struct os_logger {
     bool torn;             /* the last line was only partially written */
     struct recent_line recent[RECENT_LINES_MAX];
 };
-
-static time_ns system_clock(void)
-{
-    struct timespec at;
-    CHECK(clock_gettime(CLOCK_REALTIME, &at) == 0);
-    return (time_ns)at.tv_sec * TIME_NS_PER_S + at.tv_nsec;
-}
 
 static void append_log_time(struct buffer *line, time_ns at, bool with_micros)
 {
@@ -402,7 +396,7 @@ struct logger *os_logger_new(const struct os_logger_options *options)
     logger->base.level = options->level;
     logger->base.write = os_logger_write;
     logger->options = *options;
-    if (logger->options.clock == NULL) logger->options.clock = system_clock;
+    if (logger->options.clock == NULL) logger->options.clock = clock_wall;
     CHECK(pthread_mutex_init(&logger->mutex, NULL) == 0);
     return &logger->base;
 }

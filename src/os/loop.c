@@ -54,9 +54,7 @@ static time_ns os_loop_precise_now(struct loop *port)
 static time_ns loop_port_wall_clock(struct loop *port)
 {
     (void)port;
-    struct timespec at;
-    CHECK(clock_gettime(CLOCK_REALTIME, &at) == 0);
-    return (time_ns)at.tv_sec * TIME_NS_PER_S + at.tv_nsec;
+    return clock_wall();
 }
 
 static void loop_timer_fired(uv_timer_t *timer)

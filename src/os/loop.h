@@ -103,12 +103,17 @@ static inline time_ns clock_now(void)
 /* Fills `data` with random bytes from the kernel, which are fit for keys. */
 void os_random(void *data, size_t size);
 
-/* Returns the Unix time in milliseconds. It may jump in either direction. */
-static inline int64_t clock_wall_ms(void)
+static inline time_ns clock_wall(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return (time_ns)now.tv_sec * TIME_NS_PER_S + now.tv_nsec;
+}
+
+/* Returns the Unix time in milliseconds. It may jump in either direction. */
+static inline int64_t clock_wall_ms(void)
+{
+    return clock_wall() / TIME_NS_PER_MS;
 }
 
 #endif

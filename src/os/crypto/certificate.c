@@ -63,9 +63,7 @@ static char *bio_into_string(BIO *out)
 {
     char *data;
     long size = BIO_get_mem_data(out, &data);
-    char *text = mem_alloc((size_t)size + 1);
-    if (size > 0) memcpy(text, data, (size_t)size);
-    text[size] = '\0';
+    char *text = mem_format("%.*s", (int)size, size > 0 ? data : "");
     BIO_free(out);
     return text;
 }
@@ -88,9 +86,7 @@ static char *read_common_name(const X509_NAME *subject)
     int size = ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
     bool good = size > 0;
     for (int i = 0; good && i < size; i++) good = utf8[i] >= ' ' && utf8[i] != 0x7f;
-    char *name = mem_alloc(good ? (size_t)size + 1 : 1);
-    if (good) memcpy(name, utf8, (size_t)size);
-    name[good ? size : 0] = '\0';
+    char *name = good ? mem_format("%.*s", size, (const char *)utf8) : mem_copy_string("");
     OPENSSL_free(utf8);
     return name;
 }
@@ -371,22 +367,16 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
     return error;
 }
 
-/* Reads up to one byte more than the size limit, so that an oversized file is detected. */
-static enum error read_pem_file(const char *path, struct buffer *out, bool *is_public, char *text)
-{
-    struct stat status;
-    *is_public = stat(path, &status) == 0 && (status.st_mode & S_IROTH) != 0;
-    /* Reserve the maximum size now. Growing the buffer later could leave copies of a private key in freed memory. */
-    buffer_reserve(out, CERTIFICATE_FILE_BYTES_MAX + 1);
-    bool good = os_file_read(path, 0, CERTIFICATE_FILE_BYTES_MAX, out) || errno == EFBIG;
-    return good ? ERR_OK : certificate_errno_error(text, path, "read", errno);
-}
-
 enum error certificate_file_read(const char *path, struct certificate_file *out, char text[static ERROR_TEXT_BYTES])
 {
     struct buffer pem = {0};
-    bool is_public = false;
-    enum error error = read_pem_file(path, &pem, &is_public, text);
+    struct stat status;
+    bool is_public = stat(path, &status) == 0 && (status.st_mode & S_IROTH) != 0;
+    /* Reserve the maximum size now. Growing the buffer later could leave copies of a private key in freed memory. */
+    buffer_reserve(&pem, CERTIFICATE_FILE_BYTES_MAX + 1);
+    /* Reads up to one byte more than the size limit, so that an oversized file is detected. */
+    bool good = os_file_read(path, 0, CERTIFICATE_FILE_BYTES_MAX, &pem) || errno == EFBIG;
+    enum error error = good ? ERR_OK : certificate_errno_error(text, path, "read", errno);
     if (error == ERR_OK) error = certificate_file_parse(buffer_bytes(&pem), path, out, text);
     if (error == ERR_OK) out->is_public = is_public;
     OPENSSL_cleanse(pem.data, pem.size);
@@ -641,10 +631,12 @@ enum error certificate_create(const struct certificate_request *request, const s
 
 /* ---- writing files ---- */
 
-static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode, bool replace, char *text)
+static enum error write_pem_file(BIO *pem, const char *path, mode_t mode, bool replace, char *text)
 {
+    char *data;
+    long size = BIO_get_mem_data(pem, &data);
     unsigned flags = OS_FILE_DURABLE | OS_FILE_EXACT_MODE | (replace ? 0 : OS_FILE_EXCLUSIVE);
-    if (os_file_write(path, pem, mode, flags)) return ERR_OK;
+    if (os_file_write(path, bytes_of(data, (size_t)size), mode, flags)) return ERR_OK;
     if (errno == EEXIST) return certificate_error(text, ERR_EXISTS, "%s already exists, and was not overwritten", path);
     return certificate_errno_error(text, path, "written", errno);
 }
@@ -652,11 +644,9 @@ static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode
 enum error certificate_write(const struct certificate *certificate, const char *path, bool replace,
                              char text[static ERROR_TEXT_BYTES])
 {
-    char *data;
     BIO *pem = BIO_new(BIO_s_mem());
     PEM_write_bio_X509(pem, certificate->x509);
-    long size = BIO_get_mem_data(pem, &data);
-    enum error error = write_pem_file(bytes_of(data, (size_t)size), path, 0644, replace, text);
+    enum error error = write_pem_file(pem, path, 0644, replace, text);
     BIO_free(pem);
     return error;
 }
@@ -664,14 +654,12 @@ enum error certificate_write(const struct certificate *certificate, const char *
 enum error certificate_write_key(const EVP_PKEY *key, const char *path, bool replace,
                                  char text[static ERROR_TEXT_BYTES])
 {
-    char *data;
     BIO *pem = BIO_new(BIO_s_secmem()); /* wipes its memory when it is freed */
     if (PEM_write_bio_PKCS8PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL) != 1) {
         BIO_free(pem);
         return certificate_error(text, ERR_INTERNAL, "OpenSSL can't write the key for %s", path);
     }
-    long size = BIO_get_mem_data(pem, &data);
-    enum error error = write_pem_file(bytes_of(data, (size_t)size), path, 0600, replace, text);
+    enum error error = write_pem_file(pem, path, 0600, replace, text);
     BIO_free(pem);
     return error;
 }

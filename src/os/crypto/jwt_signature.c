@@ -71,18 +71,10 @@ static EVP_PKEY *parse_pem_key(const struct buffer *pem, bool is_private)
 
 static bool key_matches_algorithm(const struct algorithm *algorithm, const EVP_PKEY *key)
 {
-    switch (algorithm->family) {
-    case FAMILY_RSA:
-    case FAMILY_RSA_PSS:
-        return EVP_PKEY_is_a(key, "RSA");
-    case FAMILY_EC:
+    if (algorithm->family == FAMILY_EC) {
         return EVP_PKEY_is_a(key, "EC") && (size_t)(EVP_PKEY_get_bits(key) + 7) / 8 == algorithm->number_bytes;
-    case FAMILY_ED25519:
-        return EVP_PKEY_is_a(key, "ED25519");
-    case FAMILY_HMAC:
-        break;
     }
-    return false;
+    return EVP_PKEY_is_a(key, algorithm->family == FAMILY_ED25519 ? "ED25519" : "RSA");
 }
 
 static bool load_jwt_key(const struct algorithm *algorithm, const char *path, bool is_private, EVP_PKEY **out,

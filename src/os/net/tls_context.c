@@ -32,12 +32,10 @@ static bool next_list_item(const char **list, char *out, size_t capacity)
 {
     while (*list != NULL && **list != '\0') {
         const char *end = strchrnul(*list, ',');
-        const char *from = *list;
+        struct bytes item = bytes_trim(bytes_of(*list, (size_t)(end - *list)), " ");
         *list = *end == ',' ? end + 1 : end;
-        while (from < end && *from == ' ') from++;
-        while (end > from && end[-1] == ' ') end--;
-        if (from == end) continue;
-        snprintf(out, capacity, "%.*s", (int)(end - from), from);
+        if (item.size == 0) continue;
+        snprintf(out, capacity, "%.*s", (int)item.size, (const char *)item.data);
         return true;
     }
     return false;

@@ -150,24 +150,19 @@ void *call_request_text(struct call_run *run, enum client_method method, const P
 
 /* ---- execution ---- */
 
-/* Builds the command's request from its arguments, in run->arena. */
-static ProtobufCMessage *call_build_request(struct call_run *run)
+int call_execute(struct call_run *run)
 {
     const struct call *call = run->call;
+    if (call->run != NULL) return call->run(run);
+
     ProtobufCMessage *request = arena_alloc(&run->arena, call->request->sizeof_message);
     call->request->message_init(request);
     for (size_t i = 0; i < ARRAY_COUNT(call->fields) && call->fields[i] != 0; i++) {
         memcpy((uint8_t *)request + call->fields[i], &run->arguments[i], sizeof(char *));
     }
     if (call->fill != NULL) call->fill(run, request);
-    return request;
-}
+    run->request = request;
 
-int call_execute(struct call_run *run)
-{
-    const struct call *call = run->call;
-    if (call->run != NULL) return call->run(run);
-    run->request = call_build_request(run);
     const void *response = call_request_text(run, call->method, run->request);
     if (response == NULL) return run->exit_code;
     struct buffer out = {0};

@@ -83,14 +83,9 @@ enum cli_exit cli_exit_of(enum error error)
 int cli_print_failure(bool json, enum error error, const char *where, const char *message)
 {
     const char *code = error_code(error);
-    if (!json) {
-        if (where != NULL) {
-            cli_fail(CLI_FAILED, "%s (%s, %s)", message, code, where);
-        } else {
-            cli_fail(CLI_FAILED, "%s", message);
-        }
-        return cli_exit_of(error);
-    }
+    if (!json && where != NULL) return cli_fail(cli_exit_of(error), "%s (%s, %s)", message, code, where);
+    if (!json) return cli_fail(cli_exit_of(error), "%s", message);
+
     struct buffer out = {0};
     json_append_format(&out, "{'error': {'code': %s, 'message': %s", code, message);
     if (where != NULL) json_append_format(&out, ", 'endpoint': %s", where);

@@ -81,9 +81,8 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
                                            store_revision revision)
 {
     struct recovery_target point = {.revision = revision, .timeline = archive->timeline};
-    if (at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &point.time_s, &run->problem)) {
-        point.has_time = true;
-    }
+    point.has_time =
+        at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &point.time_s, &run->problem);
     if (!call_connect(run, false)) return NULL;
     os_overflow_enable(&(struct os_overflow_config){0});
     struct archive_state *state = cli_archive_load(archive->location, archive->key_file, point);
@@ -163,9 +162,7 @@ static bool append_changes_of_file(const struct archived_changes *query, struct 
     struct archive_change change = {0}, *found = NULL;
     size_t count = 0, capacity = 0;
     while (change_next(&reader, &change) && change.seen_ms < query->before_ms) {
-        struct bytes compared = change.key;
-        if (query->is_prefix && compared.size > query->key.size) compared.size = query->key.size;
-        if (!bytes_equal(compared, query->key)) continue;
+        if (!(query->is_prefix ? bytes_has_prefix : bytes_equal)(change.key, query->key)) continue;
         MEM_APPEND(found, count, capacity, change);
     }
     for (size_t i = count; i > 0; i--) append_archived_change(&found[i - 1], out);

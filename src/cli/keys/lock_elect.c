@@ -152,14 +152,6 @@ static struct lease_keep_alive *keep_alive_new(struct session *session, uint64_t
     return keep_alive;
 }
 
-static bool keep_alive_revoke_lease(struct session *session, int64_t id)
-{
-    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    request.id = id;
-    return retry_while_outcome_unknown(session, ETCD_LEASE_REVOKE, &request.base, TIME_NS_NEVER) != NULL ||
-           session_error(session) == ERR_LEASE_NOT_FOUND;
-}
-
 /* Revokes the lease, which deletes its keys, and frees the keep-alive. Returns false if the revoke failed; the lease
    then expires. */
 static bool keep_alive_free(struct lease_keep_alive *keep_alive)
@@ -167,7 +159,13 @@ static bool keep_alive_free(struct lease_keep_alive *keep_alive)
     if (keep_alive == NULL) return true;
     session_set_background_work(keep_alive->session, NULL, NULL);
     keep_alive_close_stream(keep_alive);
-    bool gone = keep_alive->state == LEASE_LOST || keep_alive_revoke_lease(keep_alive->session, keep_alive->id);
+
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    request.id = keep_alive->id;
+    bool gone =
+        keep_alive->state == LEASE_LOST ||
+        retry_while_outcome_unknown(keep_alive->session, ETCD_LEASE_REVOKE, &request.base, TIME_NS_NEVER) != NULL ||
+        session_error(keep_alive->session) == ERR_LEASE_NOT_FOUND;
     mem_free(keep_alive);
     return gone;
 }

@@ -265,35 +265,15 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
 
 /* ---- the lists ---- */
 
-/* The parsed conditions or operations of one section. */
-struct txn_text_section {
-    void **items;
-    size_t count, capacity;
-};
-
-static void txn_list_append(struct txn_text_parser *parser, struct txn_text_section *list, void *item)
-{
-    if (list->count == list->capacity) {
-        size_t capacity = list->capacity == 0 ? 8 : list->capacity * 2;
-        void **items = arena_alloc(parser->arena, capacity * sizeof *items);
-        if (list->count > 0) memcpy(items, list->items, list->count * sizeof *items);
-        list->items = items;
-        list->capacity = capacity;
-    }
-    list->items[list->count++] = item;
-}
-
 /* Returns the next line of *text, trimmed of whitespace, and advances *text past it. */
 static char *txn_next_line(struct txn_text_parser *parser, struct bytes *text)
 {
     const uint8_t *end = memchr(text->data, '\n', text->size);
     size_t size = end != NULL ? (size_t)(end - text->data) : text->size;
     size_t taken = end != NULL ? size + 1 : size;
-    const char *at = (const char *)text->data;
+    struct bytes line = bytes_trim(bytes_of(text->data, size), " \t\r");
     *text = bytes_of(text->data + taken, text->size - taken);
-    while (size > 0 && txn_is_space(*at)) at++, size--;
-    while (size > 0 && txn_is_space(at[size - 1])) size--;
-    return arena_copy(parser->arena, at, size);
+    return arena_copy(parser->arena, line.data, line.size);
 }
 
 Etcdserverpb__TxnRequest *txn_text_read(struct bytes text, struct arena *arena, struct buffer *problem)
@@ -301,7 +281,8 @@ Etcdserverpb__TxnRequest *txn_text_read(struct bytes text, struct arena *arena, 
     enum { COMPARES, SUCCESS, FAILURE, LIST_COUNT };
     struct buffer found = {0};
     struct txn_text_parser parser = {.arena = arena, .problem = &found};
-    struct txn_text_section lists[LIST_COUNT] = {0};
+    struct buffer items = {0}; /* the pointers of all lists, in order */
+    size_t counts[LIST_COUNT] = {0};
     int current = COMPARES;
     for (unsigned number = 1; text.size > 0; number++) {
         const char *line = txn_next_line(&parser, &text);
@@ -320,19 +301,23 @@ Etcdserverpb__TxnRequest *txn_text_read(struct bytes text, struct arena *arena, 
             buffer_append_format(problem, "line %u: %.*s (%s)", number, (int)found.size, (const char *)found.data,
                                  line);
             buffer_free(&found);
+            buffer_free(&items);
             return NULL;
         }
-        txn_list_append(&parser, &lists[current], item);
+        buffer_append(&items, &item, sizeof item);
+        counts[current]++;
     }
+    void **all = (void **)arena_copy(arena, items.data, items.size);
     buffer_free(&found);
+    buffer_free(&items);
     Etcdserverpb__TxnRequest *request = arena_alloc(arena, sizeof *request);
     etcdserverpb__txn_request__init(request);
-    request->n_compare = lists[COMPARES].count;
-    request->compare = (Etcdserverpb__Compare **)lists[COMPARES].items;
-    request->n_success = lists[SUCCESS].count;
-    request->success = (Etcdserverpb__RequestOp **)lists[SUCCESS].items;
-    request->n_failure = lists[FAILURE].count;
-    request->failure = (Etcdserverpb__RequestOp **)lists[FAILURE].items;
+    request->n_compare = counts[COMPARES];
+    request->compare = (Etcdserverpb__Compare **)all;
+    request->n_success = counts[SUCCESS];
+    request->success = (Etcdserverpb__RequestOp **)all + counts[COMPARES];
+    request->n_failure = counts[FAILURE];
+    request->failure = request->success + counts[SUCCESS];
     return request;
 }
 
@@ -413,12 +398,6 @@ static bool read_txn_input(struct call_run *run, struct buffer *out)
 
 /* ---- printing ---- */
 
-static bool counts_only(const Etcdserverpb__RequestOp *request_op)
-{
-    return request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE &&
-           request_op->request_range->count_only;
-}
-
 static void print_operation(const struct key_style *style, const Etcdserverpb__RequestOp *request_op,
                             const Etcdserverpb__ResponseOp *operation, struct buffer *out)
 {
@@ -427,7 +406,8 @@ static void print_operation(const struct key_style *style, const Etcdserverpb__R
         key_print_put(style, operation->response_put, out);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE:
-        if (counts_only(request_op) && !style->ctl)
+        if (request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE &&
+            request_op->request_range->count_only && !style->ctl)
             buffer_append_format(out, "%" PRId64 "\n", operation->response_range->count);
         key_print_all(style, operation->response_range->kvs, operation->response_range->n_kvs, out);
         break;

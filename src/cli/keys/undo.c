@@ -658,19 +658,17 @@ static int undo_confirm(const struct call_run *run)
 /* Applies the plan, and lists the keys that were planned but then had to be skipped. Returns the exit code. */
 static int undo_execute(struct call_run *run, struct undo_plan *plan)
 {
-    struct buffer planned = {0}, out = {0};
+    struct buffer out = {0};
+    uint8_t *planned = arena_alloc(&plan->arena, plan->count);
     qsort(plan->steps, plan->count, sizeof *plan->steps, compare_steps_by_growth);
-    for (size_t i = 0; i < plan->count; i++) buffer_append_byte(&planned, (uint8_t)plan->steps[i].action);
-    if (!undo_plan_run(plan, run->session, true)) {
-        buffer_free(&planned);
-        return remote_fail(run->session, "nothing was changed");
-    }
+    for (size_t i = 0; i < plan->count; i++) planned[i] = (uint8_t)plan->steps[i].action;
+    if (!undo_plan_run(plan, run->session, true)) return remote_fail(run->session, "nothing was changed");
 
     if (plan->txn_count > 1 && !run->remote.json) undo_print_ways_out(plan);
     cli_flush();
     bool good = undo_plan_run(plan, run->session, false);
     for (size_t i = 0; i < plan->count; i++) {
-        if (plan->steps[i].action != planned.data[i]) undo_append_step(&plan->steps[i], &out);
+        if (plan->steps[i].action != planned[i]) undo_append_step(&plan->steps[i], &out);
     }
     int exit_code = !good ? call_fail(run) : out.size > 0 ? CLI_FAILED : CLI_OK;
     if (!run->remote.json) {
@@ -678,7 +676,6 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
         undo_print_outcome(plan);
     }
     buffer_free(&out);
-    buffer_free(&planned);
     return exit_code;
 }
 

@@ -361,7 +361,7 @@ static int cert_finish_output(struct cert_options *options, int exit_code)
         printf("[%.*s]\n", (int)options->results.size, (const char *)options->results.data);
     }
     buffer_free(&options->results);
-    cert_files_close(&options->files);
+    certificate_pair_free(&options->files.ca);
     return exit_code;
 }
 

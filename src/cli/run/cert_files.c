@@ -396,8 +396,3 @@ int cert_files_create(struct cert_files *files, struct cert_result *out)
     if (exit_code != CLI_OK) cert_result_free(out);
     return exit_code;
 }
-
-void cert_files_close(struct cert_files *files)
-{
-    certificate_pair_free(&files->ca);
-}

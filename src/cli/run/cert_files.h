@@ -37,12 +37,11 @@ struct cert_result {
 };
 void cert_result_free(struct cert_result *result);
 
-/* Loads the CA. The caller must call cert_files_close, even after a failure. */
+/* Loads the CA. The caller must free `ca` with certificate_pair_free, even after a failure. */
 int cert_files_open(struct cert_files *files);
 /* Creates the directory and the CA if they are missing, and loads the CA. With `renew`, also renews a CA that would
    expire before the new certificates. */
 int cert_files_create(struct cert_files *files, struct cert_result *out);
-void cert_files_close(struct cert_files *files);
 
 /* Validates the arguments for cert_files_add_node, without writing anything. */
 int cert_files_check_node(const char *name, const char *hosts);

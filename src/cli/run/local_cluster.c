@@ -132,7 +132,7 @@ static bool create_certificates(const char *directory, const struct configuratio
         exit_code = cert_files_add_client(&files, CERT_FILES_ADMINISTRATOR, &result);
     }
     if (exit_code == CLI_OK) cert_result_free(&result);
-    cert_files_close(&files);
+    certificate_pair_free(&files.ca);
     mem_free(certificates);
     return exit_code == CLI_OK;
 }

@@ -17,7 +17,6 @@ api_sources = files(
     'etcd/method_table.c',
     'etcd/range_stream.c',
     'etcd/stream.c',
-    'etcd/watch_events.c',
     'etcd/watch_service.c',
     'reply.c',
     'rest/json_body.c',

@@ -1,6 +1,7 @@
 #include "api/etcd/watch_service.h"
 
 #include "api/audit/audit.h"
+#include "api/etcd/kv_codec.h"
 #include "api/etcd/stream.h"
 #include "base/check.h"
 #include "base/hash_table.h"
@@ -441,6 +442,107 @@ static void watch_on_result(struct etcd_stream *base, uint64_t tag, const struct
     if (stream->large.events == NULL) watch_stream_retry_late(stream);
 }
 
+/* ---- lists of events ---- */
+
+/*
+ * The events of a watch response that is too large to encode at once.
+ *
+ * A revision can be far larger than the request that caused it: `del --prefix` has an event for each key. The list
+ * holds references to the store's records instead of copies, 8 bytes for each, and is encoded part by part. Watchers
+ * that get the same events share one list.
+ */
+struct watch_events {
+    uint32_t refs;
+    bool has_previous;
+    struct store_record **records; /* with has_previous, each is followed by its previous version, or NULL */
+    uint32_t record_count, record_capacity;
+    uint64_t bytes; /* the encoded size of all events */
+};
+
+/* Returns an empty list with one reference. With `has_previous`, the events include the keys' previous versions. */
+static struct watch_events *watch_events_new(bool has_previous)
+{
+    struct watch_events *events = mem_alloc(sizeof *events);
+    *events = (struct watch_events){.refs = 1, .has_previous = has_previous};
+    return events;
+}
+
+/* Drops a reference, and frees the list with the last one. `events` may be NULL. */
+static void watch_events_unref(struct watch_events *events)
+{
+    if (events == NULL || --events->refs > 0) return;
+    for (uint32_t i = 0; i < events->record_count; i++) {
+        if (events->records[i] != NULL) store_record_unref(events->records[i]);
+    }
+    mem_free(events->records);
+    mem_free(events);
+}
+
+static void watch_events_add_record(struct watch_events *events, struct store_record *record)
+{
+    MEM_APPEND(events->records, events->record_count, events->record_capacity,
+               record != NULL ? store_record_ref(record) : NULL);
+}
+
+/* Appends an event, and takes references to its records. `is_last` releases the list's spare capacity. */
+static void watch_events_add(struct watch_events *events, const struct watch_event *event, bool is_last)
+{
+    watch_events_add_record(events, event->record);
+    if (events->has_previous) watch_events_add_record(events, event->previous);
+    events->bytes += etcd_event_size(event->record, events->has_previous ? event->previous : NULL);
+    if (!is_last) return;
+
+    events->record_capacity = events->record_count;
+    events->records = mem_realloc(events->records, events->record_count * sizeof events->records[0]);
+}
+
+static struct watch_event watch_events_at(const struct watch_events *events, uint32_t index)
+{
+    if (!events->has_previous) return (struct watch_event){.record = events->records[index]};
+    return (struct watch_event){.record = events->records[2 * index], .previous = events->records[2 * index + 1]};
+}
+
+static uint32_t watch_events_count(const struct watch_events *events)
+{
+    return events->has_previous ? events->record_count / 2 : events->record_count;
+}
+
+static store_revision watch_events_revision(const struct watch_events *events, uint32_t index)
+{
+    return watch_events_at(events, index).record->mod_revision;
+}
+
+/* Returns the list's memory, without the records, divided by the number of references. */
+static size_t watch_events_share_bytes(const struct watch_events *events)
+{
+    return events->record_capacity * sizeof events->records[0] / events->refs;
+}
+
+/* Returns the end of the longest run of events from `first` on that fits into `bytes_max`. The run has at least one
+   event, even if that is larger. */
+static uint32_t watch_events_part_end(const struct watch_events *events, uint32_t first, uint64_t bytes_max)
+{
+    uint32_t end = first;
+    for (uint64_t bytes = 0; end < watch_events_count(events); end++) {
+        struct watch_event event = watch_events_at(events, end);
+        bytes += etcd_event_size(event.record, event.previous);
+        if (end > first && bytes > bytes_max) break;
+    }
+    return end;
+}
+
+/* Appends the events in [first, end) as fields of a WatchResponse. */
+static void watch_events_encode(const struct watch_events *events, uint32_t first, uint32_t end, struct buffer *out)
+{
+    size_t size_before = out->size;
+    for (uint32_t i = first; i < end; i++) {
+        struct watch_event event = watch_events_at(events, i);
+        etcd_append_event(out, event.record, event.previous);
+    }
+    work_add_key_visits(end - first);
+    work_add_bytes(out->size - size_before);
+}
+
 /* ---- large responses ---- */
 
 /* Returns the size above which a response is sent in parts. That is where etcd begins to fragment, unless the memory of
@@ -467,7 +569,7 @@ static void large_response_report_memory(struct watch_stream *stream)
     bool is_dropped =
         store != large->store || store_compacted_revision(store) >= watch_events_revision(large->events, 0);
     etcd_stream_report_memory(&stream->stream, stream->late.capacity + watch_events_share_bytes(large->events) +
-                                                   (is_dropped ? watch_events_bytes(large->events) : 0));
+                                                   (is_dropped ? large->events->bytes : 0));
 }
 
 static void large_response_send_part(struct watch_stream *stream)
@@ -501,13 +603,14 @@ static void large_response_begin(struct watch_stream *stream, const struct strea
 {
     struct large_response *large = &stream->large;
     CHECK(large->events == NULL);
-    *large = (struct large_response){
-        .events = watch_events_ref(message->large), .watch = watch, .store = kv_store(stream->stream.api->kv)};
+    message->large->refs++;
+    *large =
+        (struct large_response){.events = message->large, .watch = watch, .store = kv_store(stream->stream.api->kv)};
     if (watch->fragments) {
         buffer_set(&large->header, buffer_bytes(&message->header));
     } else {
         etcd_append_watch_response(&large->header, buffer_bytes(&message->header), watch->id, false, bytes_of(NULL, 0));
-        etcd_stream_announce(&stream->stream, large->header.size + watch_events_bytes(large->events));
+        etcd_stream_announce(&stream->stream, large->header.size + large->events->bytes);
     }
     etcd_stream_report_memory(&stream->stream, stream->late.capacity + watch_events_share_bytes(large->events));
     watch_on_full(&stream->stream);
@@ -718,7 +821,7 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
         cancel_compacted_watch(stream, watch, delivery->compact_revision, NULL);
     } else if (encode_delivery(api, registry, delivery, api->watch_message)) {
         const struct watch_events *large = api->watch_message->large;
-        if (large != NULL && !watch->fragments && watch_events_bytes(large) > MESSAGE_EVENTS_BYTES_MAX) {
+        if (large != NULL && !watch->fragments && large->bytes > MESSAGE_EVENTS_BYTES_MAX) {
             cancel_compacted_watch(stream, watch, api->watch_message->revision + 1,
                                    "coracle: the events of one revision exceed 1000 MiB; watch with `fragment`");
             return 0;

@@ -12,7 +12,7 @@
  * are buffered for such a stream, because the registry tracks each watcher's position in the history.
  *
  * A response above --max-request-bytes isn't encoded at once. Its stream is paused, keeps references to the events
- * (watch_events.h), and sends the next part whenever the client has read the previous one. The parts are fragments if
+ * (watch_events), and sends the next part whenever the client has read the previous one. The parts are fragments if
  * the watcher accepts them, and otherwise pieces of one message, as etcd would send it.
  *
  * A progress notification says that all events up to its revision were sent, so a watcher that lags gets none. It is
@@ -27,7 +27,6 @@
 #define CORACLE_API_ETCD_WATCH_SERVICE_H
 
 #include "api/api.h"
-#include "api/etcd/watch_events.h"
 
 /* The default of etcd's --watch-progress-notify-interval. */
 #define ETCD_WATCH_PROGRESS_INTERVAL_DEFAULT (600 * TIME_NS_PER_S)

@@ -297,13 +297,6 @@ static bool names_other_members(const struct config *config)
     return config_text(config, SETTING_JOIN) != NULL || config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
 }
 
-static void validate_single_node(const struct config *config, struct buffer *problems)
-{
-    if (config_number(config, SETTING_SINGLE_NODE) == 0 || !names_other_members(config)) return;
-    config_problem(config, problems, SETTING_SINGLE_NODE, "can't be combined with join or cluster_config_path",
-                   "remove it to run a member of that cluster");
-}
-
 /* There is no default unless a setting says which cluster is meant. Otherwise a node whose settings were forgotten would
    start an empty cluster. A single node doesn't use the host name, which differs in each new container. */
 static void default_node_id(struct config *config)
@@ -507,7 +500,10 @@ bool config_load(struct config *config, int argument_count, char **arguments, ch
 
     validate_each_setting(config, problems);
     derive_api_timeouts(config);
-    validate_single_node(config, problems);
+    if (config_number(config, SETTING_SINGLE_NODE) != 0 && names_other_members(config)) {
+        config_problem(config, problems, SETTING_SINGLE_NODE, "can't be combined with join or cluster_config_path",
+                       "remove it to run a member of that cluster");
+    }
     validate_node_id(config, problems);
     validate_retention(config, problems);
     validate_trusted_proxies(config, problems);

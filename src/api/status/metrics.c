@@ -262,15 +262,6 @@ static void write_corruption(struct buffer *out, const struct api_host *host)
                          (double)host->member.last_scrub / (double)TIME_NS_PER_S);
 }
 
-static void write_busy(struct buffer *out, const struct api_host *host)
-{
-    metric_counter(out, "etcd_server_slow_apply_total",
-                   "Loop iterations in which applying entries took 100 ms or more.", host->member.slow_applies);
-    metric_counter(out, "etcd_server_heartbeat_send_failures_total",
-                   "Heartbeats that this member, as the leader, sent late because it was busy.",
-                   host->member.late_heartbeats);
-}
-
 /* ---- slow members ---- */
 
 /* Every voter has a row for every cause, so that a series exists before the fault. */
@@ -378,14 +369,6 @@ static void append_method_labels(struct buffer *out, const struct etcd_method *m
     buffer_append_byte(out, 0);
 }
 
-static void write_handled(struct buffer *out, const char *labels, const struct api_method_calls *calls)
-{
-    for (size_t i = 0; i < API_GRPC_STATUS_COUNT; i++) {
-        buffer_append_format(out, "grpc_server_handled_total{grpc_code=\"%s\",%.*s} %" PRIu64 "\n",
-                             grpc_status_name((enum grpc_status)i), (int)strlen(labels) - 1, labels, calls->handled[i]);
-    }
-}
-
 /* Writes the gRPC metrics. The counters of all methods and status codes are exported even while they are 0. If a
    counter first appeared with the value 1, Prometheus's rate() would miss that increase. */
 static void write_calls(struct buffer *out, const struct api_method_calls *calls)
@@ -412,7 +395,11 @@ static void write_calls(struct buffer *out, const struct api_method_calls *calls
             if (metric < ARRAY_COUNT(values)) {
                 buffer_append_format(out, "%s{%.*s} %" PRIu64 "\n", name, (int)strlen(text) - 1, text, values[metric]);
             } else if (metric == ARRAY_COUNT(values)) {
-                write_handled(out, text, &calls[i]);
+                for (size_t code = 0; code < API_GRPC_STATUS_COUNT; code++) {
+                    buffer_append_format(out, "grpc_server_handled_total{grpc_code=\"%s\",%.*s} %" PRIu64 "\n",
+                                         grpc_status_name((enum grpc_status)code), (int)strlen(text) - 1, text,
+                                         calls[i].handled[code]);
+                }
             } else if (calls[i].durations.count > 0) {
                 histogram_rows(out, name, text, &calls[i].durations);
             }
@@ -635,7 +622,11 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     if (!api->host->is_witness)
         write_quota(&body,
                     api->kv != NULL ? kv_capacity_bytes(api->kv, api->host->quota_bytes) : api->host->quota_bytes);
-    write_busy(&body, api->host);
+    metric_counter(&body, "etcd_server_slow_apply_total",
+                   "Loop iterations in which applying entries took 100 ms or more.", api->host->member.slow_applies);
+    metric_counter(&body, "etcd_server_heartbeat_send_failures_total",
+                   "Heartbeats that this member, as the leader, sent late because it was busy.",
+                   api->host->member.late_heartbeats);
     if (api->kv != NULL) write_slow_members(&body, api);
     if (api->kv != NULL) write_connections(&body, api_log(api)->self, &api->host->member);
     write_peers(&body, api->host->member.peers, api->host->member.peer_count);

@@ -310,7 +310,7 @@ static bool delete_keys(struct session *session, const struct bench_content *con
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     for (; *number < content->key_count && request.n_success < CLEAN_KEYS_MAX; ++*number) {
         size_t i = request.n_success;
-        if (!bench_content_is_written(content, *number)) continue;
+        if (content->generations[*number] == 0) continue; /* this run hasn't tried to put the key */
         bench_key(*number, keys[i]);
         etcdserverpb__delete_range_request__init(&deletes[i]);
         deletes[i].key = proto_binary(bytes_of(keys[i], BENCH_KEY_BYTES));

@@ -83,11 +83,6 @@ void bench_content_unknown(struct bench_content *content, uint64_t number)
     content->generations[number] |= UNKNOWN_BIT;
 }
 
-bool bench_content_is_written(const struct bench_content *content, uint64_t number)
-{
-    return content->generations[number] != 0;
-}
-
 /* Returns true if some benchmark run wrote this value for this key. If so, stores that run's ID in *run, and the
    value's generation in *generation. */
 static bool is_value_of(uint64_t number, struct bytes value, uint32_t *run, uint32_t *generation)

@@ -54,9 +54,6 @@ enum bench_verdict {
     BENCH_LOST,    /* the key is missing, though a write was acknowledged */
 };
 
-/* Returns true if this run has put the key, or tried to. */
-bool bench_content_is_written(const struct bench_content *content, uint64_t number);
-
 /* Verifies a value that was read. `value.data` is NULL if the key was missing. If this run didn't write the key, a
    value from another run is accepted. */
 enum bench_verdict bench_content_verify(const struct bench_content *content, uint64_t number, struct bytes value);

@@ -75,15 +75,6 @@ static void bench_grpc_on_response(void *user, struct load_caller *caller, const
     bench_on_response(load, lane, caller->lease != 0 ? bytes_of("", 0) : response->value);
 }
 
-static void create_watchers(struct bench_connection *connection, const struct bench_content *content)
-{
-    for (uint64_t i = connection->first_watcher; i < connection->end_watcher; i++) {
-        char key[BENCH_KEY_BYTES];
-        bench_key(i % content->key_count, key);
-        load_call_watch(connection->calls, &connection->watching, bytes_of(key, sizeof key), content->first_revision);
-    }
-}
-
 static void bench_grpc_on_open(struct bench_load *load, struct bench_connection *connection)
 {
     const struct client_endpoint *endpoint = &load_options(load)->endpoints[connection->endpoint];
@@ -91,7 +82,12 @@ static void bench_grpc_on_open(struct bench_load *load, struct bench_connection 
     client_endpoint_authority(endpoint, host_port);
     connection->calls = load_calls_new(host_port, load_options(load)->security != NULL, load_options(load)->token,
                                        bench_grpc_on_response, connection);
-    create_watchers(connection, load_options(load)->content);
+    const struct bench_content *content = load_options(load)->content;
+    for (uint64_t i = connection->first_watcher; i < connection->end_watcher; i++) {
+        char key[BENCH_KEY_BYTES];
+        bench_key(i % content->key_count, key);
+        load_call_watch(connection->calls, &connection->watching, bytes_of(key, sizeof key), content->first_revision);
+    }
 }
 
 static void bench_grpc_on_close(struct bench_connection *connection)

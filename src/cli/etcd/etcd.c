@@ -601,12 +601,6 @@ static int explain_etcd_flags(void)
     return CLI_OK;
 }
 
-static int print_version(void)
-{
-    printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, version_string());
-    return CLI_OK;
-}
-
 static const char *const features[] = {
     "AllAlpha",
     "AllBeta",
@@ -803,10 +797,11 @@ int etcd_command(int argument_count, char **arguments)
     char **changed = with_two_dashes(argument_count, arguments);
     enum options_outcome outcome = cli_read_options(&table, argument_count, changed, NULL, NULL);
     int exit_code = cli_exit_of_options(outcome);
-    if (outcome == OPTIONS_OK)
-        exit_code = version         ? print_version()
-                    : explain_flags ? explain_etcd_flags()
-                                    : etcd_run_or_restore(&given, NULL, 0);
+    if (outcome == OPTIONS_OK && version) {
+        printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, version_string());
+    } else if (outcome == OPTIONS_OK) {
+        exit_code = explain_flags ? explain_etcd_flags() : etcd_run_or_restore(&given, NULL, 0);
+    }
     etcd_given_free(&given);
     for (int i = 0; i < argument_count; i++) mem_free(changed[i]);
     mem_free(changed);

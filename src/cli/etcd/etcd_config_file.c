@@ -128,19 +128,14 @@ static void read_section(struct yaml_reader *reader, const struct yaml_section *
     }
 }
 
-static const struct yaml_section *find_section(const char *key)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
-        if (strcmp(sections[i].key, key) == 0) return &sections[i];
-    }
-    return NULL;
-}
-
 static void read_yaml_key(struct yaml_reader *reader, const yaml_node_t *key, const yaml_node_t *value)
 {
     const char *name = scalar_text(key);
     struct yaml_location location = {key->start_mark.line + 1, NULL, name != NULL ? name : "?"};
-    const struct yaml_section *section = find_section(location.key);
+    const struct yaml_section *section = NULL;
+    for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
+        if (strcmp(sections[i].key, location.key) == 0) section = &sections[i];
+    }
     unsigned flag = find_flag("", location.key);
     if (section != NULL) {
         read_section(reader, section, value);

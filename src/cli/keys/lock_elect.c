@@ -363,19 +363,6 @@ static void *campaign_wait_for_win(struct campaign *campaign, enum client_method
     }
 }
 
-/* Runs the child command while holding the lock or leadership. Without a child command, waits for a signal. */
-static int campaign_hold(struct campaign *campaign)
-{
-    const char *key = buffer_string(&campaign->key);
-    /* The ETCD_ variables are for scripts that were written for etcdctl. */
-    char *variables[] = {
-        mem_format("CORACLE_LOCK_KEY=%s", key), mem_format("CORACLE_LOCK_REVISION=%" PRId64, campaign->revision),
-        mem_format("ETCD_LOCK_KEY=%s", key), mem_format("ETCD_LOCK_REV=%" PRId64, campaign->revision), NULL};
-    int exit_code = holder_run(campaign, variables);
-    for (size_t i = 0; i < ARRAY_COUNT(variables); i++) mem_free(variables[i]);
-    return exit_code;
-}
-
 static void print_holder(struct call_run *run, const Etcdserverpb__RangeResponse *response)
 {
     struct key_style style = call_key_style(run);
@@ -400,7 +387,16 @@ static int campaign_hold_key(struct campaign *campaign, ProtobufCBinaryData key)
                                 "the lock or leadership was lost right after it was acquired");
     campaign->revision = response->kvs[0]->create_revision;
     if (campaign->run->child == NULL) print_holder(campaign->run, response);
-    return campaign_hold(campaign);
+
+    const char *name = buffer_string(&campaign->key);
+    /* The ETCD_ variables are for scripts that were written for etcdctl. */
+    char *variables[] = {
+        mem_format("CORACLE_LOCK_KEY=%s", name), mem_format("CORACLE_LOCK_REVISION=%" PRId64, campaign->revision),
+        mem_format("ETCD_LOCK_KEY=%s", name), mem_format("ETCD_LOCK_REV=%" PRId64, campaign->revision), NULL};
+    /* Runs the child command while holding the lock or leadership. Without a child command, waits for a signal. */
+    int exit_code = holder_run(campaign, variables);
+    for (size_t i = 0; i < ARRAY_COUNT(variables); i++) mem_free(variables[i]);
+    return exit_code;
 }
 
 /* Acquires the lock and holds it; campaign_start must have succeeded. Prints any error, and returns the exit code.

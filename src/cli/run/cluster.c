@@ -242,14 +242,6 @@ static bool all_nodes_know_leader(const struct local_cluster *cluster, const str
     return good;
 }
 
-static bool any_child_exited(const struct local_cluster *cluster)
-{
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
-        if (cluster->nodes[i].is_child && cluster->nodes[i].pid == 0) return true;
-    }
-    return false;
-}
-
 enum leader_wait { LEADER_ELECTED, LEADER_MISSING, LEADER_NODE_EXITED, LEADER_INTERRUPTED };
 
 /* Waits until all started nodes know the leader. `signals` must be blocked; any of them aborts the wait. */
@@ -265,7 +257,9 @@ static enum leader_wait wait_for_local_leader(struct local_cluster *cluster, con
         struct timespec pause = {.tv_nsec = LEADER_POLL_MS * 1000000};
         if (all_nodes_know_leader(cluster, &options, leader, capacity)) outcome = LEADER_ELECTED;
         local_cluster_reap(cluster);
-        if (any_child_exited(cluster)) outcome = LEADER_NODE_EXITED;
+        for (uint32_t i = 0; i < cluster->members.count; i++) {
+            if (cluster->nodes[i].is_child && cluster->nodes[i].pid == 0) outcome = LEADER_NODE_EXITED;
+        }
         if (outcome == LEADER_MISSING && sigtimedwait(signals, NULL, &pause) > 0) outcome = LEADER_INTERRUPTED;
     }
     buffer_free(&endpoints);

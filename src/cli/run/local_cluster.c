@@ -468,19 +468,14 @@ static bool is_node_process(pid_t pid, const char *config_file)
            memmem(line, sizeof line, config_file, strlen(config_file) + 1) != NULL;
 }
 
-static pid_t read_pid(const char *path)
-{
-    int pid = 0;
-    char text[32];
-    return os_file_read_text(path, text, sizeof text) && sscanf(text, "%d", &pid) == 1 && pid > 1 ? pid : 0;
-}
-
 void local_cluster_find_running(struct local_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         struct local_node *node = &cluster->nodes[i];
-        pid_t pid = read_pid(node->pid_file);
-        node->pid = pid > 0 && is_node_process(pid, node->config_file) ? pid : 0;
+        int pid = 0;
+        char text[32];
+        bool has_pid = os_file_read_text(node->pid_file, text, sizeof text) && sscanf(text, "%d", &pid) == 1;
+        node->pid = has_pid && pid > 1 && is_node_process(pid, node->config_file) ? pid : 0;
         node->is_cut = node->pid != 0 && access(node->cut_file, F_OK) == 0;
     }
 }

@@ -64,11 +64,6 @@ static const char *name_after(const char *text, const char *prefix)
     return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
 }
 
-static bool has_name(char *const *names, size_t count, const char *name)
-{
-    return text_find(name, (const char *const *)names, (unsigned)count) < count;
-}
-
 static void report_change(struct provision *provision, const char *what, const char *name)
 {
     size_t begin = provision->changes.size;
@@ -234,7 +229,8 @@ static bool provision_user(struct provision *provision, const struct provision_u
     if (!(current == NULL ? create_user : provision_password)(provision, user->name, password)) return false;
     if (current != NULL) warn_about_other_roles(user->name, current, grant.role);
 
-    if (current == NULL || !has_name(current->roles, current->n_roles, grant.role)) {
+    if (current == NULL ||
+        text_find(grant.role, (const char *const *)current->roles, current->n_roles) == current->n_roles) {
         if (!add_to_inventory(provision, ROLE_ENTRY, user->name) || !add_role_if_missing(provision, grant.role) ||
             !request_change(provision, ETCD_USER_GRANT_ROLE, &grant.base))
             return false;
@@ -379,14 +375,6 @@ static bool prune_entry(struct provision *provision, const Authpb__Permission *e
     return true;
 }
 
-static bool prune_inventory(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory)
-{
-    for (size_t i = 0; i < inventory->n_perm; i++) {
-        if (!prune_entry(provision, inventory->perm[i])) return false;
-    }
-    return true;
-}
-
 /* ---- checks before the first change ---- */
 
 /* Returns true if the inventory has this cluster's entry of this kind and name. */
@@ -478,7 +466,10 @@ static bool run_provision_pass(struct provision *provision)
     if (auth->enabled && !check_own_user(provision, inventory)) return false;
 
     /* Delete first, so that a quota can replace another at PREFIX_QUOTAS_MAX. */
-    if (!prune_inventory(provision, inventory) || !provision_quotas(provision)) return false;
+    for (size_t i = 0; i < inventory->n_perm; i++) {
+        if (!prune_entry(provision, inventory->perm[i])) return false;
+    }
+    if (!provision_quotas(provision)) return false;
     for (uint32_t i = 0; i < file->user_count; i++) {
         if (!provision_user(provision, &file->users[i], provision->passwords[i])) return false;
     }

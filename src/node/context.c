@@ -790,14 +790,10 @@ struct context *context_new(const struct config *config, const struct configurat
     return context;
 }
 
-void context_set_pod(struct context *context, struct pod *pod)
+void context_set_process(struct context *context, struct pod *pod, bool outlives_removal)
 {
     context->pod = pod;
-}
-
-void context_outlive_removal(struct context *context)
-{
-    context->server_config.member.outlives_removal = true;
+    if (outlives_removal && pod == NULL) context->server_config.member.outlives_removal = true;
 }
 
 bool context_continues(const struct context *context)

@@ -28,13 +28,11 @@ struct context;
 struct context *context_new(const struct config *config, const struct configuration *cluster,
                             const struct join_listen *listen, const char *version);
 
-/* Makes the node follow the rules of pod.h. Call it before context_start. `pod` is borrowed until context_destroy, and
-   may be NULL. */
+/* Call it before context_start. With a `pod`, which is borrowed until context_destroy, the node follows the rules of
+   pod.h. Otherwise `outlives_removal` makes the process stay up after its member is removed: the node stops, and the
+   next one only reports the removal. */
 struct pod;
-void context_set_pod(struct context *context, struct pod *pod);
-/* Makes the process stay up after its member is removed: the node stops, and the next one only reports the removal. Call
-   it before context_start, and not for a pod. */
-void context_outlive_removal(struct context *context);
+void context_set_process(struct context *context, struct pod *pod, bool outlives_removal);
 /* Returns true if, after context_run, the process must run another node. */
 bool context_continues(const struct context *context);
 

@@ -68,8 +68,7 @@ static int serve_one_node(const struct config *config, const struct configuratio
     struct lifecycle_error error = {0};
     struct context *context = context_new(config, cluster, listen, version_string());
     int exit_code = NODE_EXIT_FAILED;
-    context_set_pod(context, pod);
-    if (outlives_removal && pod == NULL) context_outlive_removal(context);
+    context_set_process(context, pod, outlives_removal);
     if (context_start(context, &error)) {
         if (config_number(config, SETTING_SINGLE_NODE) != 0)
             print_next_steps(config, &cluster->items[0].client_urls.items[0]);

@@ -5,9 +5,7 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
-#include "cli/terminal.h"
 #include "client/response_text.h"
-#include "codec/json.h"
 #include "codec/transcode.h"
 
 const char *const call_format_names[] = {"simple", "fields", "json", "table", "protobuf"};
@@ -271,43 +269,4 @@ bool call_read_arguments(struct call_run *run, const struct call *call, struct c
     mem_free(full_usage);
     mem_free(summary);
     return good;
-}
-
-/* ---- printing keys and values ---- */
-
-static void append_key_or_value(const struct key_style *style, struct bytes text, bool is_name, struct buffer *out)
-{
-    if (style->hex) {
-        for (size_t i = 0; i < text.size; i++) buffer_append_format(out, "\\x%02x", text.data[i]);
-    } else if (is_name) {
-        terminal_append_name(out, text);
-    } else {
-        buffer_append(out, text.data, text.size);
-    }
-    if (!style->raw) buffer_append_byte(out, '\n');
-}
-
-void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct buffer *out)
-{
-    bool key = style->parts != VALUE_ONLY, value = style->parts != KEY_ONLY;
-    if (!style->json) {
-        if (key) append_key_or_value(style, proto_bytes(kv->key), true, out);
-        if (value) append_key_or_value(style, proto_bytes(kv->value), false, out);
-        return;
-    }
-    json_append_format(out, "{");
-    json_append_data(out, "k", proto_bytes(kv->key));
-    if (value) json_append_data(out, "v", proto_bytes(kv->value));
-    json_append_format(out, "}\n");
-}
-
-void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out)
-{
-    buffer_append_string(out, style->ctl ? "OK\n" : "ok\n");
-    if (response->prev_kv != NULL) key_print(style, response->prev_kv, out);
-}
-
-void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out)
-{
-    for (size_t i = 0; i < count; i++) key_print(style, kvs[i], out);
 }

@@ -16,6 +16,7 @@
 #define CORACLE_CLI_CALL_H
 
 #include "base/types.h"
+#include "cli/keys/key_print.h"
 #include "cli/remote.h"
 
 /* The exit codes of etcdctl. */
@@ -145,6 +146,8 @@ bool call_print_response(struct call_run *run, enum client_method method, const 
 /* Appends what call_print_response prints. Requires that call_prints_text is false. */
 void call_format_response(struct call_run *run, enum client_method method, const ProtobufCMessage *response,
                           struct buffer *out);
+/* Returns the output style for keys and values that the flags select. */
+struct key_style call_key_style(const struct call_run *run);
 /* Calls call_request and call_print_response. Returns the response only if the caller still has to print it. */
 void *call_request_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
 
@@ -157,25 +160,5 @@ size_t call_name_bytes(const char *usage);
    help or an error; the caller then exits with run->exit_code. */
 bool call_read_arguments(struct call_run *run, const struct call *call, struct call_flags common, int count,
                          char **words);
-
-/* ---- printing keys and values ---- */
-
-enum key_parts { KEY_AND_VALUE, KEY_ONLY, VALUE_ONLY };
-
-struct key_style {
-    enum key_parts parts;
-    bool json; /* {"k":…,"v":…}, as in the REST API; names get the suffix _base64 for data that isn't UTF-8 */
-    bool raw;  /* no trailing newlines */
-    bool hex;  /* print each byte as a hexadecimal escape, such as \x61 */
-    bool ctl;  /* as etcdctl prints it */
-};
-
-/* Returns the output style for keys and values that the flags select. */
-struct key_style call_key_style(const struct call_run *run);
-/* Appends the key and the value, on a line each. As JSON, both are on one line. */
-void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct buffer *out);
-/* Appends the confirmation of a put, and the previous version if the response includes it. */
-void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out);
-void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out);
 
 #endif

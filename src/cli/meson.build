@@ -43,6 +43,7 @@ cli_sources = files(
     'keys/del.c',
     'keys/get.c',
     'keys/history.c',
+    'keys/key_print.c',
     'keys/key_requests.c',
     'keys/lease.c',
     'keys/lock_elect.c',

@@ -11,6 +11,8 @@
 #define THROTTLED_RECOVERY_TIME (25 * TIME_NS_PER_S)
 #define FUTILE_TIME (140 * TIME_NS_PER_S)
 #define AFTER_FUTILE_TIME (55 * TIME_NS_PER_S)
+#define STALL_TIME (30 * TIME_NS_PER_S)
+#define ELECTION_TIME_MAX (15 * TIME_NS_PER_S)
 #define WANDER_INTERVAL (5 * TIME_NS_PER_S)
 #define POLL_INTERVAL (20 * TIME_NS_PER_MS)
 
@@ -37,6 +39,7 @@ enum slow_pattern { SLOW_STEADY, SLOW_BURSTS, SLOW_THROTTLED, SLOW_WANDERING, SL
 /* A Go client that reads one key, 20 times a second. */
 struct poller {
     struct sim_caller caller;
+    bool is_impatient;        /* it gives up after 10 ms instead, and reads again at once */
     time_ns sent_at, late_at; /* of the last call, and of the last one that took longer than LATENCY_MAX */
 };
 
@@ -84,7 +87,7 @@ static void poller_on_response(void *user, const ProtobufCMessage *response, con
     struct poller *poller = user;
     if (response == NULL || poller->caller.world->now > poller->sent_at + LATENCY_MAX)
         poller->late_at = poller->sent_at;
-    sim_caller_schedule(&poller->caller, 50 * TIME_NS_PER_MS);
+    sim_caller_schedule(&poller->caller, (poller->is_impatient ? 1 : 50) * TIME_NS_PER_MS);
 }
 
 static void poller_send(struct sim_caller *caller)
@@ -94,8 +97,8 @@ static void poller_send(struct sim_caller *caller)
     request.key = proto_binary(bytes_of_string("config"));
     poller->sent_at = caller->world->now;
     /* To the server, a timeout of an hour is as good as none. */
-    sim_call_send(&caller->call, caller->client, ETCD_RANGE, &request.base, 3600 * TIME_NS_PER_S, poller_on_response,
-                  poller);
+    time_ns timeout = poller->is_impatient ? 10 * TIME_NS_PER_MS : 3600 * TIME_NS_PER_S;
+    sim_call_send(&caller->call, caller->client, ETCD_RANGE, &request.base, timeout, poller_on_response, poller);
 }
 
 static void poller_init(struct poller *poller, struct sim_net *network, unsigned process,
@@ -299,6 +302,38 @@ static void slow_check_last_handover(struct slow_check *check)
                              check->victim + 1);
 }
 
+static bool is_anybody_elected(const struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        const struct replog *replog = sim_node_replog(&cluster->nodes[i]);
+        if (replog != NULL && replog_consensus(replog).role == RAFT_LEADER) return true;
+    }
+    return false;
+}
+
+/* The first stall holds up the votes, and the second the new leader's first commit. */
+static void slow_check_stalled_election(struct slow_check *check)
+{
+    struct sim_cluster *cluster = check->cluster;
+    struct sim_world *world = cluster->world;
+    struct sim_slow_fault stall = {
+        .nodes = (1u << cluster->node_count) - 1, .part = SIM_SLOW_DISK, .degree = SIM_SLOW_DEGREE_MAX};
+    unsigned leader = sim_cluster_leader(cluster);
+    if (leader >= cluster->node_count) return;
+    check->began_at = 0;
+    check->pinned_poller.is_impatient = true;
+    sim_workload_quiet(check->workload);
+    sim_slowness_begin(&check->nemesis->slowness, &stall, STALL_TIME);
+    sim_cluster_crash(cluster, leader, false, STALL_TIME + ELECTION_TIME_MAX);
+
+    time_ns deadline = world->now + STALL_TIME + ELECTION_TIME_MAX;
+    while (!is_anybody_elected(cluster) && sim_world_step(world, deadline) && !slow_check_has_failed(check)) {}
+    if (!is_anybody_elected(cluster))
+        sim_checker_violated(&cluster->checker, "no leader was elected after a long stall");
+    sim_slowness_begin(&check->nemesis->slowness, &stall, STALL_TIME / 3);
+    slow_check_run_until(check, world->now + STALL_TIME / 3);
+}
+
 /* ---- the run ---- */
 
 static void slow_down_each_leader(struct slow_check *check)
@@ -320,8 +355,10 @@ static void slow_check_start_nodes(struct slow_check *check)
 {
     struct member_config *config = &check->cluster->config.member;
     sim_cluster_start(check->cluster, check->victim);
-    if (check->pattern == SLOW_ALIKE && check->fault.part == SIM_SLOW_DISK && random_chance(&check->random, 500))
-        config->snapshot_log_bytes_min = config->snapshot_state_percent = 1;
+    if (check->pattern == SLOW_ALIKE && check->fault.part == SIM_SLOW_DISK && random_chance(&check->random, 500)) {
+        config->snapshot_log_bytes_min = log_bytes_per_s(check) / 10;
+        config->snapshot_state_percent = 1;
+    }
     for (unsigned i = 0; i < check->cluster->node_count; i++) {
         if (i != check->victim) sim_cluster_start(check->cluster, i);
     }
@@ -349,6 +386,11 @@ static void slow_check_draw(struct slow_check *check)
     if (check->pattern == SLOW_THROTTLED || (check->pattern == SLOW_ALIKE && random_chance(random, 300))) {
         check->fault.burst = TIME_NS_PER_S;
         check->fault.gap = (time_ns)random_between(random, 2000, 4000) * TIME_NS_PER_MS;
+    }
+    if (check->pattern == SLOW_THROTTLED && random_chance(random, 500)) {
+        check->fault.part =
+            SIM_SLOW_DELAY; /* a longer one would stretch a burst to the two seconds of a steady fault */
+        check->fault.degree = (unsigned)random_between(random, VERY_SLOW_DEGREE, 2 * VERY_SLOW_DEGREE);
     }
 
     for (unsigned i = 0; i < cluster->node_count; i++) cluster->nodes[i].priority = 0;
@@ -419,6 +461,7 @@ void sim_slow_check_run(struct sim_nemesis *nemesis)
     }
     if (check.session_count > 0 && !slow_check_has_failed(&check)) slow_check_pinned_clients(&check);
     for (unsigned i = 0; i < check.session_count; i++) sim_session_free(&check.sessions[i]);
+    if (check.pattern == SLOW_WANDERING && !slow_check_has_failed(&check)) slow_check_stalled_election(&check);
     poller_free(&check.roaming_poller);
     poller_free(&check.pinned_poller);
     if (is_hidden && is_very_slow(&check) && check.workload->endpoint_count > 2 && !slow_check_has_failed(&check))

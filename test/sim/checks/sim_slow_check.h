@@ -22,7 +22,8 @@
  * 7. A leader that is stopped at the end passes over a member that is very slow.
  *
  * Some steady runs begin with minutes in which each new leader becomes slow, so that moves are futile. If all disks are
- * slow alike, all members but one may keep writing snapshots.
+ * slow alike, all members but one may keep writing snapshots. A wandering fault ends with an election during which
+ * all disks stall, and stall again, while a client keeps giving up its reads.
  *
  * The exemption `uneven-links` lowers the 99 % to 80 %, and treats the pattern `alike` as 4 and 5 do.
  */

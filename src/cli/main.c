@@ -148,9 +148,13 @@ static int version_command(int argument_count, char **arguments)
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    printf(json ? "{\"coracle\": \"%s\", \"oldest_rolling_upgrade\": \"%s\", \"oldest_upgrade\": \"%s\"}\n"
-                : "coracle %s\nrolling upgrade from: %s or later\nupgrade with all nodes stopped from: %s or later\n",
-           version_string(), version_oldest_rolling_release(), version_oldest_release());
+    struct buffer out = {0};
+    (json ? json_append_format : buffer_append_format)(
+        &out,
+        json ? "{'coracle': %s, 'oldest_rolling_upgrade': %s, 'oldest_upgrade': %s}\n"
+             : "coracle %s\nrolling upgrade from: %s or later\nupgrade with all nodes stopped from: %s or later\n",
+        version_string(), version_oldest_rolling_release(), version_oldest_release());
+    cli_print_and_free(&out);
     return CLI_OK;
 }
 

@@ -15,7 +15,7 @@
 #include "client/blocking/rejection.h"
 #include "store/store_request.h"
 
-/* ---- roles ---- */
+/* ---- printing permissions ---- */
 
 /* Indexed by the values of etcd's protobuf enum. */
 static const char *const permission_types[] = {"read", "write", "readwrite"};

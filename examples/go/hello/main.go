@@ -29,6 +29,9 @@ func main() {
 		Username:    os.Getenv("CORACLE_USER"),
 		Password:    os.Getenv("CORACLE_PASSWORD"),
 		DialTimeout: 10 * time.Second,
+
+		DialKeepAliveTime:    10 * time.Second,
+		DialKeepAliveTimeout: 3 * time.Second,
 	})
 	check(err)
 	defer client.Close()
@@ -52,7 +55,7 @@ func main() {
 	fmt.Printf("changed to %s\n", change.Events[0].Kv.Value)
 
 	// Wait for a lock. The session renews its lease.
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(10))
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(25))
 	check(err)
 	defer session.Close()
 	lock := concurrency.NewMutex(session, "app/lock")

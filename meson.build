@@ -54,13 +54,15 @@ if get_option('b_sanitize') == 'none' and not get_option('simulation')
         '-U_FORTIFY_SOURCE',
         '-D_FORTIFY_SOURCE=3',
         compiler.get_supported_arguments(
-            '-ftrivial-auto-var-init=zero', # under sanitizers or simulation, it would hide an uninitialized read
             '-fstack-clash-protection',
             '-fcf-protection=full', # x86
             '-mbranch-protection=standard', # ARM
         ),
         language: 'c',
     )
+    if get_option('buildtype') != 'debug' # it would hide an uninitialized read, and clang-tidy 14 rejects it
+        add_project_arguments(compiler.get_supported_arguments('-ftrivial-auto-var-init=zero'), language: 'c')
+    endif
     # Debian 12's startup files have no landing pads for indirect branches, so the linker would mark the binary as supporting
     # neither protection, although it supports shadow stacks.
     add_project_link_arguments(

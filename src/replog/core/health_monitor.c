@@ -281,7 +281,7 @@ static void monitor_yield(struct replog *replog, enum health_cause cause, struct
 static member_id monitor_choose_successor(struct replog *replog, member_set successors)
 {
     /* These aren't slow now, but may have been just before. */
-    uint8_t tolerated = HANDICAP_TIGHT_MEMORY | HANDICAP_BEHIND | HANDICAP_SLOW;
+    uint8_t tolerated = HANDICAP_TIGHT_MEMORY | HANDICAP_BEHIND | HANDICAP_BAD_LINK | HANDICAP_SLOW;
     tolerated |= leadership_handicaps(replog, replog->current.leader) & (HANDICAP_FULL_MEMORY | HANDICAP_FULL_DISK);
     return leadership_choose_successor(replog, successors, tolerated);
 }

@@ -11,12 +11,13 @@
 /* What speaks against a member as the next leader. Each outweighs all that precede it. Members send each other these. */
 enum handicap {
     HANDICAP_TIGHT_MEMORY = 1 << 0,
-    HANDICAP_BEHIND = 1 << 1, /* it lacks entries that are an election timeout old */
-    HANDICAP_SLOW = 1 << 2,
-    HANDICAP_FULL_MEMORY = 1 << 3,
-    HANDICAP_FULL_DISK = 1 << 4,
-    HANDICAP_SILENT = 1 << 5, /* it doesn't respond, or waits for a snapshot */
-    HANDICAP_UNABLE = 1 << 6, /* it has diverged, is recovering, or has stopped */
+    HANDICAP_BEHIND = 1 << 1,   /* it lacks entries that are an election timeout old */
+    HANDICAP_BAD_LINK = 1 << 2, /* to a member that the leader reaches, which includes a slow leader itself */
+    HANDICAP_SLOW = 1 << 3,
+    HANDICAP_FULL_MEMORY = 1 << 4,
+    HANDICAP_FULL_DISK = 1 << 5,
+    HANDICAP_SILENT = 1 << 6, /* it doesn't respond, or waits for a snapshot */
+    HANDICAP_UNABLE = 1 << 7, /* it has diverged, is recovering, or has stopped */
     HANDICAPS_ALL = 0xff,
 };
 

@@ -212,8 +212,9 @@ uint8_t leadership_handicaps(struct replog *replog, member_id id)
     const struct peer_view *view = replog_peer_view(replog, id);
     const struct member_health *health = view != NULL ? &view->health : &replog->health.own;
     uint8_t handicaps = health->statement.handicaps;
-    bool is_slow = health->is_unfit || health->verdict.cause != HEALTH_OK;
-    if (is_slow && replog->config.avoids_slow_members) handicaps |= HANDICAP_SLOW;
+    uint8_t judged =
+        (health->is_unfit ? HANDICAP_BAD_LINK : 0) | (health->verdict.cause != HEALTH_OK ? HANDICAP_SLOW : 0);
+    if (replog->config.avoids_slow_members) handicaps |= judged;
     if (view == NULL || replog->current.leader != replog->config.raft.self) return handicaps;
 
     /* The leader knows more, from the acknowledgments. */
@@ -292,7 +293,7 @@ static member_id successor_with_space(struct replog *replog, uint8_t tolerated, 
 static bool leadership_leave_memory(struct replog *replog, struct replog_effects *effects)
 {
     /* A member that is behind doesn't know yet whether the data fits. */
-    member_id successor = successor_with_space(replog, HANDICAP_SLOW, false);
+    member_id successor = successor_with_space(replog, HANDICAP_BAD_LINK | HANDICAP_SLOW, false);
     if (successor == 0) return false;
     PROBE(MEMORY_TRANSFER);
     logger_info(replog->logger, "memory is full; transferring leadership to a member with more memory",

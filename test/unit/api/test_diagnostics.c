@@ -426,11 +426,12 @@ TEST(test_an_unavailable_member_does_not_count_as_serving)
 TEST(test_reports)
 {
     struct member_report report, read;
-    memset(&report, 0xff, sizeof report); /* the longest one, except that flags and enums are small */
+    memset(&report, 0xff, sizeof report); /* the longest one, within the range of each field */
     report.is_recovering = report.is_disk_full = report.is_memory_full = report.has_other_secret = 1;
     report.serves_as_learner = report.requires_auth = report.is_unavailable = report.lost_leadership = report.sheds = 1;
     report.slow_cause = report.slow_hold = report.audit_level = report.exposed_ports = report.unguarded_ports = 127;
-    report.staying_returned = report.staying_unchecked = report.staying_other = UINT32_MAX;
+    report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
+    report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;
     struct buffer out = {0};
     member_report_encode(&report, &out);
     assert_true(out.size <= PEER_REPORT_BYTES_MAX);

@@ -232,8 +232,9 @@ static int write_files(void *user, struct new_file *file)
     if (error == ERR_WITNESS) return reject_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
     if (missing->size == 0 || backup->is_corrupt) return CLI_OK;
+    const char *lines = buffer_string(missing);
     return cli_fail_with(file->json, ERR_CORRUPT_FILE, "some data is unreadable (%.*s); add --damaged to save the rest",
-                         (int)strcspn(buffer_string(missing), "\n"), (const char *)missing->data);
+                         (int)strcspn(lines, "\n"), lines);
 }
 
 /* Converts the backup just written at backup->path to etcd's snapshot format. */

@@ -170,7 +170,7 @@ class SameSeedSameRun(unittest.TestCase):
             self.assertEqual(stats(sim(*options, f"--jobs={jobs}")), one)
 
     def test_the_first_that_fails_is_reported_for_any_job_count(self):
-        options = ["--first=1", "--seeds=40", "--mutant=VOTES_TWICE", "--json", "--quiet"]
+        options = ["--first=1", "--seeds=40", "--mutant=INDEX_BEFORE_TERM", "--json", "--quiet"]
         reported = []
         for jobs in [1, 7] if simulator.QUICK else [1, 2, 7]:
             outcome = sim(*options, f"--jobs={jobs}")

@@ -291,6 +291,7 @@ void harness_check_end(struct harness *harness)
             continue;
         }
         harness_check_member(harness, member);
+        if (member->config.raft.witness) continue; /* it stores no keys */
         const struct store *store = kv_store(member->kv);
         store_verify(store);
         if (first != NULL) sim_contents_compare(first, store, &contents);

@@ -110,6 +110,10 @@ TEST(a_witness_does_not_hand_back_to_the_deposed_leader)
     harness_run(harness, 2 * SECOND);
     assert_int_equal(harness_leader(harness), other);
     assert_int_equal(term_of(harness), term + 2);
+    uint64_t put = harness_put(harness, other, 2);
+    harness_run(harness, SECOND);
+    assert_true(requests_done(harness, put));
+    assert_int_equal(harness_request(harness, put)->error, ERR_OK);
     harness_heal(harness);
     requests_end(harness);
 }

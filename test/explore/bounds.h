@@ -22,6 +22,8 @@ struct bounds {
     uint64_t terms, proposals, changes, reads;
     uint64_t crashes, corruptions, slow_disks, messages;
     bool witness, repeats, prompt, transfers, single_entries;
+    /* Raft's invariants belong to the rule "no-error". In a search for another rule, they would end paths too soon. */
+    bool skips_invariants;
 };
 
 /* X(NAME, "its name for --rule", "what went wrong") */

@@ -117,6 +117,7 @@ static void print_bounds(void)
 static int explore(uint64_t *states)
 {
     print_bounds();
+    bounds.skips_invariants = !(options.rules & RULE(NO_ERROR));
     options.symmetric = !no_symmetry && world_is_symmetric(&bounds);
     struct catalog *catalog = catalog_new(&bounds);
     struct search_report report;

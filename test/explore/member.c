@@ -72,7 +72,7 @@ static struct configured_member node_of(member_id id)
 static void step_raft(struct member *member, struct raft_event event, struct raft_effects *effects)
 {
     raft_step(member->raft, member->now, &event, effects);
-    raft_check_invariants(member->raft);
+    if (!member->bounds->skips_invariants) raft_check_invariants(member->raft);
     raft_limit_timeouts(member->raft);
 }
 

@@ -25,7 +25,7 @@ BUGS = [
     ("state-machine-safety", "COMMIT_BEYOND_VERIFIED", "--terms=2", 14),
     ("durable-vote", "VOTE_BEFORE_SAVE", "--terms=1", 4),
     ("durable-vote", "CAMPAIGN_BEFORE_SAVE", "--terms=1", 3),
-    ("durable-ack", "ACKNOWLEDGE_BEFORE_SYNC", "--terms=1 --slow-disks=1", 10),
+    ("durable-ack", "ACKNOWLEDGE_BEFORE_SYNC", "--terms=1 --slow-disks=1", 8),
     ("durable-ack", "LATE_COMPLETION_COUNTS", "--terms=2 --slow-disks=1", 15),
     ("durable-commit", "LEADER_COUNTS_ITSELF_EARLY", "--terms=1 --slow-disks=1", 9),
     ("durable-commit", "LEARNERS_COUNT", "--learners=1 --terms=1", 7),
@@ -33,7 +33,7 @@ BUGS = [
     ("recovering", "WIPED_VOTES", "--terms=1 --crashes=1 --corruptions=1", 6),
     ("recovering", "RESOLVED_WITHOUT_BARRIER", "--terms=1 --proposals=1 --crashes=1 --corruptions=1 --single-entries", 14),
     ("fresh-read", "READ_BEFORE_OWN_COMMIT", "--terms=2 --reads=1", 15),
-    ("no-error", "VOTES_TWICE", "--terms=1 --messages=2", 11),
+    ("no-error", "VOTES_TWICE", "--terms=1 --messages=2", 7),
 ]
 # The harness has no such rule. It would report a violation only later, when an entry is lost.
 UNSEEN_BY_THE_HARNESS = {"LEADER_TRUNCATES_ITS_LOG", "WIPED_VOTES"}

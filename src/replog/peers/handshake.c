@@ -114,7 +114,9 @@ static void send_handshake_updates(struct peer_connection *connection)
     if (!peer_connection_is_identified(connection)) return;
     send_located_if_new(connection);
     if (hello.cluster_state != PEER_IN_CLUSTER) return;
-    send_members_if_new(connection);
+    /* A clone's configuration still has the originals' addresses. An empty node would follow them, and join there. */
+    bool is_empty = connection->identity.hello.cluster_state != PEER_IN_CLUSTER;
+    if (!is_empty || connection->peers->own.state == LOCATION_LISTED) send_members_if_new(connection);
     send_last_seen_if_new(connection);
 }
 

@@ -196,8 +196,10 @@ static void configure(struct script_node *node)
 
     for (const char *at = script.initial_members; *at != 0; at++) {
         char listed[2] = {*at};
-        if (*at != ',') list_member(&config->members, listed, *at == name[0] ? node->host : listed);
+        const char *host = *at == name[0] ? node->host : listed;
+        if (*at != ',' && option("via=") == NULL) list_member(&config->members, listed, host);
     }
+    if (option("via=") != NULL) list_member(&config->members, "contact", option("via="));
     config->members.joins = option("join") != NULL;
     if (config->members.joins) list_member(&config->members, name, node->host);
 

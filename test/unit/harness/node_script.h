@@ -7,8 +7,9 @@
  *
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
- *     start HOST… [as=NAME] [join] [token] [secret=none] [follows]
- *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members;
+ *     start HOST… [as=NAME] [join [via=HOST]] [token] [secret=none] [follows]
+ *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
+ *                               or only the node at `via`;
  *                               `token`: with the join token of the last `add`; `follows`: member_config.follows_moves
  *     crash HOST… | wipe HOST | copy FROM TO          `wipe` and `copy` replace the disk of a host that is down
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader

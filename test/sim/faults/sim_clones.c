@@ -1,5 +1,7 @@
 #include "test/sim/faults/sim_clones.h"
 
+#include "test/sim/faults/sim_files.h"
+
 #define POLL_INTERVAL (50 * TIME_NS_PER_MS)
 /* How long originals stay down for a copy. One that hasn't shut down by then is copied while it runs. */
 #define STOPPED_NS (2 * TIME_NS_PER_S)
@@ -75,10 +77,27 @@ static void record_copied_index(struct sim_clones *clones)
     clones->copied_chain = checker->committed[checker->commit];
 }
 
+/* A copy of an empty disk is a new node with a credential. If its settings list an original, it rightly joins there. */
+static void omit_new_nodes(struct sim_clones *clones)
+{
+    struct sim_cluster *cluster = clones->cluster;
+    uint32_t empty = 0;
+    bool lists_original = false;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct raft_state state;
+        lists_original |= !is_original(clones, i);
+        if (!is_original(clones, i)) continue;
+        bool has_state = sim_files_read_state(&cluster->clones[i].disk, &state);
+        if (has_state ? state.cluster_id == 0 : clones->budget->nodes[i].only_wiped) empty |= 1u << i;
+    }
+    if (lists_original) clones->originals &= ~empty;
+}
+
 static void start_clones(struct sim_clones *clones)
 {
     struct sim_cluster *cluster = clones->cluster;
-    if (!sim_budget_moves_are_recorded(clones->budget)) {
+    omit_new_nodes(clones);
+    if (clones->originals == 0 || !sim_budget_moves_are_recorded(clones->budget)) {
         clones->state = SIM_CLONES_NONE;
         clones->must_serve = false;
         return;

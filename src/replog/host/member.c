@@ -768,7 +768,10 @@ static void member_check_with_log(const struct member *member)
     /* State flows from the log to `state`, and from there to the disk. */
     CHECK(saved->term <= state->term && state->term <= status.raft.term);
     CHECK(saved->incarnation <= state->incarnation && state->incarnation <= replog_incarnation(member->replog));
-    CHECK(saved->members.index <= state->members.index && state->members.index <= status.members->index);
+    CHECK(state->members.index <= status.members->index);
+    bool is_overruled =
+        member->recovery.phase == RECOVERY_COMMITTING && saved->members.index >= member->recovery.entry_index;
+    CHECK(saved->members.index <= state->members.index || is_overruled);
     /* Replaying older entries or snapshots never brings back their release, which this binary might reject. */
     CHECK(state->members.release <= status.members->release);
 

@@ -368,6 +368,8 @@ static void recovery_force_members(struct member *member, member_set gone)
     time_ns wall_clock = loop_wall_clock(member->ports.loop);
     member_step(member, &(struct replog_event){REPLOG_FORCE_MEMBERS, .members = next, .wall_clock = wall_clock});
     mem_free(next);
+    /* The committed configuration's index may have been lowered. That must be saved before the entry is written. */
+    member_sync_membership(member);
 
     member->recovery.phase = RECOVERY_COMMITTING;
     member->recovery.entry_index = replog_members(member->replog)->index;

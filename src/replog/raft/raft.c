@@ -133,8 +133,9 @@ static void raft_force_members(struct raft *raft, struct entry *entry, struct ra
     raft_become_follower(raft, term + 1, 0, effects);
     raft_set_vote(raft, raft->term, raft->config.self);
 
-    /* A configuration that was learned from a peer may be ahead of this log, and would hide the new one. */
-    if (raft->configurations[0]->index > raft->log.last_index) raft->configurations[0]->index = raft->commit;
+    /* A configuration that was learned from a peer may be ahead of this log, and would hide the new one. It still
+       supersedes the older ones in the log, in case a crash loses the new entry. */
+    if (raft->configurations[0]->index > raft->log.last_index) raft->configurations[0]->index = raft->log.last_index;
     entry_seal(entry, raft->log.last_index + 1, raft->term, raft_log_chain(&raft->log, raft->log.last_index));
     raft_append(raft, entry);
     raft->forced_index = raft->log.last_index;

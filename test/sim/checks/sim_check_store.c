@@ -18,8 +18,8 @@ static uint64_t record_cost(const struct store_record *record)
     return cost;
 }
 
-/* Checks the costs, and that (mod_revision, sub_revision) increases. */
-static void history_verify(const struct history *history)
+/* Checks the costs, and that (mod_revision, sub_revision) increases. Only store_jump leaves a gap, and it compacts that. */
+static void history_verify(const struct history *history, store_revision compacted_revision)
 {
     CHECK(history->begin <= history->compacted && history->compacted <= history->end);
     if (history->compacted == history->end) CHECK(history->cost_compacted == history->cost_end);
@@ -27,10 +27,11 @@ static void history_verify(const struct history *history)
     const struct store_record *before = NULL;
     for (uint64_t sequence = history->begin; sequence < history->end; sequence++) {
         const struct store_record *record = history_record(history, sequence);
-        if (before) {
-            CHECK(record->mod_revision == before->mod_revision
-                      ? store_record_sub_revision(record) == store_record_sub_revision(before) + 1
-                      : record->mod_revision == before->mod_revision + 1 && store_record_sub_revision(record) == 0);
+        if (before != NULL && record->mod_revision == before->mod_revision) {
+            CHECK(store_record_sub_revision(record) == store_record_sub_revision(before) + 1);
+        } else if (before != NULL) {
+            CHECK(record->mod_revision > before->mod_revision && store_record_sub_revision(record) == 0);
+            CHECK(record->mod_revision == before->mod_revision + 1 || record->mod_revision < compacted_revision);
         }
         before = record;
         if (sequence < history->compacted) continue;
@@ -229,7 +230,7 @@ void store_verify(const struct store *store)
 {
     store_check_invariants(store);
     index_verify(&store->index);
-    history_verify(&store->history);
+    history_verify(&store->history, store->compacted_revision);
     const struct history *history = &store->history;
     const struct store_record *oldest = history->begin < history->end ? history_record(history, history->begin) : NULL;
 

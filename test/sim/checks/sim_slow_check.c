@@ -29,6 +29,8 @@
 
 /* Below this degree, less than a tenth of the packets are lost. */
 #define HEAVY_LOSS_DEGREE 25u
+/* From this degree on, a fifth is lost. TCP then stalls for seconds, and the member falls behind again and again. */
+#define STALLING_LOSS_DEGREE 50u
 
 #define SESSION_COUNT 6u
 #define ENTRY_OVERHEAD_BYTES 300u
@@ -205,6 +207,7 @@ static void slow_check_run_until(struct slow_check *check, time_ns end)
 
 struct slow_tally {
     uint64_t begun, due, done, prompt;
+    time_ns last_done_at;
 };
 
 /* Counts the operations that these clients have begun since the recovery time. A client sends one at a time, so a long
@@ -226,6 +229,7 @@ static struct slow_tally slow_check_tally(const struct slow_check *check, uint32
         if (is_in_flight && took <= LATENCY_MAX) continue;
         tally.due += took <= LATENCY_MAX ? 1 : (uint64_t)MAX(took / gap, 1);
         tally.done += operation->outcome == SIM_DONE;
+        if (operation->outcome == SIM_DONE) tally.last_done_at = operation->responded_time;
         tally.prompt += operation->outcome == SIM_DONE && took <= LATENCY_MAX;
         tally.begun++;
     }
@@ -250,6 +254,11 @@ static void slow_check_pinned_clients(struct slow_check *check)
     for (unsigned client = check->victim; client < 2 * workload->endpoint_count; client += workload->endpoint_count) {
         struct slow_tally tally = slow_check_tally(check, 1u << client);
         if (2 * tally.done > tally.begun) continue;
+        bool stalls = check->fault.part == SIM_SLOW_LOSS && check->fault.degree >= STALLING_LOSS_DEGREE;
+        if (stalls && tally.last_done_at > workload->world->now - FAULT_TIME / 2) {
+            sim_cluster_exempt(check->cluster, SIM_EXEMPT_UNEVEN_LINKS);
+            continue;
+        }
         sim_checker_violated(&check->cluster->checker,
                              "client-%u knows only the slow node-%u, and only %llu of its %llu operations succeeded",
                              client + 1, check->victim + 1, (unsigned long long)tally.done,

@@ -72,6 +72,7 @@ if unit_tests
             'forced_start',
             'full_disk',
             'guides_data',
+            'handshake_cost',
             'hardening',
             'history',
             'interface',

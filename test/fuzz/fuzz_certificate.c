@@ -10,6 +10,7 @@
 #include "base/utf8.h"
 #include "os/crypto/certificate.h"
 #include "os/crypto/crypto.h"
+#include "os/net/tls_chain_limits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -47,6 +48,29 @@ static void read_peer(struct bytes der)
     ERR_clear_error();
 }
 
+/* Whatever passes the limits must not have a key that OpenSSL reads as a costly one. */
+static void read_chain(struct bytes der)
+{
+    tls_chain_limits_check(der, true);
+    if (der.size == 0) return;
+    struct buffer message = {0};
+    for (int shift = 16; shift >= 0; shift -= 8) buffer_append_byte(&message, (uint8_t)((der.size + 3) >> shift));
+    for (int shift = 16; shift >= 0; shift -= 8) buffer_append_byte(&message, (uint8_t)(der.size >> shift));
+    buffer_append(&message, der.data, der.size);
+    bool passes = tls_chain_limits_check(buffer_bytes(&message), false) == NULL;
+    buffer_free(&message);
+
+    X509 *x509 = passes ? d2i_X509(NULL, &der.data, (long)der.size) : NULL;
+    const EVP_PKEY *key = X509_get0_pubkey(x509);
+    BIGNUM *exponent = NULL;
+    int is_explicit = 0;
+    if (key != NULL && EVP_PKEY_get_bn_param(key, "e", &exponent) == 1) CHECK(BN_num_bits(exponent) <= 40);
+    if (key != NULL && EVP_PKEY_get_int_param(key, "decoded-from-explicit", &is_explicit) == 1) CHECK(!is_explicit);
+    BN_free(exponent);
+    X509_free(x509);
+    ERR_clear_error();
+}
+
 static void read_voucher(struct bytes der)
 {
     if (der.size == 0 || der.size > VOUCHER_BYTES_MAX) return;
@@ -78,6 +102,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     read_file(bytes_of(data, size));
     read_peer(bytes_of(data, size));
+    read_chain(bytes_of(data, size));
     read_voucher(bytes_of(data, size));
     return 0;
 }

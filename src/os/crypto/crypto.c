@@ -1,14 +1,11 @@
 #include "os/crypto/crypto.h"
 
-#include <inttypes.h>
 #include <limits.h>
 #include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/kdf.h>
-#include <openssl/x509.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <uv.h>
 
 #include "base/check.h"
@@ -120,76 +117,76 @@ static bool ed25519_verify(const struct public_key *key, struct bytes text,
  *      validity        without an end (RFC 5280 §4.1.2.5). The log index revokes a voucher, and no clock does.
  *
  * It has only these basic fields, and so is of version 1 (RFC 5280 §4.1.2.1).
+ *
+ * Unauthenticated peers send vouchers, and a general parser can take seconds for crafted bytes. So there is none: a
+ * voucher is valid only if encoding its fields again gives the same bytes. Only the serial number varies in size.
  */
 
-static void set_common_name(X509_NAME *name, const char *text)
+#define DER_ED25519 "\x30\x05\x06\x03\x2b\x65\x70"
+#define DER_COMMON_NAME "\x06\x03\x55\x04\x03\x0c"
+#define VOUCHER_SIGNED_OFFSET 4u
+#define VOUCHER_SERIAL_OFFSET 9u
+
+/* All that follows the serial number. The template has the constant parts. */
+static const struct voucher_tail {
+    __attribute__((nonstring)) char before_issuer[20], issuer[2 * KEY_BYTES], validity[34], before_member[13],
+        member[HEX_NUMBER_DIGITS], before_key[12], key[KEY_BYTES], before_signature[10];
+    uint8_t signature[KEY_SIGNATURE_BYTES];
+} voucher_template = {
+    .before_issuer = DER_ED25519 "\x30\x4b\x31\x49\x30\x47" DER_COMMON_NAME "\x40",
+    .validity = "\x30\x20\x17\015700101000000Z\x18\01799991231235959Z",
+    .before_member = "\x30\x1b\x31\x19\x30\x17" DER_COMMON_NAME "\x10",
+    .before_key = "\x30\x2a" DER_ED25519 "\x03\x21\x00",
+    .before_signature = DER_ED25519 "\x03\x41\x00",
+};
+
+/* Leaves the signature zero. Returns the part of `out` that it must cover. */
+static struct bytes voucher_encode(const struct voucher_claim *claim, const struct public_key *issuer,
+                                   struct voucher *out)
 {
-    CHECK(X509_NAME_add_entry_by_NID(name, NID_commonName, MBSTRING_ASC, (const unsigned char *)text, -1, -1, 0) == 1);
+    struct voucher_tail tail = voucher_template;
+    char name[HEX_TEXT_BYTES(KEY_BYTES)];
+    hex_encode(bytes_of(issuer->bytes, KEY_BYTES), name);
+    memcpy(tail.issuer, name, sizeof tail.issuer);
+    hex_encode_number(claim->member, tail.member);
+    memcpy(tail.key, claim->key.bytes, KEY_BYTES);
+
+    uint8_t serial_bytes = (uint8_t)((64 - __builtin_clzll(claim->index | 1)) / 8 + 1); /* with a sign bit */
+    uint8_t fields_bytes = (uint8_t)(2 + serial_bytes + offsetof(struct voucher_tail, before_signature));
+    uint16_t size = (uint16_t)(VOUCHER_SERIAL_OFFSET + serial_bytes + sizeof tail), rest = size - VOUCHER_SIGNED_OFFSET;
+    *out = (struct voucher){.size = size,
+                            .der = {0x30, 0x82, rest >> 8, rest & 0xff, 0x30, 0x81, fields_bytes, 0x02, serial_bytes}};
+    uint8_t *at = memcpy(out->der + size - sizeof tail, &tail, sizeof tail);
+    for (uint64_t index = claim->index; index != 0; index >>= 8) *--at = (uint8_t)index;
+    return bytes_of(out->der + VOUCHER_SIGNED_OFFSET, 3u + fields_bytes);
 }
 
 static struct voucher voucher_sign(const struct key_pair *issuer, const struct voucher_claim *claim)
 {
-    X509 *certificate = X509_new_ex(builtin_library_context(), NULL);
-    EVP_PKEY *key = load_public(&claim->key), *signer = load_private(&issuer->private);
-    EVP_MD_CTX *context = EVP_MD_CTX_new();
-    CHECK(certificate != NULL && key != NULL && context != NULL);
-
-    char name[HEX_TEXT_BYTES(KEY_BYTES)];
-    hex_encode(bytes_of(issuer->public.bytes, KEY_BYTES), name);
-    set_common_name(X509_get_issuer_name(certificate), name);
-    snprintf(name, sizeof name, "%016" PRIx64, claim->member);
-    set_common_name(X509_get_subject_name(certificate), name);
-    CHECK(ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), claim->index) == 1);
-    CHECK(ASN1_TIME_set(X509_getm_notBefore(certificate), 0) != NULL);
-    CHECK(ASN1_TIME_set_string_X509(X509_getm_notAfter(certificate), "99991231235959Z") == 1);
-    CHECK(X509_set_pubkey(certificate, key) == 1);
-    CHECK(EVP_DigestSignInit_ex(context, NULL, NULL, builtin_library_context(), NULL, signer, NULL) == 1);
-    CHECK(X509_sign_ctx(certificate, context) > 0);
-
-    struct voucher voucher = {0};
-    int size = i2d_X509(certificate, NULL);
-    CHECK(size > 0 && (size_t)size <= sizeof voucher.der);
-    voucher.size = (uint16_t)i2d_X509(certificate, &(unsigned char *){voucher.der});
-
-    EVP_MD_CTX_free(context);
-    EVP_PKEY_free(signer);
-    EVP_PKEY_free(key);
-    X509_free(certificate);
+    struct voucher voucher;
+    struct bytes text = voucher_encode(claim, &issuer->public, &voucher);
+    ed25519_sign(issuer, text, voucher.der + voucher.size - KEY_SIGNATURE_BYTES);
     return voucher;
-}
-
-/* The result is borrowed from `name`, and is empty unless it consists of a common name alone. */
-static struct bytes common_name_of(const X509_NAME *name)
-{
-    if (X509_NAME_entry_count(name) != 1 || X509_NAME_get_index_by_NID(name, NID_commonName, -1) != 0)
-        return bytes_of_string("");
-    const ASN1_STRING *text = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, 0));
-    return bytes_of(ASN1_STRING_get0_data(text), (size_t)ASN1_STRING_length(text));
-}
-
-static bool read_voucher_claim(const X509 *certificate, struct voucher_claim *out)
-{
-    const EVP_PKEY *key = X509_get0_pubkey(certificate);
-    return key != NULL && EVP_PKEY_is_a(key, "ED25519") &&
-           EVP_PKEY_get_raw_public_key(key, out->key.bytes, &(size_t){KEY_BYTES}) == 1 &&
-           ASN1_INTEGER_get_uint64(&out->index, X509_get0_serialNumber(certificate)) == 1 &&
-           hex_decode_number(common_name_of(X509_get_subject_name(certificate)), &out->member) &&
-           hex_decode(common_name_of(X509_get_issuer_name(certificate)), out->issuer.bytes, KEY_BYTES);
 }
 
 static bool voucher_verify(const struct voucher *voucher, struct voucher_claim *out)
 {
-    const unsigned char *at = voucher->der;
-    X509 *certificate = X509_new_ex(builtin_library_context(), NULL);
-    bool is_read = certificate != NULL && d2i_X509(&certificate, &at, voucher->size) != NULL &&
-                   at == voucher->der + voucher->size && read_voucher_claim(certificate, out);
-    EVP_PKEY *issuer = is_read && !has_small_order(&out->issuer) ? load_public(&out->issuer) : NULL;
-    bool is_valid = issuer != NULL && X509_verify(certificate, issuer) == 1;
+    struct voucher_tail tail;
+    if (voucher->size < sizeof tail) return false;
+    size_t tail_offset = voucher->size - sizeof tail;
+    memcpy(&tail, voucher->der + tail_offset, sizeof tail);
 
-    EVP_PKEY_free(issuer);
-    X509_free(certificate);
-    ERR_clear_error(); /* TLS on this thread would mistake leftover errors for its own */
-    return is_valid;
+    out->index = 0;
+    for (size_t i = VOUCHER_SERIAL_OFFSET; i < tail_offset; i++) out->index = out->index << 8 | voucher->der[i];
+    memcpy(out->key.bytes, tail.key, KEY_BYTES);
+    if (!hex_decode(bytes_of(tail.issuer, sizeof tail.issuer), out->issuer.bytes, KEY_BYTES)) return false;
+    if (!hex_decode_number(bytes_of(tail.member, sizeof tail.member), &out->member)) return false;
+
+    struct voucher expected;
+    struct bytes text = voucher_encode(out, &out->issuer, &expected);
+    if (voucher->size != expected.size) return false;
+    return memcmp(voucher->der, expected.der, expected.size - KEY_SIGNATURE_BYTES) == 0 &&
+           ed25519_verify(&out->issuer, text, tail.signature);
 }
 
 const struct keys os_keys = {.public_of = ed25519_public_key,

@@ -19,8 +19,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/loop.h"
+#include "os/net/tls_chain_limits.h"
 
 #define HOSTS_TEXT_BYTES 200 /* for a certificate's host names; longer lists are truncated */
+#define TRIED_ISSUERS_MAX 16u
 
 /* OpenSSL's read buffer holds four full TLS records, so that one recv can fill net.c's receive buffer */
 #define PEER_READ_AHEAD_BYTES (68u * 1024)
@@ -267,10 +269,30 @@ static int verify_chain(X509_STORE_CTX *store, void *user)
     return 1;
 }
 
+/* This is the only callback between the decryption of a message and its parsing, and it can't return an error. So it
+   erases a costly message, which OpenSSL then rejects as malformed. */
+static void erase_costly_chain(int is_sent, int version, int type, const void *data, size_t size, SSL *ssl, void *user)
+{
+    (void)version, (void)user;
+    uint8_t *message = (uint8_t *)data;
+    if (is_sent || type != SSL3_RT_HANDSHAKE) return;
+    if (size < SSL3_HM_HEADER_LENGTH || message[0] != SSL3_MT_CERTIFICATE) return;
+
+    struct bytes body = bytes_of(message + SSL3_HM_HEADER_LENGTH, size - SSL3_HM_HEADER_LENGTH);
+    const char *problem = tls_chain_limits_check(body, SSL_version(ssl) == TLS1_3_VERSION);
+    if (problem == NULL) return;
+    set_verify_error(SSL_get_app_data(ssl), "%s", problem);
+    memset(message + SSL3_HM_HEADER_LENGTH, 0, body.size);
+}
+
 bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict)
 {
     const struct os_tls_settings *settings = verdict->settings;
     SSL_set_app_data(ssl, verdict);
+    SSL_set_msg_callback(ssl, erase_costly_chain);
+#ifdef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION /* OpenSSL 3.2; the callback can't read a compressed chain */
+    SSL_set_options(ssl, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION);
+#endif
     if (verdict->host == NULL) {
         bool asks = settings->requires_certificates || settings->is_peer_port;
         SSL_set_verify(ssl, asks ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
@@ -346,9 +368,13 @@ static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, cons
    identifier, its signature is verified. */
 static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
 {
-    (void)context;
     if (X509_check_issued(issuer, x509) != X509_V_OK) return 0;
     if (X509_get0_authority_key_id(x509) != NULL) return 1;
+
+    /* A hostile chain could have each pair tried. The chain that results is verified in any case. */
+    SSL *ssl = X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx());
+    struct tls_verdict *verdict = ssl != NULL ? SSL_get_app_data(ssl) : NULL;
+    if (verdict != NULL && ++verdict->tried_issuer_count > TRIED_ISSUERS_MAX) return 1;
     ERR_set_mark();
     bool good = X509_verify(x509, X509_get0_pubkey(issuer)) == 1;
     ERR_pop_to_mark();
@@ -518,11 +544,21 @@ static bool set_peer_algorithms(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES]
     return good;
 }
 
+/* Rules out the slow finite-field groups, whose IDs begin with 1 (RFC 7919 §2). Go lacks them, too. A fixed list of
+   groups would instead override openssl.cnf, and hide newer ones. `user` is OpenSSL's own callback. */
+static int allows_algorithm(const SSL *ssl, const SSL_CTX *context, int use, int bits, int nid, void *id, void *user)
+{
+    if ((use & SSL_SECOP_OTHER_TYPE) == SSL_SECOP_OTHER_CURVE && *(const uint8_t *)id == 1) return 0;
+    return ((typeof(&allows_algorithm))user)(ssl, context, use, bits, nid, id, NULL);
+}
+
 static bool apply_tls_settings(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
     if (settings->is_peer_port && !set_peer_algorithms(ssl, text)) return false;
     SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
                                  SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE);
+    SSL_CTX_set0_security_ex_data(ssl, (void *)SSL_CTX_get_security_callback(ssl));
+    SSL_CTX_set_security_callback(ssl, allows_algorithm);
     SSL_CTX_set_num_tickets(ssl, 0);
     SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
     /* SSL_MODE_NO_AUTO_CHAIN keeps OpenSSL from building and verifying this node's own certificate chain in each

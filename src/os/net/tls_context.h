@@ -17,8 +17,9 @@
    struct. */
 struct tls_verdict {
     const struct os_tls_settings *settings;
-    const char *host;        /* the dialed host; NULL if the connection was accepted */
-    bool is_verified;        /* the peer's certificate passed all checks of the settings */
+    const char *host; /* the dialed host; NULL if the connection was accepted */
+    bool is_verified; /* the peer's certificate passed all checks of the settings */
+    unsigned tried_issuer_count;
     char why[TLS_WHY_BYTES]; /* "" if nothing is wrong */
 };
 

@@ -1,7 +1,9 @@
 #include "os/crypto/crypto.h"
 
+#include <inttypes.h>
 #include <openssl/evp.h>
 #include <openssl/x509.h>
+#include <stdio.h>
 
 #include "../unit.h"
 #include "base/hex.h"
@@ -84,4 +86,71 @@ TEST(a_voucher_is_a_certificate_that_no_changed_bit_survives)
     }
     voucher.size--;
     assert_false(os_keys.verify_voucher(&voucher, &read));
+}
+
+static void set_common_name(X509_NAME *name, const char *text)
+{
+    assert_true(
+        X509_NAME_add_entry_by_NID(name, NID_commonName, MBSTRING_ASC, (const unsigned char *)text, -1, -1, 0) == 1);
+}
+
+/* This is how release 0.6 makes a voucher. */
+static struct voucher voucher_by_openssl(const struct key_pair *issuer, const struct voucher_claim *claim)
+{
+    X509 *certificate = X509_new_ex(NULL, NULL);
+    EVP_PKEY *key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, claim->key.bytes, KEY_BYTES),
+             *signer = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, issuer->private.bytes, KEY_BYTES);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    assert_true(certificate != NULL && key != NULL && context != NULL);
+
+    char name[HEX_TEXT_BYTES(KEY_BYTES)];
+    hex_encode(bytes_of(issuer->public.bytes, KEY_BYTES), name);
+    set_common_name(X509_get_issuer_name(certificate), name);
+    snprintf(name, sizeof name, "%016" PRIx64, claim->member);
+    set_common_name(X509_get_subject_name(certificate), name);
+    assert_true(ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), claim->index) == 1);
+    assert_true(ASN1_TIME_set(X509_getm_notBefore(certificate), 0) != NULL);
+    assert_true(ASN1_TIME_set_string_X509(X509_getm_notAfter(certificate), "99991231235959Z") == 1);
+    assert_true(X509_set_pubkey(certificate, key) == 1);
+    assert_true(EVP_DigestSignInit_ex(context, NULL, NULL, NULL, NULL, signer, NULL) == 1);
+    assert_true(X509_sign_ctx(certificate, context) > 0);
+
+    struct voucher voucher = {0};
+    int size = i2d_X509(certificate, NULL);
+    assert_true(size > 0 && (size_t)size <= sizeof voucher.der);
+    voucher.size = (uint16_t)i2d_X509(certificate, &(unsigned char *){voucher.der});
+
+    EVP_MD_CTX_free(context);
+    EVP_PKEY_free(signer);
+    EVP_PKEY_free(key);
+    X509_free(certificate);
+    return voucher;
+}
+
+TEST(a_voucher_has_the_bytes_that_openssl_gives_it)
+{
+    struct key_pair issuer = {.private = {"the leader"}};
+    issuer.public = os_keys.public_of(&issuer.private);
+    for (unsigned i = 0; i < 128; i++) {
+        uint64_t index = (UINT64_C(1) << i / 2) - i % 2;
+        struct voucher_claim read,
+            claim = {.member = index * 77, .index = index, .key = {{9}}, .issuer = issuer.public};
+        struct voucher own = os_keys.vouch(&issuer, &claim), expected = voucher_by_openssl(&issuer, &claim);
+        assert_int_equal(own.size, expected.size);
+        assert_memory_equal(own.der, expected.der, own.size);
+        assert_true(os_keys.verify_voucher(&expected, &read));
+        assert_memory_equal(&read, &claim, sizeof claim);
+    }
+}
+
+TEST(a_signed_certificate_of_another_shape_is_no_voucher)
+{
+    struct key_pair issuer = {.private = {"the leader"}};
+    issuer.public = os_keys.public_of(&issuer.private);
+    struct voucher voucher = os_keys.vouch(&issuer, &(struct voucher_claim){.member = 1, .index = 1, .key = {{9}}});
+    *(char *)memmem(voucher.der, voucher.size, "99991231", 8) = '8';
+    os_keys.sign(&issuer, bytes_of(voucher.der + 4, 3u + voucher.der[6]),
+                 voucher.der + voucher.size - KEY_SIGNATURE_BYTES);
+    for (voucher.size = 0; voucher.size <= VOUCHER_BYTES_MAX; voucher.size++)
+        assert_false(os_keys.verify_voucher(&voucher, &(struct voucher_claim){0}));
 }

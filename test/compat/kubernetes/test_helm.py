@@ -308,7 +308,8 @@ class OwnReleasesTest(HelmTest):
         return writer
 
     def secrets(self):
-        return {secret["metadata"]["name"]: secret["data"] for secret in self.namespace.get("secrets")["items"] if secret["type"] == "Opaque"}
+        found = self.namespace.get("secrets")["items"]
+        return {secret["metadata"]["name"]: secret["data"] for secret in found if secret["type"] == "Opaque" and "data" in secret}
 
     def app_password(self):
         return self.namespace.kubectl("get", "secret/coracle-user-app", "--template={{.data.password | base64decode}}")
@@ -848,7 +849,7 @@ class DisasterTest(OwnReleasesTest):
 
         release = Release(namespace, "coracle", image=images[e2e.BINARY], auth=auth, replicaCount=1)
         objects = ArgoCd(release).render()
-        names = "Secret/coracle", "ConfigMap/coracle-provision", "Job/coracle-scale", "Job/coracle-provision"
+        names = "Secret/coracle", "ConfigMap/coracle-users", "Job/coracle-scale", "Job/coracle-provision"
         namespace.kubectl("apply", "--filename=-", stdin="---\n".join(objects[name] for name in names))
         for job in "scale", "provision":
             eventually(lambda: self.assertIn("isn't a pod of CORACLE_STATEFULSET", namespace.logs(job)))

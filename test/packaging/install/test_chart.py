@@ -296,7 +296,7 @@ class ValuesTest(e2e.TestCase):
 
     def test_users_and_quotas_are_declared(self):
         def declared(name):
-            return json.loads(release(name)["ConfigMap", "coracle-provision"]["data"]["provision.json"])
+            return json.loads(release(name)["ConfigMap", "coracle-users"]["data"]["provision.json"])
 
         self.assertEqual(declared("open"), {"auth": "off", "users": [], "quotas": []})
         everything = declared("everything")
@@ -326,7 +326,7 @@ class PodsTest(e2e.TestCase):
                 files = mounted_files(objects, pod, container)
                 text = json.dumps([container["args"], container["env"]])
                 if container["name"] == "provision":
-                    text += objects["ConfigMap", "coracle-provision"]["data"]["provision.json"]
+                    text += objects["ConfigMap", "coracle-users"]["data"]["provision.json"]
                 self.assertLessEqual(set(re.findall(r'/etc/coracle/[^"]+', text)), set(files), workload)
                 for source in (source["secret"] for source in files.values() if "secret" in source):
                     if not source["name"].startswith("own") and source["name"] not in issued:
@@ -382,6 +382,16 @@ class PodsTest(e2e.TestCase):
         history = {"configmaps": ["coracle-provision"], "persistentvolumeclaims": ["data-coracle-0"]}
         self.assertEqual(allowed("gitops"), workloads)
         self.assertEqual(allowed("everything"), {**workloads, **history, "secrets": ["coracle", "coracle-user-app"]})
+
+    def test_the_role_can_neither_get_a_token_nor_change_what_root_provisions(self):
+        for objects in release("default"), release("everything"), render({"auth": {"rootPassword": "given"}}):
+            rules = {rule["resources"][0]: rule for rule in objects["Role", "coracle-prepare"]["rules"]}
+            self.assertEqual(rules["secrets"]["verbs"], ["get", "patch"])
+            for secret in (objects["Secret", name] for name in rules["secrets"]["resourceNames"]):
+                self.assertEqual((secret["type"], secret["metadata"]["annotations"]["argocd.argoproj.io/sync-wave"]), ("Opaque", "-2"))
+            for name in rules["configmaps"]["resourceNames"]:
+                self.assertEqual(objects["ConfigMap", name]["data"], {})
+                self.assertNotIn(f'"{name}"', json.dumps([pod["spec"].get("volumes") for pod in pods(objects).values()]))
 
     def test_a_copy_in_another_namespace_doesn_t_reach_the_original(self):
         for _, workload, pod in all_pods():

@@ -46,10 +46,12 @@
 {{- fail (printf "the Secret %s lacks root's password, and the release's data wouldn't accept a new one. Set auth.existingSecret or auth.rootPassword; any password will do if there is no data. If it is lost, and a pod still runs, first choose another: kubectl -n %s exec -it %s-0 -- coracle user passwd root" $name .Release.Namespace $name) }}
 {{- end }}
 {{- end }}
-{{- $provisioned := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-provision") | dig "data" "provision.json" "" }}
+{{- /* The chart of 0.6 has the file in NAME-provision. */}}
+{{- $declared := or (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-users")) (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-provision")) }}
+{{- $provisioned := dig "data" "provision.json" "" $declared }}
 {{- range .Values.users }}
 {{- $secret := include "coracle.userSecret" (list $ .) }}
-{{- if and (contains (printf "\"name\":%q" .name) $provisioned) (not (or .password .existingSecret (lookup "v1" "Secret" $.Release.Namespace $secret))) }}
+{{- if and (contains (printf "\"name\":%q" .name) $provisioned) (not (or .password .existingSecret (lookup "v1" "Secret" $.Release.Namespace $secret | dig "data" "password" ""))) }}
 {{- fail (printf "users: the Secret %s is missing, and a new password would lock out the clients of %s; give this user a password or an existingSecret" $secret .name) }}
 {{- end }}
 {{- end }}

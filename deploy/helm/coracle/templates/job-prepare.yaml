@@ -63,9 +63,10 @@ rules:
   {{- with $secrets }}
   {{- $names := list }}
   {{- range . }}{{ $names = append $names .metadata.name }}{{ end }}
+  # Whoever may create a Secret can have Kubernetes fill it with any service account's token.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create, patch]
+    verbs: [get, patch]
     resourceNames: {{ uniq $names | toJson }}
   # These tell whether a missing password is already in use.
   - apiGroups: [""]

@@ -40,7 +40,7 @@ template:
           defaultMode: 0440
           sources:
             - configMap:
-                name: {{ include "coracle.fullname" $ }}-provision
+                name: {{ include "coracle.fullname" $ }}-users
             {{- include "coracle.rootFiles" (list $ false) | nindent 12 }}
             {{- range $.Values.users }}
             {{- $secret := default (include "coracle.userSecret" (list $ .)) .existingSecret }}
@@ -53,6 +53,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "coracle.metadata" (list . "provision" "-provision") | nindent 2 }}
+# The Job "prepare" may change this object, to note which Secrets have had a password. So provision.json is in another one.
+data: {}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "coracle.metadata" (list . "provision" "-users") | nindent 2 }}
 data:
   provision.json: {{ toJson $declared | quote }}
 ---

@@ -9,7 +9,7 @@
  *
  * Removing a member revokes the secret, and with it all signatures. Not every client logs in again by itself, so the
  * member that issued a token still accepts it, until users or roles change. That is safe because a token has a
- * random nonce, which is in no file.
+ * random nonce, which isn't replicated.
  *
  * Verified tokens and passwords are cached for one TTL after their last use. So a token stays valid while it is in use,
  * and a password that comes with every request (HTTP Basic) is hashed only once. Hashing runs off the core thread. When

@@ -40,6 +40,10 @@ if get_option('b_sanitize').contains('address')
     add_project_arguments('-DCORACLE_ASAN', language: 'c') # see src/base/poison.h
 endif
 
+if get_option('b_coverage') # a confined node must be able to write its counters
+    add_project_arguments('-DCORACLE_COVERAGE_DIRECTORY="@0@"'.format(meson.project_build_root()), language: 'c')
+endif
+
 if get_option('fuzz')
     if compiler.get_id() != 'clang'
         error('the fuzz targets need clang: ./dev fuzz sets that up')
@@ -78,6 +82,7 @@ math = declare_dependency(link_args: '-lm')
 resolv = declare_dependency(link_args: '-lresolv')
 libuv = dependency('libuv')
 liburing = dependency('liburing')
+libseccomp = dependency('libseccomp', version: '>=2.5')
 isal = dependency('libisal', version: '>=2.30')
 yaml = dependency('yaml-0.1')
 openssl = dependency('openssl', version: '>=3.0')

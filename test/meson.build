@@ -60,6 +60,7 @@ if unit_tests
             'compatibility',
             'compression',
             'config',
+            'confinement',
             'console',
             'coordination',
             'core_dumps',

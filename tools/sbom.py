@@ -33,6 +33,7 @@ PACKAGES = {
     "liblz4-dev": (r"liblz4\.a", "BSD-2-Clause"),
     "libnghttp2-dev": (r"libnghttp2\.a", "MIT"),
     "libprotobuf-c-dev": (r"libprotobuf-c\.a", "BSD-2-Clause"),
+    "libseccomp-dev": (r"libseccomp\.a", "LGPL-2.1-only"),
     "libssl-dev": (r"lib(ssl|crypto)\.a", "Apache-2.0"),
     "liburing-dev": (r"liburing\.a", "MIT"),
     "libuv1-dev": (r"libuv(_a)?\.a", "MIT"),

@@ -3,7 +3,7 @@
 
 readonly BUILD_PACKAGES=(gcc libc6-dev pkg-config meson ninja-build libuv1-dev liburing-dev libyaml-dev libssl-dev libcrypt-dev
     libcurl4-openssl-dev libexpat1-dev libisal-dev liblz4-dev libzstd-dev libnghttp2-dev libjansson-dev
-    libprotobuf-c-dev protobuf-c-compiler)
+    libseccomp-dev libprotobuf-c-dev protobuf-c-compiler)
 readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers)
 readonly FUZZ_PACKAGES=(clang llvm libclang-rt-dev)
 readonly CHAOS_PACKAGES=(libfuse3-dev python3 iproute2 util-linux)
@@ -30,7 +30,7 @@ curl                 curl                command -v curl
 gcc                  gcc                 has_compiler
 git                  git                 command -v git
 iproute2             iproute             command -v ip
-libc6-dev            glibc-devel         has_headers stdio.h linux/seccomp.h sys/queue.h
+libc6-dev            glibc-devel         has_headers stdio.h linux/landlock.h linux/seccomp.h sys/queue.h
 libclang-rt-dev      compiler-rt         can_link clang -fsanitize=fuzzer-no-link,address
 libcmocka-dev        libcmocka-devel     pkg-config cmocka
 libcrypt-dev         libxcrypt-devel     pkg-config libxcrypt
@@ -42,6 +42,7 @@ libjansson-dev       jansson-devel       pkg-config jansson >= 2.14
 liblz4-dev           lz4-devel           pkg-config liblz4 >= 1.9.4
 libnghttp2-dev       libnghttp2-devel    pkg-config libnghttp2 >= 1.52
 libprotobuf-c-dev    protobuf-c-devel    pkg-config libprotobuf-c
+libseccomp-dev       libseccomp-devel    pkg-config libseccomp >= 2.5
 libssl-dev           openssl-devel       pkg-config openssl >= 3.0
 liburing-dev         liburing-devel      pkg-config liburing
 libuv1-dev           libuv-devel         pkg-config libuv

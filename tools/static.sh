@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly LIBRARIES=(libc6 libc6-dev linux-libc-dev libcrypt-dev libexpat1-dev libjansson-dev liblz4-dev libnghttp2-dev
-    libprotobuf-c-dev libssl-dev liburing-dev libuv1-dev libyaml-dev libzstd-dev)
+    libprotobuf-c-dev libseccomp-dev libssl-dev liburing-dev libuv1-dev libyaml-dev libzstd-dev)
 readonly TEST_LIBRARIES=(libcmocka0 libcmocka-dev)
 readonly DOWNLOADS=$PWD/build/static/downloads
 

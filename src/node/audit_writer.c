@@ -449,12 +449,19 @@ static void audit_writer_on_signal(void *user, int signal_number)
     audit_signal_thread(writer, &writer->reopens);
 }
 
+const char *audit_writer_file(const struct config *config)
+{
+    const char *target = config_text(config, SETTING_AUDIT_LOG);
+    if (target == NULL || strcmp(target, SYSLOG) == 0) return NULL;
+    return strncmp(target, SYSLOG ":", sizeof SYSLOG) == 0 ? NULL : target;
+}
+
 static struct audit_writer *audit_writer_new(const struct config *config, const char *target)
 {
     struct audit_writer *writer = mem_alloc_zero(sizeof *writer);
     writer->sink = (struct audit_sink){.write = audit_writer_on_write, .state = audit_writer_on_state};
     bool names_socket = strncmp(target, SYSLOG ":", sizeof SYSLOG) == 0;
-    writer->is_syslog = names_socket || strcmp(target, SYSLOG) == 0;
+    writer->is_syslog = audit_writer_file(config) == NULL;
     writer->path = mem_copy_string(names_socket ? target + sizeof SYSLOG : writer->is_syslog ? SYSLOG_SOCKET : target);
     writer->node_id = mem_copy_string(config_text(config, SETTING_NODE_ID));
     writer->file_bytes_max = config_number(config, SETTING_AUDIT_LOG_BYTES);

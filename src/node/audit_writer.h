@@ -25,6 +25,8 @@
 #include "node/config.h"
 #include "os/loop.h"
 
+/* Returns the audit log's path, borrowed from `config`, or NULL if it is off or goes to syslog. */
+const char *audit_writer_file(const struct config *config);
 /* Opens the audit log, and starts its thread. Sets *out to NULL if no audit log is configured. Errors, described in
    `text`: ERR_CONFIG if the log can't be opened; ERR_OVERLOADED if the thread can't be created. */
 enum error audit_writer_open(const struct config *config, struct os_loop *loop, struct audit_sink **out,

@@ -213,6 +213,10 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_CORE_DUMPS] = {
         "core_dumps", "core-dumps", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Dump core after a crash, for debugging. A core dump contains the data, passwords and private keys."},
+    [SETTING_CONFINE] = {
+        "confine", "confine", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
+        "Keep this process from running programs, tracing and mounting (seccomp). Unless core_dumps is on, also "
+        "keep it from writing outside its own directories (Landlock)."},
     [SETTING_CERT_FILE] = {
         "cert_file", "cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "TLS certificate for client connections, followed by its intermediate certificates (PEM). If set, "

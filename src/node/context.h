@@ -36,6 +36,10 @@ void context_set_process(struct context *context, struct pod *pod, bool outlives
 /* Returns true if, after context_run, the process must run another node. */
 bool context_continues(const struct context *context);
 
+/* Confines the process for good (os/confinement.h), unless the settings say otherwise, and logs the result. Call it
+   once, before the first context_start and after context_set_process. */
+void context_confine(struct context *context);
+
 /* Recovers the data, and starts serving. Returns false if a component failed. In that case nothing is left running, and
    all failures are logged and added to `error`. */
 bool context_start(struct context *context, struct lifecycle_error *error);

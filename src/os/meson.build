@@ -1,4 +1,5 @@
 os_sources = files(
+    'confinement.c',
     'crypto/bcrypt.c',
     'crypto/certificate.c',
     'crypto/crypto.c',
@@ -21,7 +22,7 @@ os_sources = files(
     'process.c',
     'thread.c',
 )
-os_dependencies = [libuv, liburing, threads, libcrypt, openssl, resolv]
+os_dependencies = [libuv, liburing, libseccomp, threads, libcrypt, openssl, resolv]
 # The sources that libreplog (src/embed) needs.
 os_replog_sources = files(
     'crypto/certificate.c',

@@ -4,6 +4,7 @@
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sched.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stddef.h>
@@ -32,15 +33,35 @@ static bool hide_clone3(void)
     return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 && prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) == 0;
 }
 
+struct thread_start {
+    const char *name;
+    void *(*run)(void *user);
+    void *user;
+    sem_t copied;
+};
+
+/* A thread names itself, since naming another one writes to /proc, which a confined process can't do. */
+static void *run_named_thread(void *user)
+{
+    struct thread_start *start = user;
+    void *(*run)(void *user) = start->run;
+    user = start->user;
+    prctl(PR_SET_NAME, start->name);
+    sem_post(&start->copied);
+    return run(user);
+}
+
 bool os_thread_start(const char *name, void *(*run)(void *user), void *user, pthread_t *out)
 {
     sigset_t all, before;
     sigfillset(&all);
     CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
-    int error = pthread_create(out, NULL, run, user);
-    if (error == EPERM && hide_clone3()) error = pthread_create(out, NULL, run, user);
+    struct thread_start start = {.name = name, .run = run, .user = user};
+    CHECK(sem_init(&start.copied, 0, 0) == 0);
+    int error = pthread_create(out, NULL, run_named_thread, &start);
+    if (error == EPERM && hide_clone3()) error = pthread_create(out, NULL, run_named_thread, &start);
+    if (error == 0) TEMP_FAILURE_RETRY(sem_wait(&start.copied));
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
-    if (error == 0) pthread_setname_np(*out, name); /* fails without /proc, for example in a chroot */
     return error == 0;
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs a command under a seccomp filter that fails some system calls, as containers and old kernels do. x86-64 only.
 
-  deny_syscalls.py CALL=ERRNO... -- COMMAND...     such as clone3=EPERM
+  deny_syscalls.py CALL=ERRNO... -- COMMAND...     such as clone3=EPERM; CALL=KILL kills the process
 """
 
 import ctypes
@@ -21,13 +21,16 @@ NUMBERS = {
     "inotify_init1": 294,
     "io_getevents": 208,
     "io_uring_setup": 425,
+    "landlock_add_rule": 445,
+    "landlock_create_ruleset": 444,
     "prlimit64": 302,
     "pwritev2": 328,
+    "seccomp": 317,
     "statfs": 137,
 }
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 LOAD_NUMBER, IF_EQUAL, RETURN = 0x20, 0x15, 0x06  # instructions of BPF
-ALLOW, DENY = 0x7FFF0000, 0x00050000
+ALLOW, DENY, KILL = 0x7FFF0000, 0x00050000, 0x80000000
 
 
 def instructions(denials):
@@ -35,7 +38,7 @@ def instructions(denials):
     for denial in denials:
         call, _, reason = denial.partition("=")
         yield IF_EQUAL, 0, 1, NUMBERS[call]
-        yield RETURN, 0, 0, DENY | getattr(errno, reason)
+        yield RETURN, 0, 0, KILL if reason == "KILL" else DENY | getattr(errno, reason)
     yield RETURN, 0, 0, ALLOW
 
 

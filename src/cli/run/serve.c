@@ -61,7 +61,7 @@ static void print_next_steps(const struct config *config, const struct member_ur
     mem_free(base);
 }
 
-/* Sets *continues if the process needs another node after this one. `pod` may be NULL. */
+/* *continues is false for the first node, and is set if the process needs another one. `pod` may be NULL. */
 static int serve_one_node(const struct config *config, const struct configuration *cluster,
                           const struct join_listen *listen, struct pod *pod, bool outlives_removal, bool *continues)
 {
@@ -69,6 +69,7 @@ static int serve_one_node(const struct config *config, const struct configuratio
     struct context *context = context_new(config, cluster, listen, version_string());
     int exit_code = NODE_EXIT_FAILED;
     context_set_process(context, pod, outlives_removal);
+    if (!*continues) context_confine(context);
     if (context_start(context, &error)) {
         if (config_number(config, SETTING_SINGLE_NODE) != 0)
             print_next_steps(config, &cluster->items[0].client_urls.items[0]);
@@ -87,9 +88,10 @@ int serve_run(const struct config *config, const struct configuration *cluster, 
 {
     os_allow_core_dumps(config_number(config, SETTING_CORE_DUMPS) != 0);
     struct pod *pod = pod_new(config, cluster);
-    int exit_code = NODE_EXIT_OK;
-    for (bool continues = true; continues && exit_code == NODE_EXIT_OK;)
-        exit_code = serve_one_node(config, cluster, listen, pod, outlives_removal, &continues);
+    int exit_code;
+    bool continues = false;
+    do exit_code = serve_one_node(config, cluster, listen, pod, outlives_removal, &continues);
+    while (continues && exit_code == NODE_EXIT_OK);
     pod_free(pod);
     return exit_code;
 }

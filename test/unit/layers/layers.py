@@ -88,6 +88,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^protobuf-c/"): {"codec", "api"},
     re.compile(r"^isa-l/crc\.h$"): {"base"},
     re.compile(r"^uv\.h$"): {"os", "embed"},
+    re.compile(r"^seccomp\.h$"): {"os"},
     re.compile(r"^curl/"): {"backup"},
     re.compile(r"^expat\.h$"): {"backup"},
     re.compile(r"^lz4\.h$"): {"replog", "store"},

@@ -65,6 +65,7 @@ if unit_tests
             'coordination',
             'core_dumps',
             'deploy',
+            'dns',
             'doctor',
             'drill',
             'embed',

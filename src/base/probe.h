@@ -64,6 +64,7 @@
     X(SECOND_PROCESS, "a duplicate process of a member was rejected")                                                  \
     X(PEER_ADMITTED_BY_TOKEN, "a node was admitted by a join token")                                                   \
     X(PEER_ADMITTED_BY_SECRET, "a node was admitted by the cluster secret")                                            \
+    X(CACHED_ADDRESS_DIALED, "a member was dialed at its last address, because DNS failed")                            \
     X(PEER_ADMITTED_BY_VOUCHER, "a voter was admitted by a member that had missed its promotion")                      \
     X(NODE_MOVED, "a node found that it isn't at its listed address")                                                  \
     X(PEER_NOT_FOUND, "a peer was rejected because it wasn't found at its address")                                    \

@@ -17,6 +17,7 @@
 #include "cli/terminal.h"
 #include "codec/json.h"
 #include "os/limits.h"
+#include "os/loop.h"
 #include "os/net/tls.h"
 
 static int completion_command(int argument_count, char **arguments)
@@ -255,5 +256,7 @@ int main(int argument_count, char **arguments)
     json_parse_init(seed);
     os_tls_prepare();
     int exit_code = dispatch_arguments(argument_count, arguments);
-    return cli_flush() || exit_code != CLI_OK ? exit_code : CLI_FAILED;
+    if (!cli_flush() && exit_code == CLI_OK) exit_code = CLI_FAILED;
+    if (os_loop_has_abandoned_work()) _exit(exit_code); /* a lookup can hang for minutes */
+    return exit_code;
 }

@@ -333,6 +333,13 @@ void os_loop_run(struct os_loop *loop)
     loop->running = false;
 }
 
+static _Atomic bool has_abandoned_work;
+
+bool os_loop_has_abandoned_work(void)
+{
+    return has_abandoned_work;
+}
+
 void os_loop_free(struct os_loop *loop)
 {
     CHECK(!loop->running);
@@ -348,4 +355,5 @@ void os_loop_free(struct os_loop *loop)
         }
         uv_sleep(FREE_STEP_MS);
     }
+    has_abandoned_work = true;
 }

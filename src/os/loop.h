@@ -54,6 +54,8 @@ void os_loop_poll(struct os_loop *loop);
  * is leaked.
  */
 void os_loop_free(struct os_loop *loop);
+/* Returns true if os_loop_free has left such a thread behind. exit(3) would wait for it, in libuv's destructor. */
+bool os_loop_has_abandoned_work(void);
 
 /* Calls `arrived` on the loop for each signal with this number, until os_signal_free. Free the os_signal before the
    loop. */

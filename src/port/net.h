@@ -18,6 +18,7 @@
 #define NET_DRAINED_BYTES_MIN (16u * 1024)
 
 #define NET_EXPORTER_BYTES 32u
+#define NET_IP_TEXT_BYTES 80u
 
 struct net_stream; /* opaque, like net_listener; defined by the implementation */
 struct net_listener;
@@ -42,6 +43,18 @@ static inline bool net_close_has_error_text(enum net_close_reason reason)
 {
     return reason >= NET_TLS_FAILED;
 }
+
+/* What has become of the host name of an outgoing stream. */
+struct net_lookup {
+    enum net_lookup_state {
+        NET_LOOKUP_NOT_NEEDED,
+        NET_LOOKUP_FOUND,
+        NET_LOOKUP_NO_RECORD, /* the resolver says that the name doesn't exist */
+        NET_LOOKUP_FAILED,    /* the resolver can't tell */
+        NET_LOOKUP_PENDING,
+    } state;
+    char address[NET_IP_TEXT_BYTES]; /* if FOUND: the IP address that was dialed last */
+};
 
 struct net_stream_handler {
     /* The outgoing stream is connected. */
@@ -88,9 +101,12 @@ struct net_operations {
     uint16_t (*listener_port)(struct net_listener *listener);
     void (*stop_listening)(struct net_listener *listener);
     /* Always returns a stream. If connecting fails, `closed` is called later, after every address of the host was
-       tried. An attempt times out a few seconds after name resolution has finished. */
-    struct net_stream *(*connect)(struct net *net, const char *host, uint16_t port,
+       tried. An attempt times out a few seconds after name resolution has finished. If `address` isn't NULL, it is
+       dialed instead, and `host` only serves to check the certificate. */
+    struct net_stream *(*connect)(struct net *net, const char *host, const char *address, uint16_t port,
                                   const struct net_stream_handler *handler, void *user);
+    /* Call it only until the callback that ends the attempt, `connected` or `closed`, has returned. */
+    struct net_lookup (*lookup)(const struct net_stream *stream);
     void (*attach)(struct net_stream *stream, const struct net_stream_handler *handler, void *user);
     /* Sends as much as the operating system accepts immediately, and queues a copy of the rest. `parts` is borrowed.
        Before `connected`, everything is queued. If sending fails, `closed` is called later. */
@@ -130,7 +146,16 @@ static inline void net_stop_listening(struct net *net, struct net_listener *list
 static inline struct net_stream *net_connect(struct net *net, const char *host, uint16_t port,
                                              const struct net_stream_handler *handler, void *user)
 {
-    return net->operations->connect(net, host, port, handler, user);
+    return net->operations->connect(net, host, NULL, port, handler, user);
+}
+static inline struct net_stream *net_connect_at(struct net *net, const char *host, const char *address, uint16_t port,
+                                                const struct net_stream_handler *handler, void *user)
+{
+    return net->operations->connect(net, host, address, port, handler, user);
+}
+static inline struct net_lookup net_lookup(struct net *net, const struct net_stream *stream)
+{
+    return net->operations->lookup(stream);
 }
 static inline void net_attach(struct net *net, struct net_stream *stream, const struct net_stream_handler *handler,
                               void *user)

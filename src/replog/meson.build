@@ -48,6 +48,7 @@ replog_sources = files(
     'log/wal_salvage.c',
     'log/wal_scan.c',
     'log/wal_segments.c',
+    'peers/address_cache.c',
     'peers/handshake.c',
     'peers/handshake_codec.c',
     'peers/location.c',

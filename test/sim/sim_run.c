@@ -790,6 +790,15 @@ static bool check_liveness(struct run *run, struct sim_run_report *report)
                (long long)(liveness->sync_time / TIME_NS_PER_MS)))
         return false;
 
+    if (liveness->loses_dns) {
+        time_ns met_at = run->world.now + SIM_LIVENESS_MEET_NS;
+        while (sim_world_step(&run->world, met_at)) continue;
+        sim_liveness_lose_dns(liveness);
+        if (!await(run, report, liveness->bound, liveness_is_satisfied,
+                   "an intact majority (bit mask 0x%x) accepts no write without DNS", liveness->majority))
+            return false;
+    }
+
     sim_liveness_end(liveness);
     run->attacker.intercepts_running = true;
     sim_workload_run(&run->workload);

@@ -122,6 +122,9 @@ static struct backup_clock clock_of(const struct api *api)
     return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_current(api->replog)->now};
 }
 
+/* Members that run reconnect within this many times rpc_timeout. */
+#define MISSING_LINK_TIMEOUTS 5
+
 static struct member_report build_own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -176,6 +179,11 @@ static struct member_report build_own_report(const struct api *api)
         .requires_auth = host->requires_auth,
         .durable_index = host->log.raft.durable_index,
     };
+    for (const struct peer_stats *peer = host->member.peers; peer < host->member.peers + host->member.peer_count;
+         peer++) {
+        if (peer->unreachable_for > MISSING_LINK_TIMEOUTS * host->member_config->rpc_timeout)
+            report.missing_links |= configuration_set_of(host->log.members, peer->id);
+    }
     safe_points_report(&host->safe_points, clock_of(api), &report);
     if (host->log.raft.role == RAFT_LEADER) cluster_report_progress(host, report.progress);
     return report;

@@ -261,6 +261,25 @@ static void check_reachability(const struct cluster_state *cluster, const struct
     if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pods -o wide");
 }
 
+static bool reports_missing_link(const struct member_state *from, uint32_t to)
+{
+    return state_is_voter(from) && from->report != NULL && (from->report->missing_links >> to & 1);
+}
+
+/* Both ends must say so, because one of them may have just started, or may have another configuration. */
+static void check_links(const struct cluster_state *cluster, uint32_t slot, struct diagnostics *out)
+{
+    const struct member_state *members = cluster->members;
+    for (uint32_t i = slot + 1; i < cluster->member_count; i++) {
+        if (!reports_missing_link(&members[slot], i) || !reports_missing_link(&members[i], slot)) continue;
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s and %s have no connection to each other",
+                           member_label(&members[slot]), member_label(&members[i]));
+        WHY(diagnostic, "Both run, but the cluster may stop if another member fails or restarts. Their logs say why. "
+                        "Check DNS and the peer port, in both directions.");
+    }
+}
+
 static void check_copy(const struct member_state *state, struct diagnostics *out)
 {
     if (state->copy_host == NULL) return;
@@ -1088,6 +1107,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     diagnostics_summarize(cluster, out);
     check_alarms(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_reachability(cluster, &cluster->members[i], out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_links(cluster, i, out);
     check_scale_down(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_copy(&cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_slowness(&cluster->members[i], out);

@@ -47,6 +47,7 @@
     FIELD(staying_returned)                                                                                            \
     FIELD(staying_unchecked)                                                                                           \
     FIELD(staying_other)                                                                                               \
+    FIELD(missing_links)                                                                                               \
     FIELD(audit_level)
 #define COPY(name) to->name = from->name;
 

@@ -61,6 +61,7 @@ struct member_report {
     /* The member's verdict on itself (struct slow_member), for learners, which have no verdicts of their own. */
     uint64_t slow_cause, slow_time_ns, slow_reference_ns, hanging_ns, lost_leadership, sheds, slow_hold;
     uint64_t staying_returned, staying_unchecked, staying_other; /* struct staying_clients */
+    uint64_t missing_links; /* the member_set that it has had no connection to for a while */
     struct archive_lag lags[MEMBER_REPORT_LAGS_MAX];
     struct member_progress progress[MEMBERS_MAX]; /* each member's replication progress; only a leader fills it in */
 };

@@ -283,6 +283,7 @@ static bool is_about_one_node(const json_t *response)
     const char *reason = json_get_text(json_object_get(response, "obstacle"), "reason");
     return reason[0] != '\0' && strcmp(reason, obstacle_code(OBSTACLE_NO_LEADER)) != 0 &&
            strcmp(reason, obstacle_code(OBSTACLE_NO_QUORUM)) != 0 &&
+           strcmp(reason, obstacle_code(OBSTACLE_UNRESOLVED)) != 0 &&
            strcmp(reason, obstacle_code(OBSTACLE_DATA_LOST)) != 0;
 }
 

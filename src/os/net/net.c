@@ -36,6 +36,7 @@ enum stream_state { CONNECTING, OPEN, ENDED, GONE };
 /* The state that a stream needs only until it is connected. */
 struct connect_attempt {
     uv_getaddrinfo_t request;
+    enum net_lookup_state lookup;
     char *host;
     uint16_t port;
     size_t next; /* index of the next address to try */
@@ -601,11 +602,24 @@ static void host_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo
     }
     os_loop_note_event(stream->net->loop);
     if (status == 0) os_addresses_resolved(found, stream->connect_attempt->port, &stream->connect_attempt->addresses);
+    bool has_no_record = status == UV_EAI_NONAME || status == UV_EAI_NODATA;
+    stream->connect_attempt->lookup = has_no_record ? NET_LOOKUP_NO_RECORD : NET_LOOKUP_FAILED;
+    if (stream->connect_attempt->addresses.count > 0) stream->connect_attempt->lookup = NET_LOOKUP_FOUND;
     uv_freeaddrinfo(found);
     try_next_address(stream);
 }
 
-static struct net_stream *net_port_connect(struct net *port, const char *host, uint16_t tcp_port,
+static struct net_lookup net_port_lookup(const struct net_stream *stream)
+{
+    const struct connect_attempt *attempt = stream->connect_attempt;
+    struct net_lookup lookup = {.state = stream->resolving ? NET_LOOKUP_PENDING : attempt->lookup};
+    if (lookup.state != NET_LOOKUP_FOUND) return lookup;
+    os_address_format(&attempt->addresses.at[attempt->next - 1], lookup.address);
+    *strrchr(lookup.address, ':') = 0; /* without the port */
+    return lookup;
+}
+
+static struct net_stream *net_port_connect(struct net *port, const char *host, const char *address, uint16_t tcp_port,
                                            const struct net_stream_handler *handler, void *user)
 {
     struct os_port *own = CONTAINER_OF(port, struct os_port, port);
@@ -623,14 +637,14 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
         partition_stream(stream);
         return stream;
     }
-    bool is_numeric = os_addresses_numeric(host, tcp_port, &connect_attempt->addresses);
+    bool is_numeric = os_addresses_numeric(address != NULL ? address : host, tcp_port, &connect_attempt->addresses);
     if ((!is_numeric || port->secured) && !os_thread_start_pool(os_loop_uv(net->loop))) {
         connect_attempt->failure = NET_TLS_FAILED;
         snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREAD_START_FAILED);
         os_loop_defer(net->loop, &stream->task);
         return stream;
     }
-    if (is_numeric) {
+    if (is_numeric || address != NULL) {
         try_next_address(stream);
         return stream;
     }
@@ -712,10 +726,10 @@ static void connect_ready(struct net_stream *stream)
 static void stream_connected(struct net_stream *stream)
 {
     stream->state = OPEN;
-    attempt_free(stream->connect_attempt);
-    stream->connect_attempt = NULL;
     update_stream_poll(stream);
     if (!stream->closing && stream->handler->connected != NULL) stream->handler->connected(stream->user);
+    attempt_free(stream->connect_attempt);
+    stream->connect_attempt = NULL;
     /* Bytes queued while connecting needn't be sent here: the socket is writable, so libuv reports that at once, and
        write_ready sends them. */
 }
@@ -865,6 +879,7 @@ static const struct net_operations operations = {
     .listener_port = net_port_listener_port,
     .stop_listening = net_port_stop_listening,
     .connect = net_port_connect,
+    .lookup = net_port_lookup,
     .attach = net_port_attach,
     .write = net_port_write,
     .queued_bytes = queued_bytes,

@@ -85,6 +85,13 @@ static bool advise_new_address(struct obstacle *out)
     return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
 }
 
+static bool advise_repairing_dns(struct obstacle *out)
+{
+    ADVISE(out, "The log says which name fails, and where. Repair that record or resolver, and nothing is lost. Only "
+                "if the missing machines are gone for good, `coracle recover` shows the way out.");
+    return obstacle_set(out, OBSTACLE_UNRESOLVED, REMEDY_INSPECT);
+}
+
 static bool find_rejection(const struct member *member, struct obstacle *out)
 {
     const struct membership *membership = &member->membership;
@@ -97,6 +104,7 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
                error_text(reason));
         return obstacle_set(out, OBSTACLE_IN_USE, REMEDY_INSPECT);
     }
+    if (reason == ERR_NETWORK) return advise_repairing_dns(out);
     if (reason == ERR_WRONG_ADDRESS && membership_is_joining(membership)) {
         ADVISE(out, "The members dial the peer address in this node's settings, and don't find it there. Correct that "
                     "address, or open its port.");
@@ -210,6 +218,26 @@ static void find_lost_quorum(const struct member *member, const struct presences
     }
 }
 
+/* Members whose names don't resolve may be healthy. But one counts as down if DNS has deleted its name, and it is silent
+   at its last address: that is how a lost pod looks. */
+static bool find_unresolved_quorum(const struct member *member, const struct presences *presences, struct obstacle *out)
+{
+    const struct configuration *members = replog_members(member->replog);
+    struct peer_survey survey = peers_survey(member->peers);
+    member_set unresolved = 0, voting = presences->intact | presences->sets[PRESENCE_CONNECTING];
+    for (const struct surveyed_peer *peer = survey.items; peer < survey.items + survey.count; peer++) {
+        member_set one = configuration_set_of(members, peer->id);
+        if (peer->name != NAME_RESOLVES || peer->cannot_resolve_us)
+            unresolved |= one & presences->sets[PRESENCE_KEPT_OUT];
+        if (peer->name == NAME_UNRESOLVED) unresolved |= one & presences->sets[PRESENCE_SILENT];
+    }
+    if (configuration_is_quorum(members, voting) || !configuration_is_quorum(members, voting | unresolved))
+        return false;
+
+    obstacle_set_members(out, members, unresolved);
+    return advise_repairing_dns(out);
+}
+
 static void find_obstacle_without_leader(const struct member *member, struct obstacle *out)
 {
     if (find_dispute(member, out) || find_rejection(member, out)) return;
@@ -226,7 +254,7 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
                "They claim to have data. If they aren't members, `coracle recover` shows the way out. If they have "
                "replaced the members that it knows, and have a leader, run this command, and " REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_UNKNOWN_PEERS, REMEDY_MEMBER_REPLACE);
-    } else {
+    } else if (!find_unresolved_quorum(member, &presences, out)) {
         find_lost_quorum(member, &presences, out);
     }
 }

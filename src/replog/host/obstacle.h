@@ -37,6 +37,7 @@
     /* Any node. */ \
     X(OBSTACLE_NO_CREDENTIAL,     "no_credential",         WARN,  AT_ONCE, "the cluster rejected this node: no valid credential") \
     X(OBSTACLE_WRONG_ADDRESS,     "wrong_address",         WARN,  AT_ONCE, "the cluster rejected this node: it has moved, or is a copy of a member") \
+    X(OBSTACLE_UNRESOLVED,        "unresolved_names",      ERROR, DELAYED, "can't connect to other members, because DNS doesn't resolve a host name") \
     X(OBSTACLE_DISPUTE,           "peers_disagree",        WARN,  DELAYED, "not trusting a peer, because other members contradict it") \
     /* A node with a log. */ \
     X(OBSTACLE_UNKNOWN_PEERS,     "unknown_peers",         WARN,  DELAYED, "this member has no leader, and is rejecting peers with unknown keys") \

@@ -257,8 +257,12 @@ static void receive_authenticate(struct peer_connection *connection, const struc
         return;
     }
     if (!verify_proofs(connection, message)) return;
-    if (public_key_equal(&message->proofs[PROOF_OF_MEMBER_KEY].key,
-                         &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
+    const struct public_key *key = &message->proofs[PROOF_OF_MEMBER_KEY].key;
+    if (!public_key_is_none(&connection->cached_key) && !public_key_equal(key, &connection->cached_key)) {
+        peer_connection_reset(connection, false); /* the address is no longer that of the name */
+        return;
+    }
+    if (public_key_equal(key, &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
         location_receive_own_key(connection);
         return;
     }
@@ -285,6 +289,7 @@ static void mark_peer_reachable(struct peer_connection *connection)
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
     peer->failures = 0;
+    peer->cannot_resolve_us = false;
     peer->rejection.reason = ERR_OK;
     if (public_key_equal(&peers->deferred.key, &connection->identity.key)) timer_stop(&peers->deferred.delay);
     if (connection->state == HANDSHAKE_ESTABLISHED) {
@@ -643,6 +648,16 @@ void handshake_give_up(struct peer_connection *connection)
     PROBE(PEER_NOT_FOUND);
     const struct peer_hello *hello = &connection->identity.hello;
     struct peer *peer = peers_find(connection->peers, hello->member);
+    bool is_original_connected = peer != NULL && peer_connection_is_identified(peer->connection);
+    if (!is_original_connected &&
+        dial_records_find(&connection->peers->dialed, &hello->peer_url)->name != NAME_RESOLVES) {
+        struct peer_reject rejection = {.reason = ERR_NETWORK};
+        text_format(rejection.detail, sizeof rejection.detail, "DNS doesn't resolve %s on %s, which must dial it back",
+                    hello->peer_url.host, connection->peers->config->node_id);
+        reject_peer(connection, &rejection, rejection.detail);
+        return;
+    }
+
     bool is_listed = peer != NULL && !peer->guest;
     if (is_listed && is_known_member(&connection->identity)) location_record_copy(&peer->copy, connection);
     const struct member_url *url = is_listed ? &peer->member.peer_urls.items[0] : &hello->peer_url;
@@ -700,6 +715,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
+    if (peer != NULL) peer->cannot_resolve_us = rejection->reason == ERR_NETWORK;
     if (rejection->reason != ERR_MEMBER_EXISTS) {
         peer_connection_log_rejection(connection, "rejected by a peer", rejection->reason,
                                       rejection->detail[0] != 0 ? rejection->detail : error_text(rejection->reason));

@@ -38,6 +38,31 @@ void location_record_found(const struct peer_connection *connection)
     }
     record->key = connection->evidence.key;
     record->found_at = record->dialed_at = peers_now(connection->peers);
+    if (connection->identity.hello.incarnation != 0 && connection->lookup.state == NET_LOOKUP_FOUND)
+        address_cache_put(&connection->peers->addresses, &connection->url, connection->lookup.address, &record->key);
+}
+
+const struct cached_address *location_record_lookup(struct peer_connection *connection)
+{
+    struct peers *peers = connection->peers;
+    connection->lookup = net_lookup(peers->ports->net, connection->stream);
+    enum net_lookup_state state = connection->lookup.state;
+    if (state == NET_LOOKUP_NOT_NEEDED) return NULL;
+
+    const struct cached_address *cached =
+        state != NET_LOOKUP_FOUND ? address_cache_find(&peers->addresses, &connection->url) : NULL;
+    struct dial_record *record = dial_record_of(peers, &connection->url);
+    /* A resolver that is only slow would cause a warning at each retry. */
+    bool is_slow_retry = state == NET_LOOKUP_PENDING && connection->peer != NULL && connection->peer->failures > 0;
+    if (cached != NULL && record->name == NAME_RESOLVES && !is_slow_retry) {
+        PROBE(CACHED_ADDRESS_DIALED);
+        logger_warn(peers->ports->logger, "DNS doesn't resolve a member's name; dialing its last address",
+                    "host=%s address=%s", connection->url.host, cached->address);
+    }
+    record->dialed_at = peers_now(peers);
+    record->name = state == NET_LOOKUP_FOUND ? NAME_RESOLVES : NAME_UNRESOLVED;
+    if (state == NET_LOOKUP_NO_RECORD && cached != NULL) record->name = NAME_DELETED;
+    return cached;
 }
 
 struct member_urls location_addresses_of_key(const struct peers *peers, const struct public_key *key)
@@ -111,11 +136,7 @@ static void dial_back(struct peers *peers, const struct member_url *url, time_ns
    runs, so a slow lookup of the name delays only the first connection. */
 static bool was_found_at(const struct peers *peers, const struct peer_identity *peer, const struct member_url *url)
 {
-    for (size_t i = 0; i < ARRAY_COUNT(peers->dialed.items); i++) {
-        const struct dial_record *record = &peers->dialed.items[i];
-        if (member_url_is_same_address(&record->url, url)) return dial_record_shows(record, peer);
-    }
-    return false;
+    return dial_record_shows(dial_records_find(&peers->dialed, url), peer);
 }
 
 bool location_find_peer(struct peer_connection *connection)

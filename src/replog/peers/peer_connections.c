@@ -31,12 +31,22 @@ struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_
     return connection;
 }
 
+void peer_connection_open(struct peer_connection *connection, const struct member_url *url,
+                          const struct cached_address *cached)
+{
+    struct peers *peers = connection->peers;
+    connection->outgoing = true;
+    connection->url = *url;
+    if (cached != NULL) connection->cached_key = cached->key;
+    timer_set(&connection->lookup_check, peers_now(peers) + PEERS_LOOKUP_PATIENCE(peers->config->rpc_timeout));
+    connection->stream = net_connect_at(peers->ports->net, url->host, cached != NULL ? cached->address : NULL,
+                                        url->port, peers->stream_handler, connection);
+}
+
 struct peer_connection *peer_connection_dial(struct peers *peers, const struct member_url *url)
 {
     struct peer_connection *connection = peer_connection_new(peers, HANDSHAKE_CONNECTING);
-    connection->outgoing = true;
-    connection->url = *url;
-    connection->stream = net_connect(peers->ports->net, url->host, url->port, peers->stream_handler, connection);
+    peer_connection_open(connection, url, NULL);
     return connection;
 }
 
@@ -116,7 +126,7 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
     address_format(address, sizeof address, url->host, url->port);
     logger_warn(peers->ports->logger, "a member is unreachable", "node=%s address=%s attempts=%u%s",
                 peer->member.node_id, address, peer->failures,
-                peer->is_unresolved ? " cause=\"DNS doesn't resolve its name\"" : "");
+                peer_name_state(peers, peer) != NAME_RESOLVES ? " cause=\"DNS doesn't resolve its name\"" : "");
 }
 
 void peer_connection_reset(struct peer_connection *connection, bool crashed)

@@ -39,6 +39,13 @@ struct peer_identity {
     bool is_located;            /* both sides have accepted each other's address */
 };
 
+/* The result of the last lookup of a peer's host name. */
+enum name_state {
+    NAME_RESOLVES,
+    NAME_DELETED,    /* DNS no longer has a record, as after a pod has stopped; its last address is dialed instead */
+    NAME_UNRESOLVED, /* the resolver fails or hangs, or the name has never worked */
+};
+
 /* What was at an address when this node last dialed it. */
 struct dial_record {
     struct member_url url; /* all zero if the record is unused */
@@ -46,11 +53,23 @@ struct dial_record {
     uint64_t incarnation;  /* 0 if no Hello followed */
     member_id member;      /* from the same Hello */
     time_ns found_at, dialed_at;
+    enum name_state name;
     struct timer backoff; /* no dial-back while it runs */
 };
 struct dial_records {
     struct dial_record items[4 * MEMBERS_MAX];
 };
+
+/* Returns an unused record if the address has none. */
+static inline const struct dial_record *dial_records_find(const struct dial_records *dialed,
+                                                          const struct member_url *url)
+{
+    static const struct dial_record unused;
+    for (size_t i = 0; i < ARRAY_COUNT(dialed->items); i++) {
+        if (member_url_is_same_address(&dialed->items[i].url, url)) return &dialed->items[i];
+    }
+    return &unused;
+}
 
 static inline bool dial_record_shows(const struct dial_record *record, const struct peer_identity *peer)
 {
@@ -113,6 +132,8 @@ struct peer_survey {
         member_id id;
         const struct peer_identity *identity; /* NULL unless a connection is at HANDSHAKE_WAITING or beyond */
         enum dial_result last_dial;
+        enum name_state name;
+        bool cannot_resolve_us;
     } items[MEMBERS_MAX + PEERS_GUESTS_MAX];
     uint32_t count;
 };

@@ -165,6 +165,7 @@ static void peers_on_received(void *user, struct bytes bytes)
 static void peers_on_connected(void *user)
 {
     struct peer_connection *connection = user;
+    if (connection->outgoing) location_record_lookup(connection);
     net_limit_unsent(connection->peers->ports->net, connection->stream, PEER_FRAGMENT_BYTES);
     handshake_begin(connection);
 }
@@ -177,8 +178,13 @@ static void peers_on_drained(void *user)
 static void peers_on_closed(void *user, enum net_close_reason reason)
 {
     struct peer_connection *connection = user;
+    const struct cached_address *cached =
+        connection->state == HANDSHAKE_CONNECTING ? location_record_lookup(connection) : NULL;
     connection->stream = NULL;
-    if (connection->peer != NULL) connection->peer->is_unresolved = reason == NET_NO_ADDRESS;
+    if (cached != NULL) {
+        peer_connection_open(connection, &connection->url, cached);
+        return;
+    }
     /* A killed process's connections may close with or without a reset. Only PEER_GOODBYE distinguishes a graceful
        shutdown from a crash. */
     peer_connection_reset(connection, net_was_connected(reason));
@@ -238,6 +244,24 @@ static void dial_peer(struct peers *peers, struct peer *peer)
     timer_stop(&peer->retry);
     peer->connection = peer_connection_dial(peers, url);
     peer->connection->peer = peer;
+}
+
+/* While a lookup hangs, keeps dialing the cached address on other connections. The lookup continues, because it may only
+   be slow, and the address may have changed. */
+static void dial_beside_lookup(struct peer_connection *waiting)
+{
+    struct peers *peers = waiting->peers;
+    const struct cached_address *cached = location_record_lookup(waiting);
+    timer_stop(&waiting->lookup_check);
+    if (cached == NULL) return;
+
+    timer_set(&waiting->lookup_check, peers_now(peers) + PEERS_LOOKUP_PATIENCE(peers->config->rpc_timeout));
+    const struct peer_connection *other;
+    LIST_FOREACH (other, &peers->connections, in_peers) {
+        const struct public_key *key = peer_connection_is_identified(other) ? &other->identity.key : &other->cached_key;
+        if (other->state != HANDSHAKE_CLOSED && public_key_equal(key, &cached->key)) return;
+    }
+    peer_connection_open(peer_connection_new(peers, HANDSHAKE_CONNECTING), &waiting->url, cached);
 }
 
 /* Dials the nodes in member_config.expected_nodes that aren't members yet. This shows which public key is at each
@@ -331,6 +355,8 @@ enum error peers_start(struct peers *peers)
                                       &listener_handler, peers, &peers->listeners[i]);
         if (error != ERR_OK) return error;
     }
+    if (peers->ports->disk != NULL)
+        address_cache_load(&peers->addresses, peers->ports->disk, peers->config->raft_state_file);
     for (uint32_t i = 0; i < peers->count; i++) dial_or_await_peer(peers, peers->peers[i]);
     peers->started = true;
     return ERR_OK;
@@ -407,6 +433,7 @@ void peers_free(struct peers *peers)
     }
     peer_connections_free_closed(peers);
     for (uint32_t i = 0; i < peers->count; i++) mem_free(peers->peers[i]);
+    address_cache_free(&peers->addresses);
     mem_free(peers);
 }
 
@@ -424,8 +451,9 @@ static time_ns peer_connection_deadline(const struct peer_connection *connection
     return connection->since + (is_found ? 2 * timeout : timeout);
 }
 
-static time_ns next_status_time(const struct peer_connection *connection)
+static time_ns next_tick_time(const struct peer_connection *connection)
 {
+    if (connection->state == HANDSHAKE_CONNECTING) return timer_deadline(connection->lookup_check);
     if (connection->state == HANDSHAKE_LOCATING) return connection->status_sent_at + PEERS_DIAL_BACK_INTERVAL;
     if (!peer_connection_is_identified(connection)) return TIME_NS_NEVER;
     return connection->status_sent_at + connection->peers->config->rpc_timeout / 2;
@@ -439,11 +467,14 @@ void peers_tick(struct peers *peers, time_ns now)
         if (now >= peer_connection_deadline(connection)) {
             if (now >= connection->last_received + peers->config->rpc_timeout) record_stall(connection);
             handshake_give_up(connection);
-        } else if (now >= next_status_time(connection)) {
+        } else if (now >= next_tick_time(connection) && connection->state == HANDSHAKE_CONNECTING) {
+            dial_beside_lookup(connection);
+        } else if (now >= next_tick_time(connection)) {
             handshake_tick(connection);
         }
     }
     location_tick(peers, now);
+    address_cache_save(&peers->addresses, peers->ports->disk_queue);
     if (peers->has_location_changed) peers_refresh(peers);
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
@@ -459,7 +490,7 @@ time_ns peers_deadline(const struct peers *peers)
     time_ns next = time_earlier(timer_deadline(peers->dial_expected), timer_deadline(peers->deferred.delay));
     const struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        next = time_earlier(next, time_earlier(peer_connection_deadline(connection), next_status_time(connection)));
+        next = time_earlier(next, time_earlier(peer_connection_deadline(connection), next_tick_time(connection)));
     }
     for (uint32_t i = 0; i < peers->count; i++) next = time_earlier(next, timer_deadline(peers->peers[i]->retry));
     return time_earlier(next, location_deadline(peers));
@@ -473,8 +504,11 @@ struct peer_survey peers_survey(const struct peers *peers)
         const struct peer_identity *identity =
             peer_connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
         if (peer->guest && identity == NULL) continue;
-        survey.items[survey.count++] =
-            (struct surveyed_peer){.id = peer->id, .identity = identity, .last_dial = peer->last_dial};
+        survey.items[survey.count++] = (struct surveyed_peer){.id = peer->id,
+                                                              .identity = identity,
+                                                              .last_dial = peer->last_dial,
+                                                              .name = peer_name_state(peers, peer),
+                                                              .cannot_resolve_us = peer->cannot_resolve_us};
     }
     return survey;
 }
@@ -502,10 +536,12 @@ uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out)
         const struct peer *peer = peers->peers[i];
         if (peer->guest) continue;
         bool reachable = peer_connection_is_up(peer->connection);
-        time_ns disconnected_time = peer->disconnected_time + (reachable ? 0 : peers_now(peers) - peer->lost_at);
+        time_ns unreachable_for = reachable ? 0 : peers_now(peers) - peer->lost_at;
+        time_ns disconnected_time = peer->disconnected_time + unreachable_for;
         out[count] = (struct peer_stats){.id = peer->id,
                                          .reachable = reachable,
-                                         .is_unresolved = !reachable && peer->is_unresolved,
+                                         .is_unresolved = !reachable && peer_name_state(peers, peer) != NAME_RESOLVES,
+                                         .unreachable_for = unreachable_for,
                                          .round_trip = peer->round_trip,
                                          .round_trips = peer->round_trips,
                                          .report = bytes_of(peer->status.report, peer->status.report_bytes),

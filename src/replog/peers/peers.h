@@ -22,7 +22,7 @@
  *
  * Reconnecting continues indefinitely, with exponential backoff up to PEERS_BACKOFF_MAX. This module has no connect
  * timeout of its own, and relies on that of port/net.h. Otherwise a host name that resolves slowly could never be
- * reached.
+ * reached. While a lookup fails or hangs, the last address that worked is dialed (address_cache.h).
  */
 #ifndef CORACLE_REPLOG_PEERS_PEERS_H
 #define CORACLE_REPLOG_PEERS_PEERS_H
@@ -47,6 +47,8 @@
 /* A peer can cause this node to dial an address (a dial-back, see handshake.h). This is the minimum interval between
    such dials to one address. */
 #define PEERS_DIAL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
+/* How long a lookup may take before the cached address is dialed beside it. */
+#define PEERS_LOOKUP_PATIENCE(rpc_timeout) ((rpc_timeout) / 4)
 
 struct peers;
 
@@ -137,6 +139,7 @@ struct peer_stats {
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
     struct copy_sighting copy;
+    time_ns unreachable_for; /* 0 if it is reachable */
     uint64_t disconnected_s; /* the total time without a connection to this peer since this node started */
 };
 /* Fills in `out`, which must have MEMBERS_MAX elements. Returns the number of peers. */

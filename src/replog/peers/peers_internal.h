@@ -9,6 +9,7 @@
 
 #include "base/duration_histogram.h"
 #include "base/random.h"
+#include "replog/peers/address_cache.h"
 #include "replog/peers/peers.h"
 #include "replog/raft/peer_message.h"
 
@@ -34,11 +35,14 @@ struct peer_connection {
     bool reported;            /* peers_handler.connected was called, so `lost` must follow */
     uint32_t address_changes; /* by later Hello messages */
     bool has_received_located;
-    const char *address_row; /* as in struct expected_addresses */
-    bool is_in_settings;     /* likewise */
-    bool goodbye;            /* the peer has announced a graceful shutdown */
-    struct member_url url;   /* the dialed address; for an accepted connection, `host` is the remote address */
-    uint64_t origin;         /* the remote host of an accepted connection (address_origin) */
+    const char *address_row;      /* as in struct expected_addresses */
+    bool is_in_settings;          /* likewise */
+    bool goodbye;                 /* the peer has announced a graceful shutdown */
+    struct member_url url;        /* the dialed address; for an accepted connection, `host` is the remote address */
+    uint64_t origin;              /* the remote host of an accepted connection (address_origin) */
+    struct net_lookup lookup;     /* of the dialed host name */
+    struct timer lookup_check;    /* runs while that may be pending */
+    struct public_key cached_key; /* if a cached address was dialed: the only key that is accepted there */
     struct admission_evidence evidence;
     struct peer_identity identity;
     struct configuration *members; /* owns the storage of identity.members */
@@ -96,7 +100,7 @@ struct peer {
     struct timer retry;               /* until the next dial; stopped while there is a connection */
     time_ns dialed_at;
     enum dial_result last_dial;
-    bool is_unresolved;           /* the last dial found no address for its name */
+    bool cannot_resolve_us;       /* it has rejected this node for that, and hasn't been connected since */
     struct timer duplicate_grace; /* starts when the peer first rejects this node as a duplicate process */
     time_ns round_trip;           /* as in struct peer_stats */
     struct duration_histogram round_trips;
@@ -135,6 +139,7 @@ struct peers {
     struct logged_rejection unknown_rejection; /* for peers that aren't members */
     struct deferred_rejection deferred;
     struct dial_records dialed;
+    struct address_cache addresses;
     struct timer dial_expected; /* until the expected nodes (member_config) are dialed */
     time_ns dialed_expected_at;
     const struct net_stream_handler *stream_handler; /* shared by all connections */
@@ -145,6 +150,9 @@ struct peers {
 /* ---- location.c ---- */
 /* Records the key of the peer on an outgoing connection, and its incarnation once that is known. */
 void location_record_found(const struct peer_connection *connection);
+/* Records what has become of the host name of a connection that is CONNECTING. Returns the address to dial instead, or
+   NULL if none is needed or known. */
+const struct cached_address *location_record_lookup(struct peer_connection *connection);
 /* Returns the addresses at which a peer with this key was found recently. */
 struct member_urls location_addresses_of_key(const struct peers *peers, const struct public_key *key);
 /* Returns false for the unknown address, and for the original's pods if this pod runs on a copy of a volume. */
@@ -170,6 +178,9 @@ struct peer *peers_find(struct peers *peers, member_id id);
 struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_state state);
 /* Opens a connection that belongs to no peer yet. */
 struct peer_connection *peer_connection_dial(struct peers *peers, const struct member_url *url);
+/* Gives a connection that has no stream one to `url`, at the cached address unless that is NULL. */
+void peer_connection_open(struct peer_connection *connection, const struct member_url *url,
+                          const struct cached_address *cached);
 /* The only function that changes connection->state. Asserts that the transition is legal. */
 void peer_connection_set_state(struct peer_connection *connection, enum handshake_state state);
 /* Aborts the stream, if there is one, and tells nobody. peer_connections_free_closed frees the connection later,
@@ -180,6 +191,10 @@ void peer_connections_free_closed(struct peers *peers);
 static inline bool peer_connection_is_identified(const struct peer_connection *connection)
 {
     return connection != NULL && connection->state >= HANDSHAKE_WAITING;
+}
+static inline enum name_state peer_name_state(const struct peers *peers, const struct peer *peer)
+{
+    return dial_records_find(&peers->dialed, &peer->member.peer_urls.items[0])->name;
 }
 /* Returns true if the peer counts as reachable. */
 static inline bool peer_connection_is_up(const struct peer_connection *connection)

@@ -159,13 +159,16 @@ bool sim_liveness_begin(struct sim_liveness *liveness)
     liveness->nemesis->counts[SIM_FAULT_MAJORITY_ONLY]++;
     sim_nemesis_pause(liveness->nemesis);
     cluster->operators_wait = true;
+    liveness->loses_dns =
+        cluster->network->named_port != 0 && liveness->sync_time == 0 && random_chance(&liveness->random, 500);
 
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
         node->queue.sync_time = liveness->sync_time;
         node->stay_down = !(liveness->majority >> i & 1);
-        /* Some nodes of the majority restart, so that they have nothing but their files. */
-        if (node->stay_down || random_chance(&liveness->random, 200))
+        /* Some nodes of the majority restart, so that they have nothing but their files. Before DNS is lost, all
+           do, since an earlier fault of a disk may have cost them their saved addresses. */
+        if (node->stay_down || liveness->loses_dns || random_chance(&liveness->random, 200))
             sim_cluster_crash(cluster, i, random_chance(&liveness->random, 500), 0);
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {
@@ -176,6 +179,24 @@ bool sim_liveness_begin(struct sim_liveness *liveness)
     text_format(key, sizeof key, "check-%llu", (unsigned long long)liveness->nemesis->counts[SIM_FAULT_MAJORITY_ONLY]);
     sim_writer_start(&liveness->writer, key, cluster->nodes, liveness->majority);
     return true;
+}
+
+void sim_liveness_lose_dns(struct sim_liveness *liveness)
+{
+    struct sim_cluster *cluster = liveness->cluster;
+    sim_world_note(cluster->world, SIM_NO_PROCESS, "DNS fails, and all connections break");
+    sim_writer_stop(&liveness->writer);
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (!(liveness->majority >> i & 1)) continue;
+        cluster->network->hosts[i].resolver =
+            (enum sim_resolver)random_between(&liveness->random, SIM_DNS_FAILS, SIM_DNS_HANGS);
+        for (unsigned j = 0; j < i; j++) sim_net_reset(cluster->network, i, j);
+        if (random_chance(&liveness->random, 500)) sim_cluster_crash(cluster, i, true, 0);
+    }
+
+    char key[24];
+    text_format(key, sizeof key, "check-dns-%llu", (unsigned long long)liveness->nemesis->counts[SIM_FAULT_DNS]++);
+    sim_writer_start(&liveness->writer, key, cluster->nodes, liveness->majority);
 }
 
 static bool has_written(const struct sim_liveness *liveness)
@@ -212,6 +233,7 @@ void sim_liveness_end(struct sim_liveness *liveness)
         sim_world_schedule(cluster->world, &node->start,
                            cluster->world->now + sim_up_to(&liveness->random, RETURN_NS_MAX));
     }
+    if (liveness->loses_dns) sim_net_heal(cluster->network);
     cluster->operators_wait = false;
     sim_nemesis_start(liveness->nemesis);
     liveness_schedule(liveness, INTERVAL_NS_MAX);

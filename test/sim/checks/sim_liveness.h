@@ -30,6 +30,7 @@ struct sim_liveness {
     uint32_t majority; /* the nodes that run, one bit each */
     time_ns sync_time; /* 0 if the disks are fast */
     time_ns bound;
+    bool loses_dns; /* a second write must succeed without DNS */
 };
 
 /* The struct must not move until it is freed. */
@@ -42,6 +43,10 @@ bool sim_liveness_is_due(struct sim_liveness *liveness);
 bool sim_liveness_begin(struct sim_liveness *liveness);
 /* Returns true if the write has succeeded, or need not. That must happen within `bound`. */
 bool sim_liveness_is_satisfied(const struct sim_liveness *liveness);
+/* Breaks the resolvers and all connections, restarts some nodes, and begins another write. Call it if `loses_dns`, once
+   the majority has had SIM_LIVENESS_MEET_NS to meet. */
+#define SIM_LIVENESS_MEET_NS (5 * TIME_NS_PER_S)
+void sim_liveness_lose_dns(struct sim_liveness *liveness);
 /* Ends a check that is satisfied: the other nodes start, and faults and operators continue. */
 void sim_liveness_end(struct sim_liveness *liveness);
 

@@ -36,6 +36,7 @@
     X(CLOG_ALL, "clog-all", NETWORK, "all links clogged, each by a different delay")                                   \
     X(HALF_OPEN, "half-open", NETWORK, "connections half open")                                                        \
     X(HANG, "hang", NETWORK, "attempts to connect hang")                                                               \
+    X(DNS, "dns", NETWORK, "names that don't resolve, on one node or on all")                                          \
     X(SLOW_READER, "slow-reader", NETWORK, "a host that reads slowly")                                                 \
     X(TAMPER, "tamper", NETWORK, "frames between members dropped, duplicated, delayed or swapped")                     \
     X(CANCEL, "cancel", NETWORK, "clients abandon their requests")                                                     \

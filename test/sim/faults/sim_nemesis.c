@@ -111,6 +111,17 @@ static void inject_hang(struct sim_nemesis *nemesis, unsigned node)
     }
 }
 
+static void inject_dns_outage(struct sim_nemesis *nemesis, unsigned node)
+{
+    enum sim_resolver resolver = (enum sim_resolver)random_between(&nemesis->random, SIM_DNS_FAILS, SIM_DNS_SLOW);
+    bool hits_all = random_chance(&nemesis->random, 500);
+    for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+        if (i == node || hits_all) nemesis->network->hosts[i].resolver = resolver;
+        if (random_chance(&nemesis->random, 500)) sim_net_reset(nemesis->network, node, i);
+    }
+    heal_later(nemesis);
+}
+
 static void inject_slow_reader(struct sim_nemesis *nemesis)
 {
     static const unsigned sizes[] = {100, 1000, 10000, 100000};
@@ -341,6 +352,9 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
         break;
     case SIM_FAULT_HALF_OPEN:
         inject_half_open(nemesis, number);
+        break;
+    case SIM_FAULT_DNS:
+        inject_dns_outage(nemesis, number);
         break;
     case SIM_FAULT_HANG:
         inject_hang(nemesis, number);
@@ -600,6 +614,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     sim_fault_set scenarios = sim_fault_group_set(SIM_FAULTS_SCENARIO) | (sim_fault_set)1 << SIM_FAULT_CRASH_POINT;
     if (random_chance(random, FOCUS_PER_MILLE) && (allowed & scenarios) == scenarios && cluster->node_count >= 3)
         focus_weights(nemesis);
+    if (nemesis->weights[SIM_FAULT_DNS] > 0) network->named_port = SIM_RPC_PORT;
     nemesis->will_corrupt_all =
         random_chance(random, CORRUPT_ALL_PER_MILLE) && sim_faults_have(allowed, SIM_FAULT_CORRUPT_ALL);
     if (random_chance(random, UNLIMITED_BUDGET_PER_MILLE)) nemesis->budget.rule = SIM_BUDGET_UNLIMITED;

@@ -25,6 +25,7 @@
 #define THIN_PACKETS_LIMIT 4u
 #define THIN_LINEAR_COUNT 6u
 #define NARROW_WINDOW_BYTES (16u * 1024)
+#define LOOKUP_TIMEOUT_NS (10 * TIME_NS_PER_S)
 
 enum pipe_end { END_NONE, END_ORDERLY, END_RESET };
 
@@ -68,6 +69,8 @@ struct sim_connection {
     uint64_t id; /* unique in the network */
     struct sim_event syn, established;
     time_ns begun_at, timeout_at;
+    struct net_lookup lookup;
+    time_ns looked_up_at;
     uint16_t port;
     bool accepted;
     bool rejected;
@@ -466,7 +469,7 @@ static void established_event(struct sim_event *event)
     free_retired_connections(network);
     if (client->gone || client->zombie) return;
     if (connection->rejected) {
-        notify_closed(client, NET_CONNECT_FAILED);
+        notify_closed(client, connection->lookup.state > NET_LOOKUP_FOUND ? NET_NO_ADDRESS : NET_CONNECT_FAILED);
         connection_retire(connection);
         return;
     }
@@ -490,7 +493,39 @@ static bool has_address(const struct sim_host *host, const char *name, uint16_t 
     return host->present && strcmp(is_peer_port(host->network, port) ? host->peer_name : host->name, name) == 0;
 }
 
-static struct net_stream *operation_connect(struct net *net, const char *name, uint16_t port,
+/* Returns the host that the connection is for, or SIM_HOSTS_MAX. A host's own `name` serves as its IP address. */
+static unsigned look_up(struct sim_connection *connection, enum sim_resolver resolver, const char *name,
+                        const char *address)
+{
+    const struct sim_net *network = connection->network;
+    connection->looked_up_at = network->world->now;
+    unsigned target = 0;
+    for (; target < SIM_HOSTS_MAX; target++) {
+        const struct sim_host *host = &network->hosts[target];
+        if (address != NULL ? strcmp(host->name, address) == 0 : has_address(host, name, connection->port)) break;
+    }
+    if (address != NULL || connection->port != network->named_port) return target;
+
+    struct net_lookup *lookup = &connection->lookup;
+    if (resolver == SIM_DNS_HANGS || resolver == SIM_DNS_SLOW) connection->looked_up_at += LOOKUP_TIMEOUT_NS;
+    if (resolver != SIM_DNS_WORKS && resolver != SIM_DNS_SLOW) {
+        lookup->state = resolver == SIM_DNS_DENIES ? NET_LOOKUP_NO_RECORD : NET_LOOKUP_FAILED;
+        return SIM_HOSTS_MAX;
+    }
+    /* A name that its host has given up keeps a record, which leads nowhere. */
+    lookup->state = NET_LOOKUP_FOUND;
+    if (target < SIM_HOSTS_MAX) text_format(lookup->address, sizeof lookup->address, "%s", network->hosts[target].name);
+    return target;
+}
+
+static struct net_lookup operation_lookup(const struct net_stream *stream)
+{
+    const struct sim_connection *connection = stream->connection;
+    bool is_pending = connection->network->world->now < connection->looked_up_at;
+    return is_pending ? (struct net_lookup){.state = NET_LOOKUP_PENDING} : connection->lookup;
+}
+
+static struct net_stream *operation_connect(struct net *net, const char *name, const char *address, uint16_t port,
                                             const struct net_stream_handler *handler, void *user)
 {
     struct sim_host *host = host_of(net);
@@ -500,8 +535,7 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     connection->id = ++network->last_connection_id;
     connection->port = port;
     LIST_INSERT_HEAD(&network->connections, connection, in_network);
-    unsigned target = 0;
-    while (target < SIM_HOSTS_MAX && !has_address(&network->hosts[target], name, port)) target++;
+    unsigned target = look_up(connection, host->resolver, name, address);
     bool unknown = target == SIM_HOSTS_MAX;
     if (unknown) target = host->number;
     if (!unknown && network->route != NULL && is_peer_port(network, port))
@@ -522,9 +556,9 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     connection->ends[0].handler = handler;
     connection->ends[0].user = user;
     connection->ends[1].gone = true; /* until it is accepted */
-    time_ns now = network->world->now;
+    time_ns now = connection->looked_up_at;
     time_ns there = latency(network, host->number, target);
-    connection->begun_at = now;
+    connection->begun_at = network->world->now;
     connection->timeout_at =
         now + (time_ns)random_between(&network->random, (uint64_t)CONNECT_NS_MAX / 4, (uint64_t)CONNECT_NS_MAX);
     if (unknown) {
@@ -719,6 +753,7 @@ static const struct net_operations operations = {
     .listener_port = operation_listener_port,
     .stop_listening = operation_stop_listening,
     .connect = operation_connect,
+    .lookup = operation_lookup,
     .attach = operation_attach,
     .write = sim_net_operation_write,
     .queued_bytes = operation_queued_bytes,
@@ -825,6 +860,7 @@ void sim_net_heal(struct sim_net *network)
             network->links[from][to].box_until = 0;
         }
         network->hosts[from].slow_until = 0;
+        network->hosts[from].resolver = SIM_DNS_WORKS;
     }
     struct sim_connection *connection;
     LIST_FOREACH (connection, &network->connections, in_network) {

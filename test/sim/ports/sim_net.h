@@ -12,6 +12,7 @@
  * - streams are reset, or become half open: all data is dropped and neither end is notified, as when a firewall loses
  *   its state;
  * - connection attempts hang: they neither succeed nor fail while the fault lasts;
+ * - a host's resolver fails, denies that names exist, hangs or is slow, for streams to the peer port;
  * - all links of a host are impaired: they delay or lose packets, or have little bandwidth;
  * - a host reads slowly, so that senders have to queue;
  * - a middle box tampers with frames on streams to the peer port (sim_middle_box.h);
@@ -43,6 +44,9 @@ struct sim_impairment {
     bool includes_clients;     /* otherwise only streams to the peer port are affected */
 };
 
+/* A slow resolver takes as long as one that hangs, but then succeeds. */
+enum sim_resolver { SIM_DNS_WORKS, SIM_DNS_FAILS, SIM_DNS_DENIES, SIM_DNS_HANGS, SIM_DNS_SLOW };
+
 struct sim_host {
     struct net net;
     struct sim_net *network;
@@ -50,6 +54,7 @@ struct sim_host {
     char name[64];
     char peer_name[64]; /* the name that leads to its peer port: the same as `name`, until it moves */
     time_ns moved_at;
+    enum sim_resolver resolver;
     bool present;
     bool has_power; /* if false, packets to the host are lost */
     LIST_HEAD(, net_listener) listeners;
@@ -83,6 +88,8 @@ struct sim_net {
     time_ns jitter;           /* upper limit of a random delay that is added to each latency */
     unsigned split_per_mille; /* chance that arriving bytes are split */
     uint16_t peer_port;       /* streams to this port pass a middle box; 0: none */
+    /* Streams to this port need DNS; 0: none. The result of a lookup stays with its host, even if the name moves. */
+    uint16_t named_port;
     /* Returns the host that a new connection to this port reaches instead of `to`. May be NULL. */
     unsigned (*route)(void *user, unsigned from, unsigned to);
     void *route_user;

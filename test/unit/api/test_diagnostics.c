@@ -423,6 +423,20 @@ TEST(test_an_unavailable_member_does_not_count_as_serving)
                       "node-3 can't serve, and rejects requests");
 }
 
+TEST(test_a_missing_link_between_two_other_voters)
+{
+    struct scene *scene = scene_new(3);
+    scene->reports[1].missing_links = 1u << 2; /* node-3 has just started */
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_int_equal(scene->diagnostics.count, 0);
+
+    scene->reports[2].missing_links = 1u << 1;
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_int_equal(scene->diagnostics.count, 1);
+    assert_int_equal(scene->diagnostics.level, DIAGNOSTIC_WARNING);
+    assert_string_equal(scene->diagnostics.items[0].what, "node-2 and node-3 have no connection to each other");
+}
+
 TEST(test_reports)
 {
     struct member_report report, read;
@@ -431,6 +445,7 @@ TEST(test_reports)
     report.serves_as_learner = report.requires_auth = report.is_unavailable = report.lost_leadership = report.sheds = 1;
     report.slow_cause = report.slow_hold = report.audit_level = report.exposed_ports = report.unguarded_ports = 127;
     report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
+    report.missing_links = (1u << MEMBERS_MAX) - 1;
     report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;
     struct buffer out = {0};
     member_report_encode(&report, &out);

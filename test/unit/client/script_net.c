@@ -5,9 +5,10 @@
 #include "../unit.h"
 #include "base/check.h"
 
-static struct net_stream *script_connect(struct net *net, const char *host, uint16_t port,
+static struct net_stream *script_connect(struct net *net, const char *host, const char *address, uint16_t port,
                                          const struct net_stream_handler *handler, void *user)
 {
+    (void)address;
     struct script_net *script = CONTAINER_OF(net, struct script_net, net);
     CHECK(script->stream_count < SCRIPT_STREAMS_MAX);
     struct net_stream *stream = &script->streams[script->stream_count];

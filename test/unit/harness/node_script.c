@@ -183,6 +183,8 @@ static void configure(struct script_node *node)
 {
     struct member_config *config = &node->config;
     const char *name = option("as=") != NULL ? option("as=") : node->host;
+    const char *own_host = script.network.hosts[node->loop.process].peer_name;
+    if (own_host[0] == 0) own_host = node->host;
     member_config_defaults(config);
     snprintf(config->node_id, sizeof config->node_id, "%s", name);
     config->listen = member_urls_of(node->host, PEER_PORT);
@@ -196,7 +198,7 @@ static void configure(struct script_node *node)
 
     for (const char *at = script.initial_members; *at != 0; at++) {
         char listed[2] = {*at};
-        const char *host = *at == name[0] ? node->host : listed;
+        const char *host = *at == name[0] ? own_host : listed;
         if (*at != ',' && option("via=") == NULL) list_member(&config->members, listed, host);
     }
     if (option("via=") != NULL) list_member(&config->members, "contact", option("via="));
@@ -245,6 +247,20 @@ static void change_members(void)
     on_iteration_end(leader);
 }
 
+static void set_resolvers(void)
+{
+    static const char *const modes[] = {[SIM_DNS_WORKS] = "works",
+                                        [SIM_DNS_FAILS] = "fails",
+                                        [SIM_DNS_DENIES] = "denies",
+                                        [SIM_DNS_HANGS] = "hangs",
+                                        [SIM_DNS_SLOW] = "slow"};
+    enum sim_resolver resolver = SIM_DNS_WORKS;
+    while (option(modes[resolver]) == NULL) CHECK(++resolver < ARRAY_COUNT(modes));
+    script.network.named_port = script.network.peer_port = PEER_PORT;
+    for (const char **word = script.words + 1; is_host(*word); word++)
+        script.network.hosts[node_at(*word)->loop.process].resolver = resolver;
+}
+
 static void run_words(void)
 {
     const char **words = script.words;
@@ -264,6 +280,11 @@ static void run_words(void)
         sim_disk_copy(&node_at(words[2])->disk, &node_at(words[1])->disk, true);
     } else if (is("add") || is("remove") || is("update")) {
         change_members();
+    } else if (is("dns")) {
+        set_resolvers();
+    } else if (is("point")) {
+        sim_net_move(&script.network, node_at(words[1])->loop.process, "");
+        sim_net_move(&script.network, node_at(words[2])->loop.process, words[1]);
     } else if (is("run")) {
         time_ns until = script.world.now + strtoll(words[1], NULL, 10) * TIME_NS_PER_MS;
         while (sim_world_step(&script.world, until)) continue;

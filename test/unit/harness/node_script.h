@@ -13,6 +13,8 @@
  *                               `token`: with the join token of the last `add`; `follows`: member_config.follows_moves
  *     crash HOST… | wipe HOST | copy FROM TO          `wipe` and `copy` replace the disk of a host that is down
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
+ *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
+ *     point NAME HOST           makes the name lead to that host, and no longer to its own
  *     run MS | status
  *     show KIND… [between=a,b]  restricts the trace from now on. A KIND is a message, `states` or `log`. With `between`,
  *                               it shows only connections between two of these hosts, and only their logs

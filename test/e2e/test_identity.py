@@ -214,6 +214,24 @@ class MissedChangeTest(IdentityCase):
         away.start()
         self.assert_owner([away, new], "without two")
 
+    def test_vouchers_work_after_all_have_moved(self):
+        originals = self.begin()
+        one, two, away = moved = self.clone(originals, self.spares)
+        for node in originals:
+            node.stop()
+        self.start_with(moved, moved)
+        self.wait_for_addresses(moved)
+        away.stop()
+        new = originals[0]
+        shutil.rmtree(new.data_dir)
+        self.add(new, "new", [one, two])
+        self.command(one, "member", "remove", two.name, "--force")
+        self.put(new, "owner", "without two")
+        one.kill()
+        two.end()
+        away.start()
+        self.assert_owner([away, new], "without two")
+
     def test_a_successor_that_loses_its_state_does_not_wait_for_its_predecessor(self):
         one, two, dead = self.begin()
         new = self.spares[0]

@@ -219,6 +219,30 @@ raft_index configuration_quorum_index(const struct configuration *members, const
     return highest;
 }
 
+/* ---- forks ---- */
+
+#define FORK_ID_MAX 4095u
+#define LINEAGE_FORK_SHIFT 20
+#define RELEASE_WITHOUT_FORK_IDS 6u
+
+void configuration_fork(struct configuration *members, uint64_t random)
+{
+    if (members->release == RELEASE_WITHOUT_FORK_IDS) return;
+    /* Neither 0 nor the present one. */
+    members->fork_id = (uint16_t)((members->fork_id + random_mix(random) % (FORK_ID_MAX - 1)) % FORK_ID_MAX + 1);
+}
+
+uint32_t configuration_lineage(const struct configuration *members)
+{
+    return (uint32_t)members->fork_id << LINEAGE_FORK_SHIFT | members->revocation_count;
+}
+
+void configuration_set_lineage(struct configuration *members, uint32_t lineage)
+{
+    members->fork_id = (uint16_t)(lineage >> LINEAGE_FORK_SHIFT);
+    members->revocation_count = lineage % (1u << LINEAGE_FORK_SHIFT);
+}
+
 /* ---- encoding ---- */
 
 static void encode_member_urls(const struct member_urls *urls, struct buffer *out)
@@ -279,7 +303,7 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         any_key |= !public_key_is_none(&member->key);
     }
     bool has_policy = members->policy != ADMISSION_UNDECIDED;
-    bool has_tail = members->revocation_count > 0 || members->vouchers.count > 0;
+    bool has_tail = configuration_lineage(members) > 0 || members->vouchers.count > 0;
     uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0) | (has_tail ? TAIL_FOLLOWS : 0);
     buffer_append_byte(out, (uint8_t)(members->removed_count | flags));
     for (uint32_t i = 0; i < members->removed_count; i++) buffer_append_u64(out, members->removed[i]);
@@ -289,7 +313,7 @@ void configuration_append(const struct configuration *members, struct buffer *ou
     }
     if (has_policy) encode_admission_policy(members, out);
     if (!has_tail) return;
-    buffer_append_u32(out, members->revocation_count);
+    buffer_append_u32(out, configuration_lineage(members));
     encode_vouchers(&members->vouchers, out);
 }
 
@@ -382,8 +406,8 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     if (any_key != ((removed & KEYS_FOLLOW) != 0)) return false;
     if ((removed & POLICY_FOLLOWS) != 0 && !decode_admission_policy(reader, out)) return false;
     if ((removed & TAIL_FOLLOWS) == 0) return !reader->failed;
-    out->revocation_count = reader_u32(reader);
-    return decode_vouchers(reader, &out->vouchers) && (out->revocation_count > 0 || out->vouchers.count > 0);
+    configuration_set_lineage(out, reader_u32(reader));
+    return decode_vouchers(reader, &out->vouchers) && (configuration_lineage(out) > 0 || out->vouchers.count > 0);
 }
 
 void configuration_remove(struct configuration *members, member_id id)

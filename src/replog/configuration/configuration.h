@@ -130,6 +130,8 @@ struct configuration {
     /* How often a machine has lost its membership while keeping its files: a member was removed, or its key was
        replaced. Secrets in the replicated state are valid for one value of this count (kv/users.h). */
     uint32_t revocation_count;
+    /* Tells this history from others with the same cluster ID and keys; see configuration_fork. 0 at first. */
+    uint16_t fork_id;
     enum admission_policy policy;
     /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if the cluster has no
        secret. */
@@ -160,7 +162,7 @@ struct configuration {
  *      u8 count | flags; for each removed member: u64 id
  *      with flag 128, for each member: its key (32 bytes), u64 expiry of the join token
  *      with flag 64: u8 policy (never UNDECIDED), the cluster secret's public key, each removed member's key id
- *      with flag 32, unless both are 0: u32 revocation count; u8 count; for each voucher: u16 length + DER
+ *      with flag 32, unless both are 0: u32 configuration_lineage; u8 count; for each voucher: u16 length + DER
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */
@@ -214,6 +216,15 @@ void configuration_remove(struct configuration *members, member_id id);
 bool configuration_has_removed(const struct configuration *members, member_id id);
 /* Takes a member off the list of removed ones, if it is there. */
 void configuration_forget_removal(struct configuration *members, member_id id);
+
+/* Draws another fork_id. Call it for a change that copies of the members make when they leave their originals: a
+   recovery, or the move of a majority. Does nothing while members may run release 0.6. */
+void configuration_fork(struct configuration *members, uint64_t random);
+/* The fork ID is stored in the top 12 bits of the revocation count, where release 0.6 can still decode it. */
+uint32_t configuration_lineage(const struct configuration *members);
+void configuration_set_lineage(struct configuration *members, uint32_t lineage);
+/* It is also signed, in the bits of voucher_claim.index from this one on. */
+#define VOUCHER_FORK_SHIFT 52
 
 /* A set of members: bit N represents items[N]. */
 typedef uint32_t member_set;

@@ -388,6 +388,17 @@ static enum error reject_member_change(const struct replog *log, const struct me
     return error;
 }
 
+/* Returns true if `next` takes a quorum away from the members' addresses, as the first change of clones does. */
+static bool moves_quorum(const struct configuration *now, const struct configuration *next)
+{
+    member_set moved = 0;
+    for (uint32_t i = 0; i < next->count; i++) {
+        if (configuration_find_address(now, &next->items[i].peer_urls.items[0]) == NULL)
+            moved |= configuration_set_of(now, next->items[i].id);
+    }
+    return configuration_is_quorum(now, moved);
+}
+
 /* Adds a voucher to `next` for each key that it makes a voter's. */
 static void vouch_for_new_voters(const struct replog *log, struct configuration *next)
 {
@@ -402,6 +413,7 @@ static void vouch_for_new_voters(const struct replog *log, struct configuration 
             memmove(vouchers->items, vouchers->items + 1, --vouchers->count * sizeof vouchers->items[0]);
         struct voucher_claim claim = {
             .member = member->id, .index = raft_status(log->raft).last_index + 1, .key = member->key};
+        claim.index |= (uint64_t)next->fork_id << VOUCHER_FORK_SHIFT;
         vouchers->items[vouchers->count++] = log->config.vouch(&log->config.key, &claim);
     }
 }
@@ -434,6 +446,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     }
     if (error != ERR_OK) return reject_member_change(log, &change, error);
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
+    if (moves_quorum(raft_members(log->raft), &next)) configuration_fork(&next, replog_incarnation(log));
     vouch_for_new_voters(log, &next);
     struct entry_identity identity = entry_identity(request);
     *out = configuration_entry(&next);

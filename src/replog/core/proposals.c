@@ -336,7 +336,9 @@ enum error replog_propose_own(struct replog *replog, struct entry *entry, struct
 void proposals_force_members(struct replog *replog, const struct configuration *members, time_ns wall_clock,
                              struct replog_effects *effects)
 {
-    struct entry *entry = configuration_recovery_entry(members, wall_clock);
+    struct configuration forked = *members;
+    configuration_fork(&forked, replog_incarnation(replog));
+    struct entry *entry = configuration_recovery_entry(&forked, wall_clock);
     proposal_set_identity(replog, entry, proposal_next_sequence(replog));
     replog_step_raft(replog, &(struct raft_event){RAFT_FORCE_MEMBERS, .entry = entry}, effects);
 }

@@ -37,7 +37,7 @@ static void append_state_members(const struct configuration *members, struct buf
 {
     struct configuration *kept = mem_alloc(sizeof *kept);
     *kept = *members;
-    kept->vouchers.count = kept->revocation_count = 0;
+    kept->vouchers.count = kept->revocation_count = kept->fork_id = 0;
     for (uint32_t i = 0; i < kept->count; i++) {
         if (kept->items[i].peer_urls.count > 1) kept->items[i].peer_urls.count = 1;
         kept->items[i].client_urls.count = 0;
@@ -61,7 +61,7 @@ static void append_incarnations(const struct raft_state *state, struct buffer *o
     buffer_append_u64(out, state->file_identity);
 
     /* The record with the revocation count displaces one of a node that isn't a member, if it must. */
-    uint32_t revocations = state->members.revocation_count;
+    uint32_t revocations = configuration_lineage(&state->members);
     bool is_full = revocations > 0 && state->other_count == RAFT_STATE_OTHERS_MAX;
     buffer_append_byte(out, (uint8_t)(state->other_count + (revocations > 0 && !is_full)));
     if (revocations > 0) append_peer_record(&(struct peer_incarnation){.record.incarnation = revocations}, out);
@@ -135,7 +135,7 @@ static bool read_incarnations(struct reader *reader, struct raft_state *out)
         known.record.term = reader_u64(reader);
         known.record.last_term = reader_u64(reader);
         known.record.last_index = reader_u64(reader);
-        if (known.member == 0) out->members.revocation_count = (uint32_t)known.record.incarnation;
+        if (known.member == 0) configuration_set_lineage(&out->members, (uint32_t)known.record.incarnation);
         if (known.member != 0) out->others[out->other_count++] = known;
     }
     out->incarnations_handled_below = reader_u64(reader);

@@ -29,7 +29,7 @@
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
  * - u8 count of peer records (replog/recovery/stale_disk.h), each with u64 member ID, incarnation, term, last term and
- *   last index. A record with member ID 0 has the configuration's revocation count as its incarnation.
+ *   last index. A record with member ID 0 has configuration_lineage as its incarnation.
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
  * - The member's private key (port/crypto.h).

@@ -39,6 +39,7 @@ static void remove_other_members(struct member *member)
     }
     alone.items[0] = own;
     alone.count = 1;
+    configuration_fork(&alone, member->state.incarnation);
     /* Give the new configuration an index after the end of the log. The old configuration's index can already be that
        high, if it was learned from a peer. In that case keep the index. */
     if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;

@@ -14,6 +14,7 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
 {
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership);
+    rules.has_moved = peers_own_location(member->peers).state == LOCATION_MOVED;
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     presence_record(member, evidence, decision.error);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)

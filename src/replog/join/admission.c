@@ -79,6 +79,12 @@ static bool is_listed_in_token(const struct admission_rules *rules, const struct
 
 /* ---- vouchers ---- */
 
+static bool is_of_own_fork(const struct admission_rules *rules, const struct voucher_claim *voucher)
+{
+    uint64_t fork_id = voucher->index >> VOUCHER_FORK_SHIFT;
+    return fork_id == rules->committed->fork_id || fork_id == rules->latest->fork_id || rules->has_moved;
+}
+
 /* Returns the voucher that makes `key` a voter's, if one counts and is from before the log index `before`. */
 static const struct voucher_claim *find_voucher(const struct admission_rules *rules,
                                                 const struct admission_evidence *evidence, const struct public_key *key,
@@ -86,13 +92,13 @@ static const struct voucher_claim *find_voucher(const struct admission_rules *ru
 {
     for (uint32_t i = 0; i < evidence->voucher_count && rules->has_log; i++) {
         const struct voucher_claim *voucher = &evidence->vouchers[i];
-        if (!public_key_equal(&voucher->key, key) || voucher->index <= rules->committed->index ||
-            voucher->index >= before || configuration_has_removed(rules->committed, voucher->member))
+        raft_index index = voucher->index % (UINT64_C(1) << VOUCHER_FORK_SHIFT);
+        if (!public_key_equal(&voucher->key, key) || index <= rules->committed->index || index >= before ||
+            !is_of_own_fork(rules, voucher) || configuration_has_removed(rules->committed, voucher->member))
             continue;
         const struct configured_member *entry = find_member_by_key(rules, &voucher->issuer, NULL);
         struct admission_decision issuer = admitted(entry != NULL ? ADMITTED_BY_KEY : NOT_ADMITTED, entry);
-        if (admission_is_voter(rules, &issuer) ||
-            find_voucher(rules, evidence, &voucher->issuer, voucher->index) != NULL)
+        if (admission_is_voter(rules, &issuer) || find_voucher(rules, evidence, &voucher->issuer, index) != NULL)
             return voucher;
     }
     return NULL;

@@ -189,6 +189,7 @@ static void configure(struct script_node *node)
     snprintf(config->node_id, sizeof config->node_id, "%s", name);
     config->listen = member_urls_of(node->host, PEER_PORT);
     config->follows_moves = option("follows") != NULL;
+    config->force_new_cluster = option("alone") != NULL;
     config->version = "0.7.0";
     config->log_directory = "/data/log";
     config->log_metadata_file = "/data/log/metadata";

@@ -135,6 +135,25 @@ TEST(a_voucher_counts_if_it_is_news_from_a_voter)
     }
 }
 
+TEST(a_voucher_counts_only_in_its_own_fork)
+{
+    begin(ADMISSION_CREDENTIALS, 0);
+    struct admission_claim claim = MEMBER(UNKNOWN, "new");
+    struct admission_evidence of_original = {.key = key_of(KEY_NEW)}, of_fork = of_original;
+    vouch(&of_original, KEY_B, KEY_NEW, UNKNOWN, 20);
+    vouch(&of_fork, KEY_B, KEY_NEW, UNKNOWN, UINT64_C(7) << VOUCHER_FORK_SHIFT | 20);
+    assert_false(is_vouched(&of_fork, claim));
+    rules.has_moved = true;
+    assert_true(is_vouched(&of_fork, claim));
+
+    rules.has_moved = false;
+    members.fork_id = 7;
+    assert_true(is_vouched(&of_fork, claim));
+    assert_false(is_vouched(&of_original, claim));
+    members.index = 20;
+    assert_false(is_vouched(&of_fork, claim));
+}
+
 TEST(vouchers_form_a_chain_in_the_order_of_the_log)
 {
     begin(ADMISSION_CREDENTIALS, 0);

@@ -8,7 +8,7 @@ import re
 import time
 
 import cluster as e2e
-from test_members import STRESS_SETTINGS, Clients, Machines
+from test_members import STRESS_SETTINGS, Clients, Machines, peer_address
 
 
 def release_of(binary):
@@ -101,6 +101,17 @@ class UpgradeTest(TestCase):
     def test_upgrade_downgrade_and_final_upgrade(self):
         self.assertEqual(release_of(e2e.BINARY_NEXT), NEXT_RELEASE)
         self.upgrade_downgrade_and_upgrade(e2e.BINARY, e2e.BINARY_NEXT)
+
+    def test_a_node_of_the_old_release_comes_too_late(self):
+        machines = Machines(self, 2)
+        machines.nodes[0].binary = e2e.BINARY_NEXT
+        (member,), late = machines.bootstrap(1), machines.nodes[1]
+        token = e2e.coracle("member", "add", peer_address(late), "--force", f"--endpoints={member.endpoint()}").stdout.split()[-1]
+        machines.join(late, "late", [member], token)
+        late.exit_expected = True
+        self.assertNotEqual(late.wait(), 0)
+        self.assertIn(f"upgraded to release {NEXT_RELEASE}", late.log())
+        e2e.wait_until(lambda: f"late runs release {THIS_RELEASE}" in member.log(), "the member names the release, too")
 
     def test_a_new_node_has_the_newest_format(self):
         machines = Machines(self, 1)

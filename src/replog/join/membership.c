@@ -343,6 +343,8 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
     if (peer->hello.cluster_state != PEER_JOINING || has_entry || has_unstarted_entry(replog_members(replog), peer))
         return false;
 
+    if (release_of(peer->hello.version) < replog_members(replog)->release) return false; /* it is about to exit */
+
     *out = (struct member_change){.kind = MEMBER_ADD, .member = joining_member_of(peer)};
     *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_ANONYMOUS : 0;
     return true;

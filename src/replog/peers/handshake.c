@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/probe.h"
+#include "base/release.h"
 #include "replog/peers/peers_internal.h"
 
 #include <stdio.h>
@@ -72,10 +73,24 @@ static void send_located_if_new(struct peer_connection *connection)
     connection->sent.located = *found_at;
 }
 
+/* Such a peer isn't rejected, because it is the configuration that makes it exit, and name the release. */
+static void warn_of_old_release(const struct peer_connection *connection, uint32_t cluster_release)
+{
+    const struct peer_hello *hello = &connection->identity.hello;
+    if (release_of(hello->version) >= cluster_release) return;
+    char own[RELEASE_TEXT_BYTES], other[RELEASE_TEXT_BYTES], detail[ERROR_TEXT_BYTES];
+    release_format(cluster_release, own);
+    release_format(release_of(hello->version), other);
+    text_format(detail, sizeof detail, "%s runs release %s, but the upgrade to %s is finished", hello->node_id, other,
+                own);
+    peer_connection_log_rejection(connection, "a peer is too old for this cluster", ERR_OLD_MEMBERS, detail);
+}
+
 static void send_members_if_new(struct peer_connection *connection)
 {
     const struct configuration *members = connection->peers->handler->members(connection->peers->user);
     if (connection->sent.has_members && connection->sent.members_index == members->index) return;
+    warn_of_old_release(connection, members->release);
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_MEMBERS, .members = *members}, &connection->out);
     connection->sent.has_members = true;
     connection->sent.members_index = members->index;

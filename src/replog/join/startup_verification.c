@@ -68,30 +68,14 @@ void startup_verification_record(struct startup_verification *verification, cons
     **slot = (struct voter_report){peer->hello, *peer->evidence, *peer->members};
 }
 
-/* Returns true if the report has some weight: it is news, and no majority of the voters disputes its sender. Without the
-   second condition, a revoked key could keep this node out until its restart. */
-static bool report_counts(const struct startup_verification *verification, const struct voter_report *report,
-                          const struct admission_rules *rules)
-{
-    if (!is_news(report, rules)) return false;
-    member_set against = 0;
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        const struct voter_report *other = verification->reports[i];
-        if (other != report && is_news(other, rules) &&
-            would_reject_peer(&other->members, &report->hello, &report->evidence, rules))
-            against |= configuration_set_of(rules->committed, other->hello.member);
-    }
-    return !configuration_is_quorum(rules->committed, against);
-}
-
-/* Returns true if another voter's report rejects the peer. A single one is enough. If a majority were required, two
-   peers with revoked keys could outvote an up-to-date member. */
+/* Returns true if another voter's report rejects the peer. A single one is enough. No majority overrules it,
+   because any number of this node's voters may have been removed since. */
 static bool is_disputed_by_voter(const struct startup_verification *verification, const struct peer_hello *hello,
                                  const struct admission_evidence *evidence, const struct admission_rules *rules)
 {
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct voter_report *report = verification->reports[i];
-        if (report_counts(verification, report, rules) && report->hello.member != hello->member &&
+        if (is_news(report, rules) && report->hello.member != hello->member &&
             would_reject_peer(&report->members, hello, evidence, rules))
             return true;
     }
@@ -103,8 +87,7 @@ bool startup_verification_take_news(struct startup_verification *verification, c
 {
     for (uint32_t i = 0; i < MEMBERS_MAX && verification->phase == VERIFICATION_CHECKING; i++) {
         struct voter_report *report = verification->reports[i];
-        if (!report_counts(verification, report, rules) ||
-            is_disputed_by_voter(verification, &report->hello, &report->evidence, rules))
+        if (!is_news(report, rules) || is_disputed_by_voter(verification, &report->hello, &report->evidence, rules))
             continue;
         *out = report->members;
         mem_free(report);
@@ -184,7 +167,7 @@ bool startup_verification_advance(struct startup_verification *verification, con
 {
     bool awaits_any = false, has_news = false;
     for (uint32_t i = 0; i < survey->count; i++) awaits_any |= is_report_pending(&survey->items[i]);
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) has_news |= report_counts(verification, verification->reports[i], rules);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) has_news |= is_news(verification->reports[i], rules);
     verification->disputed = verification->phase == VERIFICATION_CHECKING && has_news;
 
     if (verification->phase == VERIFICATION_COLLECTING &&

@@ -15,7 +15,7 @@
  *   meantime. If peers dispute each other, the node can't know which one is lying, and trusts none of them.
  *
  * A node with a log keeps each voter's last report, so a dispute doesn't end because one side has fallen silent. It ends
- * if a majority of the voters, without this node, disputes one side; or with a restart. Only voters' reports count.
+ * with a restart, and never by a vote, which revoked keys could win. Only voters' reports count.
  *
  * An impostor must not be able to impersonate the members that would contradict it. So until DONE, a node with a log
  * admits only pinned keys, each of which maps to one identity. Other peers are rejected, and reconnect later. A node

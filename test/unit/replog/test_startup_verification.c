@@ -3,15 +3,15 @@
 
 #include "../unit.h"
 
-enum { SELF = 1, HONEST, LIAR, THIRD };
+enum { SELF = 1, HONEST, LIAR, THIRD, FOURTH };
 #define DEADLINE (5 * TIME_NS_PER_S)
 
 struct scene {
     struct startup_verification verification;
     struct peer_survey survey;
-    struct peer_identity peers[THIRD + 1];
-    struct admission_evidence evidence[THIRD + 1];
-    struct configuration reports[THIRD + 1];
+    struct peer_identity peers[FOURTH + 1];
+    struct admission_evidence evidence[FOURTH + 1];
+    struct configuration reports[FOURTH + 1];
     struct configuration own, settings;
 };
 
@@ -43,7 +43,7 @@ static struct scene *scene_begin(void)
 /* Connects a peer, and returns the configuration that it reports. */
 static struct configuration *report(struct scene *scene, uint8_t id, enum admission_credential credential)
 {
-    scene->reports[id] = all_four();
+    scene->reports[id] = scene->own;
     scene->reports[id].index = 9;
     scene->evidence[id] = (struct admission_evidence){.key = {{id}}, .found_at = member_urls_of("host", id)};
     scene->peers[id] = (struct peer_identity){.admitted = {.credential = credential, .member = id},
@@ -65,7 +65,7 @@ static struct admission_rules rules_of(const struct scene *scene, bool has_log)
 /* Records the reports of all connected peers, as each message from them does. */
 static void receive_reports(struct scene *scene, const struct admission_rules *rules)
 {
-    for (member_id id = HONEST; id <= THIRD && scene->verification.phase != VERIFICATION_DONE; id++) {
+    for (member_id id = HONEST; id <= FOURTH && scene->verification.phase != VERIFICATION_DONE; id++) {
         if (surveyed(scene, id)->identity != NULL)
             startup_verification_record(&scene->verification, &scene->peers[id], rules);
     }
@@ -140,21 +140,20 @@ TEST(a_dispute_outlasts_the_silence_of_either_side)
     assert_int_equal(scene->own.index, 0);
 }
 
-/* Here this node is a learner, so the two others are a majority. */
-TEST(a_majority_ends_a_dispute)
+/* Three of five voters were removed while this node was away. */
+TEST(removed_keys_do_not_outvote_an_informed_member)
 {
     struct scene *scene = scene_begin();
-    scene->own.items[SELF - 1].role = MEMBER_LEARNER;
-    struct configuration *forged = report(scene, LIAR, ADMITTED_BY_KEY);
-    configuration_remove(forged, HONEST);
-    configuration_remove(forged, THIRD);
-    forged->index = 99;
-    configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
+    scene->own.items[scene->own.count++] = (struct configured_member){.id = FOURTH, .node_id = "f", .key = {{FOURTH}}};
+    scene->survey.items[scene->survey.count++].id = FOURTH;
+    struct configuration *honest = report(scene, HONEST, ADMITTED_BY_KEY);
+    for (uint8_t id = LIAR; id <= FOURTH; id++) {
+        configuration_remove(honest, id);
+        configuration_remove(report(scene, id, ADMITTED_BY_KEY), HONEST);
+    }
     assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_CHECKING);
-
-    configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), LIAR);
-    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
-    assert_true(configuration_has_removed(&scene->own, LIAR));
+    assert_int_equal(scene->own.index, 0);
+    for (uint8_t id = LIAR; id <= FOURTH; id++) assert_true(holds(scene, id, true));
 }
 
 TEST(a_learner_disputes_nobody)

@@ -129,20 +129,20 @@ struct api_snapshot_kind {
     bool has_users; /* if false, users, roles and password hashes are omitted */
 };
 struct snapshot_download; /* defined by the server */
-/* Receives one chunk of a snapshot download. `left_bytes` is the number of bytes that follow the chunk, excluding the
-   SHA-256. That number might be an overestimate until the server has read the user accounts in the snapshot. It is 0
-   only at the end of the data. */
-typedef void (*api_snapshot_reader)(void *user, enum error error, struct bytes data, uint64_t left_bytes);
+/* The output of one step of a download. */
+struct api_snapshot_chunk {
+    struct bytes data; /* may be empty; borrowed until the next step */
+    /* The bytes that follow, excluding the SHA-256. For the native format, this is an estimate. */
+    uint64_t left_bytes;
+    bool is_digest;               /* this is the last chunk */
+    uint32_t omitted_quota_count; /* prefix quotas that the format can't hold */
+};
 struct api_snapshots {
-    /* `open` starts a download, and keeps the snapshot file from being deleted until `close`. Each call of `next`
-       causes one asynchronous call of `read`, with the next chunk (borrowed) or a final error. `open` fails with
-       ERR_NOT_READY if there is no valid snapshot, or with ERR_OVERLOADED if it must wait for other downloads. */
-    enum error (*open)(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
-                       struct snapshot_download **out);
-    void (*next)(struct snapshot_download *copy);
-    void (*close)(struct snapshot_download *copy);
-    /* Returns the number of prefix quotas that the download's format omits. Call it only from `read`. */
-    uint32_t (*omitted_quota_count)(const struct snapshot_download *copy);
+    /* `open` starts a download of the applied state, or fails with ERR_OVERLOADED if there are too many. `next` does a
+       step of work. Its errors are final, and those of kv_backup_error. */
+    enum error (*open)(void *host, struct api_snapshot_kind kind, struct snapshot_download **out);
+    enum error (*next)(struct snapshot_download *download, struct api_snapshot_chunk *out);
+    void (*close)(struct snapshot_download *download);
 };
 
 struct audit;
@@ -255,7 +255,7 @@ struct awaited_request {
     struct bytes key;      /* API_READ: the first key to read, if known; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
     member_id member;      /* API_MOVE_LEADER: the new leader; for a membership change: the affected member */
-    bool serializable;     /* API_SNAPSHOT: needs no quorum, and has only the writes that this member has applied */
+    bool ignores_deadline; /* on a stream: waits for the default timeout, whatever the call's deadline is */
     /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
     struct bytes password;
     struct bytes hash;    /* API_CHECK_PASSWORD: borrowed like `password` */

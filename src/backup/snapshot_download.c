@@ -4,7 +4,7 @@
 
 #include "base/digest.h"
 
-/* The idle timeout. It is long because a node sends nothing while it writes its snapshot and reads it back. */
+/* The idle timeout. It is long because a node sends nothing while it sorts its keys for etcd's format. */
 #define SILENCE_MAX (600 * TIME_NS_PER_S)
 /* Progress is also reported while nothing arrives, so that a stall is visible. */
 #define PROGRESS_INTERVAL (100 * TIME_NS_PER_MS)

@@ -51,13 +51,19 @@ struct etcd_db_status {
 enum error etcd_db_describe(struct bytes file, struct etcd_db_status *out, char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Exports a snapshot file as an etcd database, without the trailing SHA-256. The work runs in steps of a few
- * milliseconds, so that it can share the disk thread. The writer first reads and verifies the snapshot, then sorts the
- * versions by revision and computes the layout, and finally produces the pages in order. If `has_users` is false,
- * users and roles are omitted, and authentication is disabled.
+ * Exports a snapshot as an etcd database, without the trailing SHA-256. The work runs in steps of about a millisecond.
+ * The writer first reads and verifies the snapshot, then sorts the versions by revision and computes the layout, and
+ * finally produces the pages in order.
+ *
+ * If `snapshot_path` is NULL, the source is a store, and steps need no disk. Before the first step, the caller adds
+ * all versions, which are borrowed until the last step, and feeds the bytes of a snapshot without keys.
  */
 struct etcd_db_writer;
-struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path, bool has_users);
+struct store_record;
+struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path);
+void etcd_db_writer_add_record(struct etcd_db_writer *writer, const struct store_record *record);
+enum error etcd_db_writer_feed(struct etcd_db_writer *writer, struct bytes bytes, bool is_last,
+                               char text[static ERROR_TEXT_BYTES]);
 void etcd_db_writer_free(struct etcd_db_writer *writer); /* accepts NULL */
 /* Runs one step, and appends its output, if any, to `out`. Returns ERR_CORRUPT_FILE or a disk error, with the file and
    offset in `text`. After an error, the writer may only be freed. */

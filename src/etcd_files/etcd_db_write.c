@@ -21,13 +21,17 @@
 #define STEP_BYTES (128u * 1024)
 #define STEP_VERSIONS 8192u
 
-/* The location of one version of a key in the snapshot file. */
+/* The location of one version of a key in the snapshot file, or in the store. */
 struct exported_version {
     store_revision revision;
     uint32_t sub_revision;
     uint32_t item_bytes, key_bytes;
     uint32_t checksum; /* CRC-32C of the item, its key and its base, to verify them when they are reread */
-    uint64_t item_at, key_at;
+    union {
+        uint64_t item_at;
+        const struct store_record *record;
+    };
+    uint64_t key_at;
     uint64_t message_bytes; /* the encoded size of the version as an mvccpb.KeyValue */
     bool is_deletion;
     /* The base of a compressed value, if an earlier item of the chunk contains it. Otherwise these are 0. */
@@ -46,7 +50,6 @@ struct etcd_db_writer {
     struct snapshot_reader *reader;
     struct snapshot_header *header;
     struct buffer leases, users_payload;
-    bool has_users;
     struct users *users;
     struct alarms alarms;
     uint32_t omitted_quota_count;
@@ -62,7 +65,7 @@ struct etcd_db_writer {
     } versions, sorted_leases;
     struct sort_steps sort;
 
-    size_t next; /* the next version to measure or to write */
+    size_t next; /* the next version to measure or to write; the leases are numbered after the versions */
     struct bolt_writer bolt;
     struct buffer item;
 };
@@ -78,11 +81,10 @@ static void free_pointers(struct pointer_array *pointer_array)
     mem_free(pointer_array->scratch);
 }
 
-struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path, bool has_users)
+struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path)
 {
     struct etcd_db_writer *writer = mem_alloc_zero(sizeof *writer);
-    writer->path = mem_copy_string(snapshot_path);
-    writer->has_users = has_users;
+    writer->path = mem_copy_string(snapshot_path != NULL ? snapshot_path : "the store");
     writer->reader = snapshot_reader_new();
     return writer;
 }
@@ -142,6 +144,26 @@ static Mvccpb__KeyValue export_key_value(const struct snapshot_item *item, struc
     return message;
 }
 
+static Mvccpb__KeyValue export_record(const struct store_record *record, struct bytes value)
+{
+    struct snapshot_item item = snapshot_item_of(record);
+    item.value = value;
+    return export_key_value(&item, store_record_key(record));
+}
+
+void etcd_db_writer_add_record(struct etcd_db_writer *writer, const struct store_record *record)
+{
+    /* Only the value's size is used, so it needn't be decompressed. */
+    Mvccpb__KeyValue message = export_record(record, bytes_of(record, record->value_bytes));
+    struct exported_version *version = arena_alloc(&writer->arena, sizeof *version);
+    *version = (struct exported_version){.revision = record->mod_revision,
+                                         .sub_revision = store_record_sub_revision(record),
+                                         .is_deletion = store_record_is_tombstone(record),
+                                         .record = record,
+                                         .message_bytes = protobuf_c_message_get_packed_size(&message.base)};
+    append_pointer(&writer->versions, version);
+}
+
 static bool export_index_keys(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk)
 {
     struct snapshot_item_reader reader;
@@ -193,7 +215,7 @@ static enum error export_read_chunk(struct etcd_db_writer *writer, const struct 
     if (chunk->type == KV_CHUNK_LEASES) {
         buffer_append(&writer->leases, chunk->payload.data, chunk->payload.size);
     } else if (chunk->type == KV_CHUNK_USERS) {
-        if (writer->has_users) buffer_append(&writer->users_payload, chunk->payload.data, chunk->payload.size);
+        buffer_append(&writer->users_payload, chunk->payload.data, chunk->payload.size);
     } else if (chunk->type == KV_CHUNK_ALARMS) {
         good = alarms_decode(&writer->alarms, chunk->payload) == ERR_OK;
     } else if (chunk->type == KV_CHUNK_PREFIX_QUOTAS) {
@@ -259,15 +281,12 @@ static enum error export_finish_reading(struct etcd_db_writer *writer, char *tex
     return ERR_OK;
 }
 
-static enum error export_read_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, char *text)
+enum error etcd_db_writer_feed(struct etcd_db_writer *writer, struct bytes bytes, bool is_last,
+                               char text[static ERROR_TEXT_BYTES])
 {
-    size_t got;
-    buffer_clear(&writer->item);
-    buffer_reserve(&writer->item, STEP_BYTES);
-    enum error error = disk_read(disk, file, writer->offset, writer->item.data, STEP_BYTES, &got);
-    if (error != ERR_OK) return error;
-    writer->offset += got;
-    snapshot_reader_feed(writer->reader, bytes_of(writer->item.data, got));
+    writer->offset += bytes.size;
+    snapshot_reader_feed(writer->reader, bytes);
+    enum error error;
     struct snapshot_chunk chunk;
     while ((error = snapshot_reader_next(writer->reader, &chunk)) == ERR_OK) {
         error = export_read_chunk(writer, &chunk, text);
@@ -278,7 +297,17 @@ static enum error export_read_step(struct etcd_db_writer *writer, struct disk *d
                            text);
         return error;
     }
-    return got < STEP_BYTES ? export_finish_reading(writer, text) : ERR_OK;
+    return is_last ? export_finish_reading(writer, text) : ERR_OK;
+}
+
+static enum error export_read_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, char *text)
+{
+    size_t got;
+    buffer_clear(&writer->item);
+    buffer_reserve(&writer->item, STEP_BYTES);
+    enum error error = disk_read(disk, file, writer->offset, writer->item.data, STEP_BYTES, &got);
+    if (error != ERR_OK) return error;
+    return etcd_db_writer_feed(writer, bytes_of(writer->item.data, got), got < STEP_BYTES, text);
 }
 
 /* ---- writing the database, in two passes (bolt.h) ---- */
@@ -388,20 +417,16 @@ static void export_users(struct etcd_db_writer *writer)
     bolt_writer_end_bucket(&writer->bolt, "authUsers");
 }
 
-static void export_leases(struct etcd_db_writer *writer)
+static void export_lease(struct etcd_db_writer *writer, const uint8_t *lease)
 {
-    for (size_t i = 0; i < writer->sorted_leases.count; i++) {
-        const uint8_t *lease = writer->sorted_leases.items[i];
-        uint8_t id[8];
-        put_big_endian(id, get_u64(lease));
-        EtcdFiles__Lease message = ETCD_FILES__LEASE__INIT;
-        message.id = (int64_t)get_u64(lease);
-        /* Mask out the flag in the top bit (store/store_leases.h). */
-        message.ttl = (int64_t)(get_u64(lease + 8) & INT64_MAX);
-        message.remainingttl = (int64_t)(get_u64(lease + 16) & INT64_MAX);
-        export_put_message(writer, bytes_of(id, sizeof id), &message.base);
-    }
-    bolt_writer_end_bucket(&writer->bolt, "lease");
+    uint8_t id[8];
+    put_big_endian(id, get_u64(lease));
+    EtcdFiles__Lease message = ETCD_FILES__LEASE__INIT;
+    message.id = (int64_t)get_u64(lease);
+    /* Mask out the flag in the top bit (store/store_leases.h). */
+    message.ttl = (int64_t)(get_u64(lease + 8) & INT64_MAX);
+    message.remainingttl = (int64_t)(get_u64(lease + 16) & INT64_MAX);
+    export_put_message(writer, bytes_of(id, sizeof id), &message.base);
 }
 
 #define REVISION_BYTES 17u
@@ -445,6 +470,12 @@ static enum error export_version(struct etcd_db_writer *writer, const struct exp
     struct bytes revision = revision_key(key, version->revision, version->sub_revision, version->is_deletion);
     uint8_t *at = bolt_writer_put(&writer->bolt, revision, version->message_bytes);
     if (at == NULL) return ERR_OK;
+    if (disk == NULL) {
+        Mvccpb__KeyValue message = export_record(version->record, store_record_value(version->record, &writer->item));
+        protobuf_c_message_pack(&message.base, at);
+        return ERR_OK;
+    }
+
     buffer_clear(&writer->item);
     enum error error = export_read_range(writer, disk, file, version->item_at, version->item_bytes);
     if (error == ERR_OK) error = export_read_range(writer, disk, file, version->key_at, version->key_bytes);
@@ -490,8 +521,12 @@ static enum error export_versions_step(struct etcd_db_writer *writer, struct dis
         if (out != NULL && out->size - begin >= STEP_BYTES) return ERR_OK;
     }
     if (writer->next < writer->versions.count) return ERR_OK;
-    bolt_writer_end_bucket(&writer->bolt, "key");
-    export_leases(writer);
+    if (writer->next == writer->versions.count) bolt_writer_end_bucket(&writer->bolt, "key");
+    for (left = STEP_VERSIONS; writer->next < writer->versions.count + writer->sorted_leases.count; left--) {
+        if (left == 0) return ERR_OK;
+        export_lease(writer, writer->sorted_leases.items[writer->next++ - writer->versions.count]);
+    }
+    bolt_writer_end_bucket(&writer->bolt, "lease");
     bolt_writer_end_bucket(&writer->bolt, "members");
     bolt_writer_end_bucket(&writer->bolt, "members_removed");
     export_meta(writer);
@@ -535,6 +570,7 @@ enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk,
 {
     struct disk_file *file;
     text[0] = '\0';
+    if (disk == NULL) return export_step(writer, NULL, NULL, out, text);
     enum error error = disk_open(disk, writer->path, DISK_READ, &file);
     if (error == ERR_OK) {
         error = export_step(writer, disk, file, out, text);

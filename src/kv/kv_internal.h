@@ -18,6 +18,8 @@
 #ifndef CORACLE_KV_KV_INTERNAL_H
 #define CORACLE_KV_KV_INTERNAL_H
 
+#include <sys/queue.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/shares.h"
@@ -162,6 +164,16 @@ struct kv_views {
     uint32_t count, capacity;
 };
 
+/* A snapshot that is being written. Each buffer holds one part of the state, encoded as of the snapshot's log index. A
+   buffer shrinks as its contents are written. */
+struct kv_snapshot {
+    struct store_snapshot_writer keys;
+    struct buffer leases, scrub, alarms, users, times, backups, prefix_quotas, secret;
+    bool omits_users; /* an empty chunk, which is still to be written, says so */
+    store_revision jump_distance;
+    struct buffer scratch;
+};
+
 struct kv {
     struct kv_config config;
     struct logger *logger;
@@ -204,19 +216,8 @@ struct kv {
     struct kv_views views;
     struct memory_policy memory;
 
-    /* The snapshot that is being written. Each buffer holds one part of the state, encoded as of the snapshot's log
-       index. A buffer shrinks as its contents are written to the snapshot. */
-    struct store_snapshot_writer snapshot_writer;
-    struct buffer snapshot_leases;
-    struct buffer snapshot_scrub;
-    struct buffer snapshot_alarms;
-    struct buffer snapshot_users;
-    struct buffer snapshot_times;
-    struct buffer snapshot_backups;
-    struct buffer snapshot_prefix_quotas;
-    struct buffer snapshot_secret;
-    store_revision snapshot_jump_distance;
-    struct buffer snapshot_scratch;
+    struct kv_snapshot snapshot;         /* the one that is being written to the disk */
+    LIST_HEAD(, kv_backup) open_backups; /* without those that have expired */
 
     /* The old store, while it is being freed. `store` is a placeholder from then until kv_load_commit. */
     struct store *released_store;
@@ -335,6 +336,8 @@ void lease_requests_free(struct kv *kv);
 void kv_snapshot_begin(void *machine, struct snapshot_header *header);
 void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done);
 void kv_snapshot_end(void *machine);
+/* Lets the backups expire that retain too much history, or all of them if the store is about to be replaced. */
+void kv_expire_backups(struct kv *kv, bool all);
 void kv_load_begin(void *machine, const struct snapshot_header *header);
 enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload);
 enum error kv_load_finish(void *machine);

@@ -98,6 +98,7 @@ static void kv_on_message(void *machine, const struct peer_message *message, str
 static void kv_before_flush(void *machine, struct replog_effects *effects)
 {
     log_clock_flush(machine, effects);
+    kv_expire_backups(machine, false);
     retention_flush(machine, effects);
     lease_requests_propose_resets(machine, effects);
     lessor_flush(machine, effects);
@@ -190,6 +191,7 @@ static bool kv_release(void *machine)
     struct kv *kv = machine;
     if (kv->released_store == NULL) {
         CHECK(!kv->lessor.leads); /* a running lessor would still point to the store's leases */
+        kv_expire_backups(kv, true);
         kv->released_store = kv->store;
         kv->store = store_new_placeholder(kv->released_store);
         kv->store_number++;

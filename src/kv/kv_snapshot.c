@@ -10,19 +10,18 @@
 
 /* ---- writing a snapshot ---- */
 
-void kv_snapshot_begin(void *machine, struct snapshot_header *header)
+static void kv_snapshot_capture(struct kv *kv, struct kv_snapshot *snapshot, struct snapshot_header *header)
 {
-    struct kv *kv = machine;
-    store_leases_encode(kv->store, &kv->snapshot_leases);
-    content_scrub_encode(&kv->scrub, &kv->snapshot_scrub);
-    alarms_encode(&kv->alarms, &kv->snapshot_alarms);
-    if (kv->users->revision > 1) users_encode(kv->users, &kv->snapshot_users);
-    revision_times_encode(&kv->times, &kv->snapshot_times);
-    backup_registry_encode(&kv->backups, &kv->snapshot_backups);
-    prefix_quotas_encode(&kv->prefix_quotas, &kv->snapshot_prefix_quotas);
-    buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
-    kv->snapshot_jump_distance = kv->jump_distance;
-    store_snapshot_begin(kv->store, &kv->snapshot_writer);
+    store_leases_encode(kv->store, &snapshot->leases);
+    content_scrub_encode(&kv->scrub, &snapshot->scrub);
+    alarms_encode(&kv->alarms, &snapshot->alarms);
+    if (kv->users->revision > 1) users_encode(kv->users, &snapshot->users);
+    revision_times_encode(&kv->times, &snapshot->times);
+    backup_registry_encode(&kv->backups, &snapshot->backups);
+    prefix_quotas_encode(&kv->prefix_quotas, &snapshot->prefix_quotas);
+    buffer_append(&snapshot->secret, kv->users->secret.data, kv->users->secret.size);
+    snapshot->jump_distance = kv->jump_distance;
+    store_snapshot_begin(kv->store, &snapshot->keys);
     header->position = store_current_revision(kv->store);
     header->floor = store_compacted_revision(kv->store);
 }
@@ -30,9 +29,9 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 #define LEASES_BYTES_MAX (SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES)
 
 /* Writes one chunk of leases. Returns false if none are left. */
-static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writer, struct buffer *out)
+static bool kv_snapshot_write_leases(struct kv_snapshot *snapshot, struct snapshot_writer *writer, struct buffer *out)
 {
-    struct buffer *leases = &kv->snapshot_leases;
+    struct buffer *leases = &snapshot->leases;
     size_t size = MIN(leases->size, LEASES_BYTES_MAX);
     if (size == 0) return false;
     leases->size -= size; /* write leases from the end of the buffer, since their order doesn't matter */
@@ -65,50 +64,66 @@ void kv_snapshot_write_jump(struct snapshot_writer *writer, int64_t distance, st
     snapshot_write_chunk(writer, KV_CHUNK_JUMP, bytes_of(payload, sizeof payload), out);
 }
 
-void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
+static void kv_snapshot_step(struct kv *kv, struct kv_snapshot *snapshot, struct snapshot_writer *writer,
+                             struct buffer *out, bool *done)
 {
-    struct kv *kv = machine;
-    if (kv_snapshot_write_leases(kv, writer, out)) return;
-    kv_snapshot_write_part(writer, KV_CHUNK_ALARMS, &kv->snapshot_alarms, out);
-    if (kv_snapshot_write_part(writer, KV_CHUNK_USERS, &kv->snapshot_users, out)) return;
-    if (kv_snapshot_write_part(writer, KV_CHUNK_TIMES, &kv->snapshot_times, out)) return;
-    kv_snapshot_write_part(writer, KV_CHUNK_BACKUPS, &kv->snapshot_backups, out);
-    kv_snapshot_write_part(writer, KV_CHUNK_PREFIX_QUOTAS, &kv->snapshot_prefix_quotas, out);
-    if (kv->snapshot_scrub.size > 0) {
-        snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
-        buffer_clear(&kv->snapshot_scrub);
+    if (kv_snapshot_write_leases(snapshot, writer, out)) return;
+    kv_snapshot_write_part(writer, KV_CHUNK_ALARMS, &snapshot->alarms, out);
+    if (snapshot->omits_users) snapshot_write_chunk(writer, KV_CHUNK_USERS, bytes_of(NULL, 0), out);
+    snapshot->omits_users = false;
+    if (kv_snapshot_write_part(writer, KV_CHUNK_USERS, &snapshot->users, out)) return;
+    if (kv_snapshot_write_part(writer, KV_CHUNK_TIMES, &snapshot->times, out)) return;
+    kv_snapshot_write_part(writer, KV_CHUNK_BACKUPS, &snapshot->backups, out);
+    kv_snapshot_write_part(writer, KV_CHUNK_PREFIX_QUOTAS, &snapshot->prefix_quotas, out);
+    if (snapshot->scrub.size > 0) {
+        snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&snapshot->scrub), out);
+        buffer_clear(&snapshot->scrub);
     } else {
         PROBE(SNAPSHOT_IN_STEPS);
     }
-    buffer_clear(&kv->snapshot_scratch);
+    buffer_clear(&snapshot->scratch);
     size_t target = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
     if (kv->config.snapshot_step_bytes > 0) target = (size_t)kv->config.snapshot_step_bytes;
-    kv->snapshot_writer.overflows = kv->time->memory.overflows;
-    store_snapshot_next(kv->store, &kv->snapshot_writer, target, &kv->snapshot_scratch);
-    if (kv->snapshot_scratch.size > 0) {
-        snapshot_write_chunk(writer, KV_CHUNK_KEYS, buffer_bytes(&kv->snapshot_scratch), out);
+    snapshot->keys.overflows = kv->time->memory.overflows;
+    store_snapshot_next(kv->store, &snapshot->keys, target, &snapshot->scratch);
+    if (snapshot->scratch.size > 0) {
+        snapshot_write_chunk(writer, KV_CHUNK_KEYS, buffer_bytes(&snapshot->scratch), out);
     }
-    *done = kv->snapshot_writer.done;
-    if (*done && kv->snapshot_secret.size > 0) {
-        snapshot_write_chunk(writer, KV_CHUNK_TOKEN_SECRET, buffer_bytes(&kv->snapshot_secret), out);
+    *done = snapshot->keys.done;
+    if (*done && snapshot->secret.size > 0) {
+        snapshot_write_chunk(writer, KV_CHUNK_TOKEN_SECRET, buffer_bytes(&snapshot->secret), out);
     }
-    if (*done && kv->snapshot_jump_distance != 0) kv_snapshot_write_jump(writer, kv->snapshot_jump_distance, out);
+    if (*done && snapshot->jump_distance != 0) kv_snapshot_write_jump(writer, snapshot->jump_distance, out);
+}
+
+static void kv_snapshot_release(struct kv *kv, struct kv_snapshot *snapshot)
+{
+    store_snapshot_end(kv->store, &snapshot->keys);
+    kv->compaction_pending = true; /* compaction can now free the versions that the snapshot had pinned */
+    buffer_free(&snapshot->scratch);
+    buffer_free(&snapshot->leases);
+    buffer_free(&snapshot->scrub);
+    buffer_free(&snapshot->alarms);
+    buffer_free(&snapshot->users);
+    buffer_free(&snapshot->times);
+    buffer_free(&snapshot->backups);
+    buffer_free(&snapshot->prefix_quotas);
+    buffer_free(&snapshot->secret);
+}
+
+void kv_snapshot_begin(void *machine, struct snapshot_header *header)
+{
+    kv_snapshot_capture(machine, &((struct kv *)machine)->snapshot, header);
+}
+
+void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
+{
+    kv_snapshot_step(machine, &((struct kv *)machine)->snapshot, writer, out, done);
 }
 
 void kv_snapshot_end(void *machine)
 {
-    struct kv *kv = machine;
-    store_snapshot_end(kv->store, &kv->snapshot_writer);
-    kv->compaction_pending = true; /* compaction can now free the versions that the snapshot had pinned */
-    buffer_free(&kv->snapshot_scratch);
-    buffer_free(&kv->snapshot_leases);
-    buffer_free(&kv->snapshot_scrub);
-    buffer_free(&kv->snapshot_alarms);
-    buffer_free(&kv->snapshot_users);
-    buffer_free(&kv->snapshot_times);
-    buffer_free(&kv->snapshot_backups);
-    buffer_free(&kv->snapshot_prefix_quotas);
-    buffer_free(&kv->snapshot_secret);
+    kv_snapshot_release(machine, &((struct kv *)machine)->snapshot);
 }
 
 /* ---- loading a snapshot ---- */
@@ -203,6 +218,7 @@ void kv_load_commit(void *machine)
 {
     struct kv *kv = machine;
     CHECK(!kv->lessor.leads); /* a running lessor would still point to the old store's leases */
+    kv_expire_backups(kv, true);
     store_free(kv->store);
     content_scrub_free(&kv->scrub);
     kv->store = kv->load_store;
@@ -232,8 +248,83 @@ void kv_load_commit(void *machine)
 
 /* ---- backups ---- */
 
+struct kv_backup {
+    struct kv *kv;
+    LIST_ENTRY(kv_backup) in_kv;
+    enum error error;     /* why it has expired */
+    uint64_t store_bytes; /* when it began */
+    struct kv_snapshot snapshot;
+    struct snapshot_writer writer;
+};
+
+struct kv_backup *kv_backup_open(struct kv *kv, const struct kv_backup_options *options, struct buffer *out)
+{
+    struct kv_backup *backup = mem_alloc(sizeof *backup);
+    *backup = (struct kv_backup){
+        .kv = kv, .store_bytes = store_memory_bytes(kv->store), .writer = {.snapshot_id = options->snapshot_id}};
+    LIST_INSERT_HEAD(&kv->open_backups, backup, in_kv);
+
+    struct kv_snapshot *snapshot = &backup->snapshot;
+    struct snapshot_header header;
+    replog_snapshot_describe(kv->replog, options->snapshot_id, &header, &snapshot->scratch);
+    kv_snapshot_capture(kv, snapshot, &header);
+    snapshot_write_header(&backup->writer, &header, out);
+    snapshot_write_chunk(&backup->writer, SNAPSHOT_CHUNK_DEDUP, buffer_bytes(&snapshot->scratch), out);
+
+    snapshot->keys.visit = options->visit;
+    snapshot->keys.user = options->user;
+    snapshot->omits_users = !options->has_users && snapshot->users.size > 0;
+    if (snapshot->omits_users) buffer_clear(&snapshot->users);
+    if (snapshot->secret.size > 0) memset(snapshot->secret.data, 0, snapshot->secret.size);
+    return backup;
+}
+
+enum error kv_backup_error(const struct kv_backup *backup)
+{
+    return backup->error;
+}
+
+bool kv_backup_next(struct kv_backup *backup, struct buffer *out)
+{
+    CHECK(backup->error == ERR_OK && !backup->snapshot.keys.done);
+    bool done = false;
+    kv_snapshot_step(backup->kv, &backup->snapshot, &backup->writer, out, &done);
+    if (done) snapshot_write_end(&backup->writer, out);
+    return done;
+}
+
+static void kv_backup_expire(struct kv_backup *backup, enum error error)
+{
+    LIST_REMOVE(backup, in_kv);
+    kv_snapshot_release(backup->kv, &backup->snapshot);
+    backup->error = error;
+}
+
+void kv_backup_close(struct kv_backup *backup)
+{
+    if (backup->error == ERR_OK) kv_backup_expire(backup, ERR_NOT_READY);
+    mem_free(backup);
+}
+
+static bool kv_backup_retains_too_much(const struct kv_backup *backup)
+{
+    const struct kv *kv = backup->kv;
+    uint64_t limit_bytes = kv->memory.measured.limit_bytes, margin_bytes = limit_bytes / KV_BACKUP_MARGIN_DIVISOR;
+    if (limit_bytes == 0 || backup->snapshot.keys.compacted_revision == store_compacted_revision(kv->store))
+        return false;
+    return store_memory_bytes(kv->store) > MAX(limit_bytes - margin_bytes, backup->store_bytes + margin_bytes);
+}
+
+void kv_expire_backups(struct kv *kv, bool all)
+{
+    for (struct kv_backup *next, *backup = LIST_FIRST(&kv->open_backups); backup != NULL; backup = next) {
+        next = LIST_NEXT(backup, in_kv);
+        if (all || kv_backup_retains_too_much(backup)) kv_backup_expire(backup, all ? ERR_NOT_READY : ERR_NO_MEMORY);
+    }
+}
+
 void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
-                                    const struct snapshot_chunk *chunk, bool has_users, struct buffer *out)
+                                    const struct snapshot_chunk *chunk, struct buffer *out)
 {
     writer->snapshot_id = header->snapshot_id;
     if (chunk->type == SNAPSHOT_CHUNK_END) {
@@ -242,8 +333,6 @@ void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct
         uint8_t *zeros = mem_alloc_zero(chunk->payload.size + 1);
         snapshot_write_chunk(writer, chunk->type, bytes_of(zeros, chunk->payload.size), out);
         mem_free(zeros);
-    } else if (chunk->type == KV_CHUNK_USERS && !has_users) {
-        snapshot_write_chunk(writer, chunk->type, bytes_of(NULL, 0), out);
     } else {
         snapshot_write_copy(writer, chunk, out);
     }

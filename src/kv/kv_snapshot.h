@@ -7,7 +7,7 @@
 #ifndef CORACLE_KV_KV_SNAPSHOT_H
 #define CORACLE_KV_KV_SNAPSHOT_H
 
-#include "replog/core/replog.h"
+#include "kv/kv.h"
 
 enum kv_chunk {
     KV_CHUNK_LEASES = 3,        /* store/store_leases.h */
@@ -25,10 +25,34 @@ enum kv_chunk {
 /* Appends a KV_CHUNK_JUMP. `distance` is from 2 to STORE_RESTORE_DISTANCE. */
 void kv_snapshot_write_jump(struct snapshot_writer *writer, int64_t distance, struct buffer *out);
 
-/* Appends a snapshot's chunk, as returned by snapshot_reader_next, to a backup that is sent to a client. The secret
-   that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user. If `has_users` is false, the
-   chunks with users, roles and password hashes are written empty. `writer` must be zeroed before the first chunk. */
+/*
+ * A backup is a snapshot that is produced from memory, in steps, while writes and other snapshots continue. The secret
+ * that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user.
+ *
+ * Compacted history isn't freed while a backup is open. So that a slow reader can't exhaust the memory, such a backup
+ * expires if the store has grown by 1/8 of the memory limit, and less than 1/8 is left.
+ */
+#define KV_BACKUP_MARGIN_DIVISOR 8u
+
+struct kv_backup;
+struct kv_backup_options {
+    uint64_t snapshot_id;
+    bool has_users; /* if false, the chunk with users, roles and password hashes is empty */
+    /* Optional: receives the versions of the keys, which the chunks then lack. They are valid as long as the backup. */
+    void (*visit)(void *user, const struct store_record *record);
+    void *user;
+};
+/* Begins a backup of the applied state, and appends its first chunks to `out`. Close it before kv_free. */
+struct kv_backup *kv_backup_open(struct kv *kv, const struct kv_backup_options *options, struct buffer *out);
+/* Returns ERR_NO_MEMORY if the backup has expired, or ERR_NOT_READY if the leader's snapshot has replaced the store. It
+   may then only be closed. */
+enum error kv_backup_error(const struct kv_backup *backup);
+/* Appends the next chunks, which may be none. Returns true after the last one. */
+bool kv_backup_next(struct kv_backup *backup, struct buffer *out);
+void kv_backup_close(struct kv_backup *backup);
+
+/* Appends a chunk of a snapshot file to a backup. `writer` must be zeroed before the first chunk. */
 void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
-                                    const struct snapshot_chunk *chunk, bool has_users, struct buffer *out);
+                                    const struct snapshot_chunk *chunk, struct buffer *out);
 
 #endif

@@ -178,10 +178,8 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
 static enum error check_and_submit(struct awaited_requests *requests, uint64_t number, struct awaited_request *request)
 {
     bool is_carried_out_here = request->wait == API_SNAPSHOT || request->wait == API_MOVE_LEADER;
-    enum error error = authorize_request(requests->api, request, !request->serializable);
-    if (error == ERR_OK && (!is_carried_out_here || request->serializable))
-        return requests->submit(requests->user, number, request);
-    if (request->serializable) return reject_awaited_request(requests, request, error);
+    enum error error = authorize_request(requests->api, request, true);
+    if (error == ERR_OK && !is_carried_out_here) return requests->submit(requests->user, number, request);
     uint64_t owner = caller_owner(&request->caller);
     if (error == ERR_OK ||
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {

@@ -306,8 +306,7 @@ static void http2_on_submit(void *user, const struct awaited_request *request)
 {
     struct http2_call *call = user;
     struct awaited_request own = *request;
-    /* A snapshot waits for a leader only for the default timeout, so that time is left to do without one. */
-    own.deadline = own.wait == API_SNAPSHOT ? TIME_NS_NEVER : call->deadline;
+    own.deadline = own.ignores_deadline ? TIME_NS_NEVER : call->deadline;
     request_group_submit(&call->requests, &own);
 }
 

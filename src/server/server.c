@@ -89,6 +89,7 @@ struct server {
     struct timer denial_log_pause;
     uint64_t logins_logged; /* host.logins_rejected when rejections were last logged */
     struct api api;
+    struct snapshot_downloads downloads;
     struct api_host host;
     struct largest_prefixes largest_prefixes;
     uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this iteration */
@@ -177,7 +178,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         return send_to_passwords(server, number, request);
     }
     enum error unavailable = replog_unavailable_error(server->api.replog);
-    if (unavailable != ERR_OK && !(request->wait == API_SNAPSHOT && request->serializable)) {
+    if (unavailable != ERR_OK) {
         if (request->command != NULL) entry_unref(request->command);
         return unavailable;
     }
@@ -193,8 +194,6 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         event.request.payload = &lease;
     } else if (event.type == REPLOG_MOVE_LEADER) {
         event.request.target = request->member;
-    } else if (event.type == REPLOG_WANT_SNAPSHOT) {
-        event.request.serializable = request->serializable;
     }
     member_step(server->member, &event);
     return ERR_OK;
@@ -541,8 +540,7 @@ static bool continue_shutdown(struct server *server)
         server->phase = SERVER_CLOSING;
         member_close(server->member);
     }
-    if (server->phase != SERVER_CLOSING || !snapshot_downloads_idle(server->api.snapshots_host)) return false;
-    if (!member_is_closed(server->member)) return false;
+    if (server->phase != SERVER_CLOSING || !member_is_closed(server->member)) return false;
     server_exit(server, 0, member_was_removed(server->member) ? SERVER_REMOVED_TEXT : "stopped");
     return true;
 }
@@ -696,18 +694,18 @@ struct server *server_new(const struct server_config *config, const struct serve
                                         .logger = ports->logger};
     server->member =
         member_new(&server->config.member, &member_ports, &kv_machine, server->kv, &member_handler, server);
-    server->api = (struct api){
-        .host = &server->host,
-        .largest_prefixes = &server->largest_prefixes,
-        .refresh_host = server_refresh_host,
-        .refresh_member = server_refresh_member,
-        .reaches_quorum = server_reaches_quorum,
-        .refresh_log = refresh_log,
-        .entropy = server_entropy,
-        .issue_auth_token = server_issue_auth_token,
-        .user = server,
-        .snapshots = &snapshot_downloads_functions,
-        .snapshots_host = snapshot_downloads_new(member_snapshots(server->member), ports->disk_queue, ports->logger)};
+    server->api = (struct api){.host = &server->host,
+                               .largest_prefixes = &server->largest_prefixes,
+                               .refresh_host = server_refresh_host,
+                               .refresh_member = server_refresh_member,
+                               .reaches_quorum = server_reaches_quorum,
+                               .refresh_log = refresh_log,
+                               .entropy = server_entropy,
+                               .issue_auth_token = server_issue_auth_token,
+                               .user = server,
+                               .snapshots = &snapshot_downloads_functions,
+                               .snapshots_host = &server->downloads};
+    server->downloads = (struct snapshot_downloads){.api = &server->api, .logger = ports->logger};
     if (ports->audit != NULL)
         server->api.audit = audit_new(ports->audit, server->kv, config->audits_reads, ports->logger);
     server->authenticator = authenticator_new(&server->api, ports->loop, ports->signer, config->token_ttl);
@@ -752,15 +750,11 @@ void server_stop(struct server *server)
 void server_free(struct server *server)
 {
     if (server == NULL) return;
-    /* Stop the snapshot store first. Closing the downloads below may unpin an old snapshot, and that must not make the
-       store start new disk work. */
-    snapshot_store_stop(member_snapshots(server->member));
     server->phase = SERVER_ENDED;
     connections_free(server->clients);
     authenticator_free(server->authenticator);
     largest_prefixes_free(&server->largest_prefixes);
     etcd_watch_pump_free(&server->api);
-    snapshot_downloads_free(server->api.snapshots_host);
     member_free(server->member);
     audit_free(server->api.audit);
     kv_results_free(&server->results);

@@ -222,12 +222,10 @@ static bool snapshot_step_is_full(const struct snapshot_step *step)
            step->decompressed_bytes > SNAPSHOT_DECOMPRESSED_BYTES_MAX - VALUE_COMPRESSED_MAX;
 }
 
-static void snapshot_append_record(struct snapshot_step *step, const struct store_record *record, bool same_key)
+struct snapshot_item snapshot_item_of(const struct store_record *record)
 {
-    struct snapshot_item item = {
-        .same_key = same_key,
+    return (struct snapshot_item){
         .is_deletion = store_record_is_tombstone(record),
-        .key = same_key ? bytes_of(NULL, 0) : store_record_key(record),
         .is_compressed = record->is_compressed,
         .create_revision = store_record_create_revision(record),
         .mod_revision = record->mod_revision,
@@ -235,6 +233,13 @@ static void snapshot_append_record(struct snapshot_step *step, const struct stor
         .lease = store_record_lease(record),
         .sub_revision = store_record_sub_revision(record),
     };
+}
+
+static void snapshot_append_record(struct snapshot_step *step, const struct store_record *record, bool same_key)
+{
+    struct snapshot_item item = snapshot_item_of(record);
+    item.same_key = same_key;
+    if (!same_key) item.key = store_record_key(record);
     if (record->is_compressed) {
         item.compressed = store_record_compressed_value(record);
         step->decompressed_bytes += record->value_bytes;
@@ -270,7 +275,12 @@ static const struct store_record *snapshot_next_version(const struct store_snaps
 static void snapshot_append_versions(struct store_snapshot_writer *writer, bool same_key, struct snapshot_step *step)
 {
     while (writer->version && !snapshot_step_is_full(step)) {
-        snapshot_append_record(step, writer->version, same_key);
+        if (writer->visit != NULL) {
+            writer->visit(writer->user, writer->version);
+            step->limit_bytes -= min_u64(step->limit_bytes, store_record_bytes(writer->version));
+        } else {
+            snapshot_append_record(step, writer->version, same_key);
+        }
         same_key = true;
         writer->version = snapshot_next_version(writer, writer->version);
     }

@@ -68,6 +68,9 @@ struct snapshot_item {
     uint32_t sub_revision;
 };
 
+/* Returns a record's item, without its key and its value. */
+struct snapshot_item snapshot_item_of(const struct store_record *record);
+
 /* Returns true if the item is a live key at the snapshot's revision: the key's newest version, and not a tombstone. */
 static inline bool snapshot_item_exists(const struct snapshot_item *item)
 {
@@ -127,6 +130,9 @@ struct store_snapshot_writer {
     /* The next version to write, if the last step stopped partway through one key's versions. Otherwise NULL. */
     const struct store_record *version;
     bool overflows; /* set by the caller while records may be on the disk (base/mem.h); steps are then shorter */
+    /* If the caller sets this, each version is passed to it instead of being encoded. The pin keeps the record valid. */
+    void (*visit)(void *user, const struct store_record *record);
+    void *user;
     bool done;
 };
 

@@ -302,14 +302,14 @@ const struct etcd_stream_kind etcd_hash_kv = {.bytes = sizeof(struct hash_call),
                                               .close = hash_on_close};
 
 /*
- * Snapshot: creates a snapshot on this node and streams it, followed by its SHA-256. A caller who may read all keys,
+ * Snapshot: streams this node's state from its memory, followed by its SHA-256. A caller who may read all keys,
  * but isn't root, gets a snapshot without users.
  *
  * The snapshot has all acknowledged writes. But a member that finds no leader within the request timeout sends what it
  * has, as etcd does, because that is how operators rescue the data. Our own backups and archives fail instead.
  *
  * Each download buffers two chunks: one queued for the client, and one being read. A chunk is about 256 KiB, or one
- * larger value. The download pins the snapshot file on disk, so it is aborted if the client averages less than
+ * larger value. The download retains compacted history, so it is aborted if the client averages less than
  * TAKEN_BYTES_PER_SECOND_MIN.
  */
 
@@ -324,17 +324,11 @@ struct snapshot_call {
     struct etcd_stream stream;
     struct snapshot_download *download;
     struct api_snapshot_kind kind;
-    bool is_complete;    /* the snapshot's data was sent; only its SHA-256 is left */
     bool client_reports; /* the client sends a backup report itself, once its file is durable (backup_status.h) */
     bool accepts_stale, is_stale;
     uint64_t sent_bytes;
     time_ns began; /* when measuring the download speed started; 0 before that */
 };
-
-static void request_snapshot(struct snapshot_call *call)
-{
-    etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_SNAPSHOT, .serializable = call->is_stale});
-}
 
 static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked)
 {
@@ -343,17 +337,18 @@ static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked
     call->kind.own_format = request->own_format;
     call->client_reports = request->client_reports;
     call->accepts_stale = !request->client_reports || request->accepts_stale;
-    request_snapshot(call);
+    /* Wait for a leader only for the default timeout, so that time is left to do without one. */
+    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ, .ignores_deadline = true});
 }
 
-static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t left_bytes)
+static void send_piece(struct snapshot_call *call, const struct api_snapshot_chunk *chunk, size_t at)
 {
+    struct bytes piece = bytes_of(chunk->data.data + at, min_u64(chunk->data.size - at, PIECE_BYTES));
     Etcdserverpb__SnapshotResponse response = ETCDSERVERPB__SNAPSHOT_RESPONSE__INIT;
-    response.remaining_bytes = left_bytes;
+    response.remaining_bytes = chunk->left_bytes + (chunk->data.size - at - piece.size);
     response.blob = proto_binary(piece);
     response.version = (char *)API_ETCD_STORAGE_VERSION;
-    const struct api_snapshots *snapshots = call->stream.api->snapshots;
-    if (call->client_reports) response.omitted_quota_count = snapshots->omitted_quota_count(call->download);
+    if (call->client_reports) response.omitted_quota_count = chunk->omitted_quota_count;
     response.is_stale = call->client_reports && call->is_stale;
     protobuf_pack(&response.base, etcd_stream_begin(&call->stream));
     etcd_stream_sent(&call->stream);
@@ -369,31 +364,6 @@ static void record_backup(struct etcd_stream *stream)
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_PROPOSE, .command = command});
 }
 
-static void snapshot_on_read(void *user, enum error error, struct bytes data, uint64_t left_bytes)
-{
-    struct snapshot_call *call = user;
-    struct etcd_stream *stream = &call->stream;
-    if (stream->finished) return;
-    if (error != ERR_OK) {
-        etcd_stream_finish(stream, GRPC_DATA_LOSS,
-                           "coracle: the snapshot can't be read; the node is creating a new one, so retry later");
-        return;
-    }
-    if (call->is_complete) {
-        send_piece(call, data, 0);
-        if (!call->client_reports && !call->is_stale) record_backup(stream);
-        etcd_stream_finish(stream, GRPC_OK, "");
-        return;
-    }
-    for (size_t at = 0; at < data.size; at += PIECE_BYTES) {
-        size_t size = data.size - at < PIECE_BYTES ? data.size - at : PIECE_BYTES;
-        send_piece(call, bytes_of(data.data + at, size), left_bytes + (data.size - at - size));
-    }
-    call->sent_bytes += data.size;
-    call->is_complete = left_bytes == 0;
-    etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
-}
-
 static bool may_see_users(const struct etcd_stream *stream)
 {
     struct caller caller = stream->caller;
@@ -401,13 +371,50 @@ static bool may_see_users(const struct etcd_stream *stream)
     return permissions_check_admin(kv_users(stream->api->kv), &caller) == ERR_OK;
 }
 
+/* Also called as soon as the download is over, because the call stays open until the client has read its output. */
+static void snapshot_on_close(struct etcd_stream *stream)
+{
+    struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
+    if (call->download != NULL) stream->api->snapshots->close(call->download);
+    call->download = NULL;
+}
+
 static void snapshot_on_drained(struct etcd_stream *stream)
 {
-    const struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
-    if (call->kind.has_users && !may_see_users(stream)) {
-        etcd_stream_fail(stream, ETCD_ERROR_PERMISSION_DENIED);
+    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_YIELD});
+}
+
+/* `error` is the result of the read barrier. */
+static enum error snapshot_begin_download(struct snapshot_call *call, enum error error)
+{
+    const struct api *api = call->stream.api;
+    const struct replog_current *state = replog_current(api->replog);
+    bool lacks_quorum = (error == ERR_NO_LEADER || error == ERR_NOT_READY || error == ERR_TIMEOUT) &&
+                        (state->leader == 0 || api_is_unavailable(api));
+    call->is_stale = lacks_quorum && call->accepts_stale;
+    if (error != ERR_OK && !call->is_stale) return error;
+    if (state->diverged) return ERR_DIVERGED;
+    if (!api_has_store(api)) return ERR_NOT_READY;
+
+    call->kind.has_users = may_see_users(&call->stream);
+    return api->snapshots->open(api->snapshots_host, call->kind, &call->download);
+}
+
+static void snapshot_fail_download(struct snapshot_call *call, enum error error)
+{
+    struct etcd_stream *stream = &call->stream;
+    snapshot_on_close(stream);
+    if (error == ERR_NO_SPACE) {
+        /* After UNAVAILABLE, our client tries the next endpoint, but etcd's would retry this one forever. */
+        etcd_stream_finish(stream, call->accepts_stale ? GRPC_FAILED_PRECONDITION : GRPC_UNAVAILABLE,
+                           "coracle: this member lacks the newest writes because its disk is full; use another member");
+    } else if (error == ERR_NO_MEMORY) {
+        etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,
+                           "coracle: the writes during the download have filled the memory; read the snapshot faster");
+    } else if (error == ERR_NOT_READY && call->sent_bytes > 0) {
+        etcd_stream_finish(stream, GRPC_ABORTED, "coracle: this member fell behind, and is replacing its data; retry");
     } else {
-        stream->api->snapshots->next(call->download);
+        etcd_stream_fail(stream, etcd_error_of(error));
     }
 }
 
@@ -415,47 +422,38 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
 {
     (void)tag;
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
-    const struct api *api = stream->api;
-    enum error error = result->error;
-    bool lacks_quorum = (error == ERR_NO_LEADER || error == ERR_NOT_READY || error == ERR_TIMEOUT) &&
-                        (replog_current(api->replog)->leader == 0 || api_is_unavailable(api));
-    if (lacks_quorum && call->accepts_stale && !call->is_stale) {
-        call->is_stale = true;
-        request_snapshot(call);
+    struct api_snapshot_chunk chunk;
+    enum error error = call->download == NULL ? snapshot_begin_download(call, result->error) : ERR_OK;
+    if (call->kind.has_users && !may_see_users(stream)) error = ERR_DENIED;
+    if (error == ERR_OK) error = stream->api->snapshots->next(call->download, &chunk);
+    if (error != ERR_OK) {
+        snapshot_fail_download(call, error);
         return;
     }
 
-    call->kind.has_users = may_see_users(stream);
-    if (error == ERR_OK)
-        error = api->snapshots->open(api->snapshots_host, call->kind, snapshot_on_read, call, &call->download);
-    if (error == ERR_OK) {
-        api->snapshots->next(call->download);
-    } else {
-        etcd_stream_fail(stream, etcd_error_of(error));
+    for (size_t at = 0; at < chunk.data.size; at += PIECE_BYTES) send_piece(call, &chunk, at);
+    call->sent_bytes += chunk.data.size;
+    if (!chunk.is_digest) {
+        etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+        return;
     }
+    snapshot_on_close(stream);
+    if (!call->client_reports && !call->is_stale) record_backup(stream);
+    etcd_stream_finish(stream, GRPC_OK, "");
 }
 
 static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
 {
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
     size_t waiting = etcd_stream_waiting_bytes(stream);
-    if (call->download == NULL || waiting == 0) return; /* the download is waiting for the disk, not for the client */
+    if (call->download == NULL || waiting == 0) return; /* the download isn't waiting for the client */
     if (call->began == 0) call->began = now;
     uint64_t taken = call->sent_bytes > waiting ? call->sent_bytes - waiting : 0;
     time_ns time_max = SLOW_TIME_MAX + (time_ns)(taken / TAKEN_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
     if (now - call->began < time_max) return;
-    /* Abort the slow download. Release the snapshot file now rather than when the call closes, because the call stays
-       open until the client has read its queued output. */
-    stream->api->snapshots->close(call->download);
-    call->download = NULL;
+    snapshot_on_close(stream);
     etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,
                        "coracle: the snapshot was read too slowly; read at least 128 KiB per second");
-}
-
-static void snapshot_on_close(struct etcd_stream *stream)
-{
-    struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
-    if (call->download != NULL) stream->api->snapshots->close(call->download);
 }
 
 static const struct etcd_stream_kind etcd_snapshot = {.bytes = sizeof(struct snapshot_call),

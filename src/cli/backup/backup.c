@@ -189,7 +189,7 @@ static bool backup_append_chunk(void *user, const struct snapshot_header *header
 {
     struct backup *backup = user;
     buffer_clear(&backup->encoded);
-    kv_snapshot_write_backup_chunk(&backup->writer, header, chunk, true, &backup->encoded);
+    kv_snapshot_write_backup_chunk(&backup->writer, header, chunk, &backup->encoded);
     return new_file_append(backup->file, buffer_bytes(&backup->encoded));
 }
 
@@ -241,7 +241,7 @@ static int write_files(void *user, struct new_file *file)
 static int write_as_etcd(void *user, struct new_file *file)
 {
     const struct backup *backup = user;
-    struct etcd_db_writer *writer = etcd_db_writer_new(backup->path, true);
+    struct etcd_db_writer *writer = etcd_db_writer_new(backup->path);
     struct buffer out = {0};
     struct digest *sha = digest_new_sha256();
     uint8_t digest[SHA256_BYTES];

@@ -71,10 +71,6 @@ void reads_add(struct replog *replog, const struct replog_request *request, enum
         replog_respond(replog, request->id, rejected);
         return;
     }
-    if (kind == READER_SNAPSHOT && request->serializable) {
-        snapshot_waiter_add(replog, request->id);
-        return;
-    }
     replog->reads++;
     shares_charge(&replog->read_shares, request->owner, 1);
     reader_enqueue(replog, (struct pending_reader){.request = request->id,

@@ -322,7 +322,7 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
         /* Back off: reduce the count of log bytes since the last snapshot by a quarter, so that the log has to grow
            before the next attempt. */
         replog->log_bytes_since_snapshot -= replog->log_bytes_since_snapshot / 4;
-        snapshot_waiters_fail(replog, ERR_NOT_READY);
+        snapshot_waiters_fail(replog, event->full ? ERR_NO_SPACE : ERR_NOT_READY);
         break;
     case REPLOG_NEW_INCARNATION:
         if (event->restart.stale_disk)

@@ -132,7 +132,6 @@ struct replog_request {
         } proposal;              /* REPLOG_PROPOSE */
         const void *payload;     /* REPLOG_MACHINE_REQUEST: defined by the state machine; borrowed */
         member_id target;        /* REPLOG_MOVE_LEADER */
-        bool serializable; /* REPLOG_WANT_SNAPSHOT: what this member has applied is enough, so no quorum is needed */
     };
 };
 
@@ -317,7 +316,7 @@ enum replog_event_type {
     /* The snapshot that this member created at `snapshot_index` is durable and verified (durability rule 5 in
        raft/raft.h). */
     REPLOG_SNAPSHOT_SAVED,
-    REPLOG_SNAPSHOT_FAILED, /* The snapshot in progress was aborted. */
+    REPLOG_SNAPSHOT_FAILED, /* The snapshot in progress was aborted; `full` says that it didn't fit. */
     /* Switches to `restart.incarnation`, because peers have seen an incarnation that this member's files lack. */
     REPLOG_NEW_INCARNATION,
     /* Appends `members` without a leader, as RAFT_FORCE_MEMBERS does. `apply` sees replog_entry.is_recovery, and
@@ -430,6 +429,9 @@ time_ns replog_deadline(const struct replog *replog);
    - a snapshot is being created or loaded;
    - this member is recovering or has diverged. */
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
+/* Fills in the log's part of a header, and appends the payload of SNAPSHOT_CHUNK_DEDUP, as of the applied index. */
+void replog_snapshot_describe(const struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header,
+                              struct buffer *dedup);
 /* Returns true if replog_snapshot_begin would succeed now. */
 bool replog_can_begin_snapshot(const struct replog *replog);
 /* Return snapshot.estimate of the current state, and of the state in the last snapshot; 0 if there is none. */

@@ -93,17 +93,12 @@ bool replog_can_begin_snapshot(const struct replog *replog)
     return current->applied > replog->snapshot_index && !current->diverged && !status.recovering;
 }
 
-enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header)
+void replog_snapshot_describe(const struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header,
+                              struct buffer *dedup)
 {
     const struct replog_current *current = &replog->current;
     CHECK(!replog->config.raft.witness); /* a witness's empty state must never reach another member */
-    if (!replog_can_begin_snapshot(replog)) return ERR_NOT_READY;
-    replog->snapshot_active = true;
-    replog->log_bytes_at_begin = replog->log_bytes_since_snapshot;
-    replog->size_at_begin = replog_snapshot_estimate(replog);
-    replog->snapshot_dedup_written = false;
-    buffer_clear(&replog->snapshot_dedup);
-    dedup_encode(&replog->dedup, &replog->snapshot_dedup);
+    dedup_encode(&replog->dedup, dedup);
     *header = (struct snapshot_header){
         .snapshot_id = snapshot_id,
         .cluster_id = replog->config.cluster_id,
@@ -113,6 +108,17 @@ enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, st
         .apply_hash = replog->apply_hash,
         .members = replog->members,
     };
+}
+
+enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header)
+{
+    if (!replog_can_begin_snapshot(replog)) return ERR_NOT_READY;
+    replog->snapshot_active = true;
+    replog->log_bytes_at_begin = replog->log_bytes_since_snapshot;
+    replog->size_at_begin = replog_snapshot_estimate(replog);
+    replog->snapshot_dedup_written = false;
+    buffer_clear(&replog->snapshot_dedup);
+    replog_snapshot_describe(replog, snapshot_id, header, &replog->snapshot_dedup);
     replog->functions->snapshot.begin(replog->machine, header);
     replog->pending_snapshot_position = header->position;
     return ERR_OK;

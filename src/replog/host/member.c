@@ -247,7 +247,7 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
                 "index=%" PRIu64 " bytes=%" PRIu64 " log_begins_at=%" PRIu64, index, size_bytes, first);
 }
 
-static void member_on_snapshot_aborted(void *user, const char *text)
+static void member_on_snapshot_aborted(void *user, bool is_full, const char *text)
 {
     struct member *member = user;
     PROBE(SNAPSHOT_ABORTED);
@@ -256,7 +256,7 @@ static void member_on_snapshot_aborted(void *user, const char *text)
     disk_reserve_snapshot_ended(&member->reserve, false, member_now(member));
     repair_snapshot_failed(&member->repair, member_now(member));
     if (member->failed || member->replog == NULL) return;
-    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED});
+    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED, .full = is_full});
 }
 
 static void member_on_snapshot_send(void *user, const struct peer_message *message)
@@ -340,11 +340,6 @@ static const struct snapshot_store_callbacks snapshot_store_callbacks = {.made =
                                                                          .failed = member_on_failed,
                                                                          .entropy = member_on_snapshot_entropy,
                                                                          .suspect = member_on_snapshot_suspect};
-
-struct snapshot_store *member_snapshots(const struct member *member)
-{
-    return member->snapshots;
-}
 
 /* ---- the scrub, and repair ---- */
 

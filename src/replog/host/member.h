@@ -106,8 +106,6 @@ void member_close(struct member *member);
 /* Returns true once the clean shutdown is durably recorded. Poll it after member_close. */
 bool member_is_closed(struct member *member);
 
-struct snapshot_store *member_snapshots(const struct member *member);
-
 /* For metrics and status. */
 struct member_stats {
     struct peer_stats peers[MEMBERS_MAX];

@@ -40,6 +40,7 @@ static void abort_create(struct snapshot_store *store, bool corrupt, const char 
 {
     struct snapshot_create *create = &store->create;
     disk_text_copy(create->text, text);
+    create->is_full = create->task.outcome.error == ERR_NO_SPACE || replog_current(create->replog)->disk_full;
     release_state_pin(create);
     create->task.corrupt = corrupt;
     create->state = CREATE_DISCARDING;
@@ -156,7 +157,7 @@ static void create_task_done(struct snapshot_store *store)
         if (task->quarantined != NULL)
             logger_error(store->config.logger, "quarantined corrupt snapshot", "file=%s", task->quarantined);
         finish_create(store);
-        store->callbacks.not_made(store->user, create->text);
+        store->callbacks.not_made(store->user, create->is_full, create->text);
         store->create_finished(store);
         break;
     case CREATE_IDLE:

@@ -358,11 +358,6 @@ bool snapshot_store_needs_replacement(const struct snapshot_store *store)
     return store->needs_replacement;
 }
 
-void snapshot_store_request_scrub(struct snapshot_store *store, uint64_t epoch)
-{
-    if (epoch == store->current.epoch) store->callbacks.suspect(store->user);
-}
-
 /* ---- Construction and destruction ---- */
 
 struct snapshot_store *snapshot_store_new(const struct snapshot_store_config *config,

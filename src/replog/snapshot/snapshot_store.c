@@ -108,39 +108,13 @@ static bool is_being_sent(const struct snapshot_store *store, uint64_t epoch)
     return false;
 }
 
-static bool is_pinned(const struct snapshot_store *store, uint64_t epoch)
-{
-    const struct snapshot_pin *pin;
-    LIST_FOREACH (pin, &store->pins, in_store) {
-        if (pin->snapshot.epoch == epoch) return true;
-    }
-    return false;
-}
-
-enum error snapshot_store_pin(struct snapshot_store *store, struct snapshot_pin *pin)
-{
-    if (store->failed || store->corrupt || store->current.epoch == 0) return ERR_NOT_READY;
-    pin->snapshot = store->current;
-    LIST_INSERT_HEAD(&store->pins, pin, in_store);
-    return ERR_OK;
-}
-
-void snapshot_store_unpin(struct snapshot_store *store, struct snapshot_pin *pin)
-{
-    LIST_REMOVE(pin, in_store);
-    snapshot_remove_old(store);
-}
-
 void snapshot_remove_old(struct snapshot_store *store)
 {
     struct snapshot_removal *removal = &store->removal;
     if (removal->active || store->failed || store->old_count == 0) return;
     if (disk_is_being_copied(store->config.disk, store->config.directory)) return;
     uint32_t at = 0;
-    while (at < store->old_count &&
-           (is_being_sent(store, store->olds[at].epoch) || is_pinned(store, store->olds[at].epoch))) {
-        at++;
-    }
+    while (at < store->old_count && is_being_sent(store, store->olds[at].epoch)) at++;
     if (at == store->old_count) return;
     struct snapshot_old old = store->olds[at];
     store->olds[at] = store->olds[--store->old_count];

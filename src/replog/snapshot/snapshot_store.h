@@ -7,7 +7,7 @@
  * from disk and verified, and the metadata is saved. Only then does the snapshot become current (durability rule 5 in
  * raft.h). A file whose epoch is above the metadata's was never current.
  *
- * DELETING. A superseded snapshot is deleted once it isn't pinned or being sent, and no other process may be copying
+ * DELETING. A superseded snapshot is deleted once it isn't being sent, and no other process may be copying
  * the directory ('Live copies' in wal.h). Corrupt snapshots are quarantined (disk_quarantine) instead.
  *
  * SENDING. Each PEER_SNAPSHOT message carries up to SNAPSHOT_SEND_BYTES of the file, with at most SNAPSHOT_SEND_WINDOW
@@ -31,8 +31,6 @@
  */
 #ifndef CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_STORE_H
 #define CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_STORE_H
-
-#include <sys/queue.h>
 
 #include "base/logger.h"
 #include "port/disk.h"
@@ -60,7 +58,7 @@ struct snapshot_store_callbacks {
     void (*made)(void *user, raft_index index, uint64_t size_bytes);
     /* Creating a snapshot failed or was aborted, for example on a full disk. This isn't fatal. The callback must pass
        REPLOG_SNAPSHOT_FAILED to the replog. */
-    void (*not_made)(void *user, const char *text);
+    void (*not_made)(void *user, bool is_full, const char *text);
     /* Sends a message to a peer. The message and its data are borrowed until the callback returns. */
     void (*send)(void *user, const struct peer_message *message);
     /* The peer has installed the snapshot or, if `rejected` is true, the transfer was aborted. The callback must pass
@@ -158,25 +156,13 @@ const struct slot_file *snapshot_store_metadata_file(const struct snapshot_store
 /* Returns the path of the current snapshot, owned by the caller (mem_free). */
 char *snapshot_store_current_path(const struct snapshot_store *store);
 
-/* A pin keeps a snapshot's file from being deleted while a reader uses it. snapshot_store_pin pins the current
-   snapshot, or returns ERR_NOT_READY if there is no valid one. The caller owns the struct. */
-struct snapshot_pin {
-    LIST_ENTRY(snapshot_pin) in_store;
-    struct snapshot_metadata snapshot;
-};
-enum error snapshot_store_pin(struct snapshot_store *store, struct snapshot_pin *pin);
-void snapshot_store_unpin(struct snapshot_store *store, struct snapshot_pin *pin);
-/* Reports that reading the snapshot with this epoch (file number) failed. If that snapshot is still current, the scrub
-   will soon reread it to check for corruption. */
-void snapshot_store_request_scrub(struct snapshot_store *store, uint64_t epoch);
-
 /* Returns the metadata of the current snapshot, which is all zero if there is none. */
 const struct snapshot_metadata *snapshot_store_current(const struct snapshot_store *store);
 bool snapshot_store_idle(const struct snapshot_store *store);
 bool snapshot_store_is_creating(const struct snapshot_store *store);
 /* Returns true while a snapshot is being created, or a superseded one is being deleted. */
 bool snapshot_store_is_replacing(const struct snapshot_store *store);
-/* Returns true if a superseded snapshot is kept for now, because it is being sent, downloaded or copied. */
+/* Returns true if a superseded snapshot is kept for now, because it is being sent or copied. */
 bool snapshot_store_has_superseded(const struct snapshot_store *store);
 
 #endif

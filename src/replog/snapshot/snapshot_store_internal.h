@@ -71,6 +71,7 @@ struct snapshot_create {
     struct snapshot_reader *reader;
     struct snapshot_task task;
     char text[ERROR_TEXT_BYTES]; /* why the snapshot was aborted */
+    bool is_full;                /* it was for lack of space */
 };
 
 enum snapshot_receive_state {
@@ -172,8 +173,7 @@ struct snapshot_store {
     void (*create_finished)(struct snapshot_store *store);
     struct snapshot_receive receive;
     struct snapshot_sender senders[MEMBERS_MAX];
-    LIST_HEAD(, snapshot_pin) pins;
-    /* Superseded snapshots. Each is deleted once it is neither pinned nor being sent. */
+    /* Superseded snapshots. Each is deleted once it is no longer being sent. */
     struct snapshot_old *olds;
     uint32_t old_count, old_capacity;
     struct snapshot_removal removal;

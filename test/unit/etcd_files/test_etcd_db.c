@@ -64,7 +64,7 @@ static enum error convert(struct bytes snapshot, struct buffer *out, char text[s
     int file = mkstemp(path);
     assert_true(file >= 0 && write(file, snapshot.data, snapshot.size) == (ssize_t)snapshot.size);
     close(file);
-    struct etcd_db_writer *writer = etcd_db_writer_new(path, true);
+    struct etcd_db_writer *writer = etcd_db_writer_new(path);
     enum error error = ERR_OK;
     while (error == ERR_OK && !etcd_db_writer_done(writer)) error = etcd_db_writer_step(writer, &disk.port, out, text);
     if (error == ERR_OK) assert_int_equal(out->size, etcd_db_writer_file_bytes(writer));

@@ -41,8 +41,6 @@ FACE = {
     "server": {
         "replog/host/member.h",
         "replog/configuration/member_config.h",
-        "replog/files/disk_tools.h",
-        "replog/snapshot/snapshot_store.h",
     },
     "node": {
         "replog/core/replog.h",

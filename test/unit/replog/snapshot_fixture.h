@@ -161,8 +161,9 @@ static inline void on_made(void *user, raft_index index, uint64_t size_bytes)
     node->made_index = index;
 }
 
-static inline void on_not_made(void *user, const char *text)
+static inline void on_not_made(void *user, bool is_full, const char *text)
 {
+    (void)is_full;
     struct node *node = user;
     assert_true(text[0] != 0);
     node->not_made_count++;

@@ -49,11 +49,10 @@
 
 static struct clients_fixture fixture;
 
-/* There is no snapshot. The host would have to copy the file. */
-static enum error open_snapshot(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
-                                struct snapshot_download **out)
+/* There is no snapshot. test_snapshot_download.c checks the steps of a download. */
+static enum error open_snapshot(void *host, struct api_snapshot_kind kind, struct snapshot_download **out)
 {
-    (void)host, (void)kind, (void)read, (void)user, (void)out;
+    (void)host, (void)kind, (void)out;
     return ERR_NOT_READY;
 }
 

@@ -519,6 +519,8 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     os_disk_init(&context->bootstrap_disk);
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
+    context->bootstrap_disk.ballast_directory = context->writer_disk.ballast_directory =
+        context->config->snapshot_directory;
     context->writer_disk.waits_for_files = true;
     /* Read-ahead takes 4 MiB, which is too much for a witness or a low memory limit. */
     context->bootstrap_disk.avoid_read_ahead = context_is_witness(context) || context_has_low_limit(context);

@@ -415,6 +415,23 @@ static bool is_aligned(const void *data, uint64_t offset, size_t size)
     return ((uintptr_t)data | offset | size) % DISK_ALIGNMENT == 0;
 }
 
+/* Frees a part of the ballast for a write that ends at `end`, unless it extends the file. Preserves errno. */
+static bool shrink_ballast(struct disk *disk, const struct disk_file *file, uint64_t end)
+{
+    const char *directory = CONTAINER_OF(disk, struct os_disk, port)->ballast_directory;
+    if (directory == NULL) return false;
+    int number = errno;
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/" DISK_BALLAST_FILE, directory);
+
+    struct stat status;
+    bool overwrites = fstat(file->fd, &status) == 0 && end <= (uint64_t)status.st_size;
+    bool has_ballast = overwrites && stat(path, &status) == 0 && status.st_size > 0;
+    bool has_shrunk = has_ballast && truncate(path, status.st_size - MIN(status.st_size, DISK_BALLAST_STEP_BYTES)) == 0;
+    errno = number;
+    return has_shrunk;
+}
+
 /* `flags` are those of pwritev2(2). */
 static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data, size_t size,
                              int flags)
@@ -440,6 +457,8 @@ static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t
             file->direct_fd = -1;
             continue;
         }
+        /* Unlike a failed sync, this loses nothing: the same bytes are written again. */
+        if (count < 0 && error_of_file(errno) == ERR_NO_SPACE && shrink_ballast(disk, file, offset + size)) continue;
         if (count < 0) return file_failed(disk, "write", file);
         if (count == 0) {
             errno = EIO;
@@ -489,6 +508,7 @@ bool os_disk_background_ended(struct disk_write *write, int64_t result)
     /* With these errors nothing was written, so the write can be redone. ECANCELED means that the kernel couldn't start
        an io_uring worker thread. */
     if (number == EAGAIN || number == EINTR || number == ECANCELED || is_unsupported(number)) return false;
+    if (error_of_file(number) == ERR_NO_SPACE) return false; /* the ballast may help */
     write->outcome.error = error_of_file(number);
     format_disk_error(write->outcome.text, "write", write->file->path, number);
     return true;

@@ -26,6 +26,9 @@ struct os_disk {
     bool avoid_direct;            /* never use O_DIRECT, as if no file system supported it */
     /* Disables read-ahead, which costs memory and is useless if files are closed after each read. */
     bool avoid_read_ahead;
+    /* Borrowed; may be NULL. On a copy-on-write file system, even overwriting needs space. If there is none, it is taken
+       from the DISK_BALLAST_FILE in this directory. */
+    const char *ballast_directory;
     int listings; /* inotify descriptor that reports directory listings, or -1 */
     /* listed_at is when another process last listed the directory. copied_since is when that process presumably began
        copying the files, or 0 if no copy is in progress. */

@@ -4,11 +4,14 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -55,6 +58,7 @@ static struct {
     uint64_t unwritten_bytes;   /* allocated since writeback was last started */
     const char *problem;        /* why the file last couldn't grow, or NULL */
     time_ns retry_at;
+    bool has_warned;
 
     bool was_in_use; /* as of the last os_overflow_status, like logged_problem */
     const char *logged_problem;
@@ -88,6 +92,7 @@ static void overflow_measure(uint64_t pending_bytes)
 
     /* What has overflowed needs the free memory as its cache. */
     short_bytes += state.heap != NULL ? overflow_heap_used_bytes(state.heap) : 0;
+    if (state.shortage != MEM_EXHAUSTED && free_bytes <= exhausted_bytes) state.retry_at = 0; /* see overflow_commit */
     state.shortage = free_bytes > short_bytes ? MEM_PLENTY : free_bytes > exhausted_bytes ? MEM_SHORT : MEM_EXHAUSTED;
     uint64_t next_bytes = state.shortage == MEM_PLENTY ? short_bytes : MIN(exhausted_bytes, free_bytes);
     state.credit_bytes = MAX((free_bytes - next_bytes) / 2, capacity / 128);
@@ -117,6 +122,12 @@ static enum mem_shortage overflow_check(size_t allocated_bytes, uint64_t expecte
 
 static bool overflow_fail(const char *problem)
 {
+    /* The process may be killed before os_overflow_status can log, and the logger might allocate. */
+    static const char text[] =
+        "coracle: memory is exhausted, and the disk can't take the overflow; add memory, or free disk space\n";
+    if (state.shortage == MEM_EXHAUSTED && !state.has_warned)
+        state.has_warned = write(STDERR_FILENO, text, sizeof text - 1) > 0;
+
     state.problem = problem;
     state.retry_at = clock_now() + RETRY_INTERVAL;
     return false;
@@ -128,13 +139,18 @@ static void overflow_discard(size_t offset, size_t size_bytes)
     fallocate(state.file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)size_bytes);
 }
 
+/* Once memory is exhausted, only this part of the log's reserve is kept. It is of no use to a process that is killed. */
+#define LAST_RESERVE_DIVISOR 16u
+
 /* The blocks are allocated beforehand, because a write to a mapping can't fail with ENOSPC. */
 static bool overflow_commit(size_t offset, size_t size_bytes)
 {
     if (clock_now() < state.retry_at) return false;
     struct statfs disk;
     bool has_size = fstatfs(state.file, &disk) == 0 && disk.f_blocks > 0;
-    if (has_size && disk.f_bavail * (uint64_t)disk.f_bsize < state.config.disk_reserve_bytes + size_bytes)
+    uint64_t reserve_bytes =
+        state.config.disk_reserve_bytes / (state.shortage == MEM_EXHAUSTED ? LAST_RESERVE_DIVISOR : 1);
+    if (has_size && disk.f_bavail * (uint64_t)disk.f_bsize < reserve_bytes + size_bytes)
         return overflow_fail("the disk is nearly full");
 
     int error = posix_fallocate(state.file, (off_t)offset, (off_t)size_bytes);
@@ -201,6 +217,11 @@ static bool overflow_map_file(void)
 static bool overflow_open(void)
 {
     if (clock_now() < state.retry_at || !overflow_create_file()) return false;
+    /* Without this flag, btrfs needs new space whenever a page is rewritten. */
+    int flags = FS_NOCOW_FL;
+    struct statfs disk;
+    if (fstatfs(state.file, &disk) == 0 && (uint32_t)disk.f_type == BTRFS_SUPER_MAGIC)
+        ioctl(state.file, FS_IOC_SETFLAGS, &flags);
     if (overflow_map_file()) return true;
     close(state.file);
     return false;

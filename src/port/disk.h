@@ -35,6 +35,11 @@ struct disk_lock;
 /* The free space of a file system that reports no size, such as ramfs. It is more than anybody needs. */
 #define DISK_SPACE_UNKNOWN UINT64_MAX
 
+/* A file in the snapshot directory that reserves space (replog/host/disk_reserve.h). It is allocated and given up in
+   steps, because btrfs frees only entire extents. */
+#define DISK_BALLAST_FILE "ballast"
+#define DISK_BALLAST_STEP_BYTES (1024u * 1024)
+
 struct disk {
     const struct disk_operations *operations;
     char error_text[ERROR_TEXT_BYTES]; /* describes the last failed operation */

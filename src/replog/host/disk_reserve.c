@@ -44,7 +44,7 @@ static uint64_t measure_free_bytes(struct disk *disk, const char *directory)
 static uint64_t adjust_ballast(const struct member_config *config, const struct disk_reserve_job *job,
                                struct disk *disk)
 {
-    char *path = path_join(config->snapshot_directory, DISK_RESERVE_FILE);
+    char *path = path_join(config->snapshot_directory, DISK_BALLAST_FILE);
     struct disk_file *file;
     enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_UNCACHED, &file);
     mem_free(path);
@@ -54,7 +54,8 @@ static uint64_t adjust_ballast(const struct member_config *config, const struct 
     disk_size(disk, file, &bytes);
     bool releases = job->releases;
     if (bytes < full_bytes && measure_free_bytes(disk, config->snapshot_directory) >= job->fills_from_bytes) {
-        releases = disk_allocate(disk, file, bytes, full_bytes - bytes) != ERR_OK;
+        for (; bytes < full_bytes && !releases; bytes += DISK_BALLAST_STEP_BYTES)
+            releases = disk_allocate(disk, file, bytes, MIN(full_bytes - bytes, DISK_BALLAST_STEP_BYTES)) != ERR_OK;
         bytes = full_bytes;
     }
     if (releases) disk_truncate(disk, file, 0);
@@ -114,7 +115,10 @@ static void measure_if_due(struct disk_reserve *reserve, const struct replog *re
 {
     uint32_t segment_count = wal_segment_count(reserve->wal);
     uint64_t epoch = snapshot_store_current(reserve->snapshots)->epoch;
-    bool has_changed = segment_count != reserve->segment_count || epoch != reserve->epoch;
+    uint64_t unused_steps = wal_unused_bytes(reserve->wal) / DISK_BALLAST_STEP_BYTES;
+    bool has_changed =
+        segment_count != reserve->segment_count || epoch != reserve->epoch || unused_steps < reserve->unused_steps;
+    reserve->unused_steps = unused_steps;
     bool is_watched = reserve->is_tight || wal_is_full(reserve->wal);
     if (!has_changed && (!is_watched || timer_is_running(reserve->measure, now))) return;
     /* While there are two snapshots, the free space says nothing about the next one. */
@@ -185,6 +189,9 @@ void disk_reserve_snapshot_ended(struct disk_reserve *reserve, bool is_saved, ti
 
 bool disk_reserve_is_full(const struct disk_reserve *reserve)
 {
+    uint64_t full_bytes = full_ballast_bytes(reserve->config);
+    bool is_partial = reserve->ballast_bytes > 0 && reserve->ballast_bytes < full_bytes;
+    if (is_partial && reserve->snapshot_free_bytes < full_bytes) return true;
     return wal_is_full(reserve->wal) || reserve->lacks_snapshot_space;
 }
 

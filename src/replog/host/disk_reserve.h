@@ -11,6 +11,9 @@
  * 3. A ballast file in the snapshot directory, in case another process takes all free space. It is emptied only
  *    when a snapshot or an append needs its space, because that process may still be writing.
  *
+ * On a copy-on-write file system, the first reserve doesn't hold. The disk port then shortens the ballast for each
+ * overwrite that lacks space (os/disk.h). The disk counts as full from then on, so that the rest is left for deletes.
+ *
  * Before it comes to that, the disk is TIGHT. The member then retains no WAL for lagging peers, and creates a snapshot
  * whenever that frees space. For example, with 1 GB of data and the default segments, the disk is tight below 1.3 GB of
  * free space, and full below 1 GB. Deleting a tenth and compacting the history then lets a snapshot of 0.9 GB through.
@@ -26,7 +29,6 @@
 #include "replog/log/wal.h"
 #include "replog/snapshot/snapshot_store.h"
 
-#define DISK_RESERVE_FILE "ballast"
 #define DISK_RESERVE_BALLAST_BYTES_MAX (8u * 1024 * 1024) /* the ballast is no larger than a segment */
 
 /* The owner sets the first four fields, which are borrowed, and zeroes the rest. */
@@ -40,6 +42,7 @@ struct disk_reserve {
     bool lacks_snapshot_space;
     struct timer measure;   /* until the next measurement, while the disk is tight */
     uint32_t segment_count; /* of the WAL, at the last measurement */
+    uint64_t unused_steps;  /* wal_unused_bytes in units of DISK_BALLAST_STEP_BYTES, as last seen */
     uint64_t epoch;         /* of the current snapshot, likewise */
     struct timer backoff;   /* no snapshot is created while it runs, because the last one failed */
     uint32_t failed_count;  /* snapshots that failed in a row */
@@ -64,7 +67,7 @@ void disk_reserve_reclaim(struct disk_reserve *reserve, struct replog *replog, t
 /* Reports that a snapshot has ended, whatever it was created for. */
 void disk_reserve_snapshot_ended(struct disk_reserve *reserve, bool is_saved, time_ns now);
 
-/* Returns true if the next WAL segment or the next snapshot doesn't fit. */
+/* Returns true if the next WAL segment or the next snapshot doesn't fit, or if overwrites use the ballast. */
 bool disk_reserve_is_full(const struct disk_reserve *reserve);
 /* Returns true if the WAL has only the space left that is kept for elections. */
 bool disk_reserve_is_exhausted(const struct disk_reserve *reserve);

@@ -2,6 +2,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "../unit.h"
@@ -72,6 +73,11 @@ TEST(the_file_is_used_only_while_memory_is_short_and_the_disk_is_not)
         assert_null(wrong_count);
     }
     assert_int_equal(os_overflow_status().overflow_bytes, 0);
+
+    struct statvfs disk;
+    assert_int_equal(statvfs("/var/tmp", &disk), 0);
+    enable(1, 2 * disk.f_bavail * disk.f_frsize); /* exhausted memory may take most of the reserve */
+    assert_int_equal(overflow_of_a_block(), 4 * MIB);
 
     enable(1, UINT64_MAX / 2);
     assert_int_equal(overflow_of_a_block(), 0);

@@ -72,6 +72,7 @@ if unit_tests
             'endurance',
             'evidence',
             'forced_start',
+            'deleted_files',
             'full_disk',
             'guides_data',
             'handshake_cost',

@@ -25,6 +25,7 @@ replog_sources = files(
     'files/slot_file.c',
     'files/slots.c',
     'files/snapshot_format.c',
+    'host/deleted_files.c',
     'host/disk_reserve.c',
     'host/member.c',
     'host/member_forced_start.c',

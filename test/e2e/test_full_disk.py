@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
 """Full disks. Each node has its data on a small file system of its own, which outlasts the node's restarts."""
 
+# needs: btrfs-progs mount
+
 import base64
 import contextlib
 import os
 import pathlib
 import subprocess
+import tempfile
 import unittest
 
 import cluster as e2e
@@ -30,12 +33,24 @@ def is_rejected(response):
     return b"database space exceeded" in response.body
 
 
-class Disk:
-    """A tmpfs in a mount namespace that a sleeping process holds."""
+def btrfs_mount_command(image, directory, size_mib):
+    return f'truncate -s {size_mib}M "{image}" && mkfs.btrfs -q -m single "{image}" >/dev/null && mount -o loop "{image}" "{directory}"'
 
-    def __init__(self, test, node, size_mib):
+
+def btrfs_works():
+    with tempfile.TemporaryDirectory() as directory:
+        command = ["unshare", "--mount", "sh", "-c", btrfs_mount_command(f"{directory}/image", directory, 128)]
+        return e2e.mounts_work() and subprocess.run(command, capture_output=True).returncode == 0
+
+
+class Disk:
+    """A tmpfs, or a btrfs, in a mount namespace that a sleeping process holds."""
+
+    def __init__(self, test, node, size_mib, btrfs=False):
         node.data.mkdir(parents=True)
         mount = f'mount -t tmpfs -o size={size_mib}m none "{node.data}" && echo && exec cat'
+        if btrfs:
+            mount = f'{btrfs_mount_command(node.directory / "image", node.data, size_mib)} && echo && exec cat'
         holder = test.enterContext(subprocess.Popen(["unshare", "--mount", "sh", "-c", mount], stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         test.assertTrue(holder.stdout.readline())
         node.prefix = ["nsenter", f"--target={holder.pid}", "--mount", f"--wd={node.data.parent}"]
@@ -47,16 +62,19 @@ class Disk:
 
     def fill(self):
         """Takes all free space, as another process would."""
-        with open(self.path / "filler", "ab", buffering=0) as file, contextlib.suppress(OSError):
-            while file.write(bytes(1 << 16)):
-                pass
+        with open(self.path / "filler", "ab", buffering=0) as file:
+            for size in 1 << 16, 4096, 4096:  # btrfs finds more space after a sync
+                with contextlib.suppress(OSError):
+                    while file.write(bytes(size)):
+                        pass
+                os.fsync(file.fileno())
 
 
 @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
 class FullDiskTest(e2e.TestCase):
-    def start(self, *sizes_mib):
+    def start(self, *sizes_mib, btrfs=False):
         cluster = self.cluster(len(sizes_mib), {"log-segment-bytes": 4 * MIB})
-        self.disks = [Disk(self, node, size) for node, size in zip(cluster.nodes, sizes_mib)]
+        self.disks = [Disk(self, node, size, btrfs) for node, size in zip(cluster.nodes, sizes_mib)]
         cluster.start().wait_until_writable()
         return cluster
 
@@ -117,6 +135,36 @@ class FullDiskTest(e2e.TestCase):
         self.assert_recovers(cluster, 4)
         for disk in self.disks:
             self.assertGreater(disk.free_bytes(), 4 * MIB)
+
+    def test_backups_need_no_space(self):
+        cluster = self.start(60)
+        node, directory = cluster.nodes[0], pathlib.Path(self.directory())
+        for number in range(20):  # too much for the ballast
+            self.assertEqual(put(node, f"key-{number:03}").status, 200)
+        self.disks[0].fill()
+        self.put_until_rejected(cluster, 20)
+        self.assert_json_error(node.request("POST", "/v1/snapshot"), 507, "no_space")
+
+        count = call(node, "kv/range", key=b64("\0"), range_end=b64("\0"), count_only=True).json()["count"]
+        for command in ["backup"], ["etcdctl", "snapshot", "save"]:
+            saved = e2e.coracle(*command, directory / command[0], f"--endpoints={node.endpoint()}")
+            self.assertEqual(saved.returncode, 0, saved.stderr)
+            self.assertIn(f"keys {count} ", e2e.coracle("backup", "--check", directory / command[0]).stdout)
+        self.assertEqual(node.stop(), 0)
+
+    @unittest.skipUnless(btrfs_works(), "btrfs can't be mounted")
+    def test_a_file_system_that_needs_space_to_overwrite(self):
+        cluster = self.start(128, btrfs=True)
+        node = cluster.nodes[0]
+        for number in range(20):
+            self.assertEqual(put(node, f"key-{number:03}").status, 200)
+        self.disks[0].fill()
+        count = self.put_until_rejected(cluster, 20)
+        self.assertEqual(node.stop(), 0)
+        self.disks[0].fill()
+        cluster.start().wait_for_leader()
+        self.delete_and_compact(node, count - 1)
+        self.assert_recovers(cluster, 1)
 
     def test_small_disks_of_followers_keep_their_reserve(self):
         cluster = self.start(400, 60, 80)

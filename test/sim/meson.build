@@ -8,6 +8,7 @@ sim_sources = files(
     'checks/sim_history.c',
     'checks/sim_liveness.c',
     'checks/sim_slow_check.c',
+    'clients/sim_backup.c',
     'clients/sim_caller.c',
     'clients/sim_go_client.c',
     'clients/sim_holders.c',

@@ -95,6 +95,7 @@
     X(DEDUP_OF_A_LATER_INDEX, "a snapshot contains the deduplication window of a later index")                         \
     X(CONTENT_SCRUB_RESTARTS, "the content scrub restarts at the first key after a snapshot")                          \
     X(CONTENT_SCRUB_SEES_DEAD, "the content scrub reads tombstones that aren't freed yet")                             \
+    X(STOP_IGNORES_DELETED_FILES, "a member that stops doesn't look for deleted files")                                \
     X(PREFIX_QUOTAS_NOT_LOADED, "a member that loads a snapshot loses the prefix quotas")                              \
     X(COMPARES_WITH_THE_PAST, "a transaction's comparisons see the state before the last change")                      \
     X(APPLY_CHECKS_MEMORY, "a member whose memory is full rejects puts when it applies them")                          \

@@ -1036,6 +1036,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
         sim_insider_init(&run->insider, &run->cluster);
         run->members.distrusts_learners = true;
     }
+    sim_backup_init(&run->nemesis.backup, &run->cluster, endpoints, node_count);
     sim_world_random(&run->world, "tenant", 0, &own);
     if (has_process && load.etcd_per_mille == 0 && random_chance(&own, TENANT_PER_MILLE))
         sim_tenant_init(&run->tenant, &run->cluster, last + 2, endpoints,
@@ -1073,6 +1074,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
 
     sim_members_free(&run->members);
     sim_intruder_free(&run->intruder);
+    sim_backup_free(&run->nemesis.backup);
     sim_tenant_free(&run->tenant);
     sim_users_free(&run->users);
     sim_join_tokens_free(&run->tokens);

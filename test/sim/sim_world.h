@@ -21,7 +21,8 @@
 #include "test/sim/sim_trace.h"
 
 #define SIM_NODES_MAX 8u
-#define SIM_CLIENTS_END 40u /* a run divides the numbers up to here among its clients; later ones have fixed roles */
+#define SIM_CLIENTS_END 39u /* a run divides the numbers up to here among its clients; later ones have fixed roles */
+#define SIM_PROCESS_BACKUP 39u
 #define SIM_PROCESS_OPERATOR 40u
 #define SIM_PROCESS_LIVENESS 41u
 #define SIM_PROCESS_ORIGINALS_WRITER 42u

@@ -433,13 +433,15 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
 
     for (size_t at = 0; at < chunk.data.size; at += PIECE_BYTES) send_piece(call, &chunk, at);
     call->sent_bytes += chunk.data.size;
-    if (!chunk.is_digest) {
+    if (chunk.data.size == 0) {
+        snapshot_on_drained(stream);
+    } else if (!chunk.is_digest) {
         etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
-        return;
+    } else {
+        snapshot_on_close(stream);
+        if (!call->client_reports && !call->is_stale) record_backup(stream);
+        etcd_stream_finish(stream, GRPC_OK, "");
     }
-    snapshot_on_close(stream);
-    if (!call->client_reports && !call->is_stale) record_backup(stream);
-    etcd_stream_finish(stream, GRPC_OK, "");
 }
 
 static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)

@@ -125,8 +125,7 @@ enum error disk_make_directory(struct disk *disk, const char *path)
     return error == ERR_OK ? disk_sync_parent(disk, path) : error;
 }
 
-/* Returns ERR_OK if the file exists, ERR_NO_FILE if it doesn't, or another error from opening it. */
-static enum error disk_check_exists(struct disk *disk, const char *path)
+enum error disk_check_exists(struct disk *disk, const char *path)
 {
     struct disk_file *file;
     enum error error = disk_open(disk, path, DISK_READ, &file);

@@ -27,6 +27,8 @@ void disk_text_format(char out[static ERROR_TEXT_BYTES], const char *format, ...
    0. */
 enum error disk_check_free_space(struct disk *disk, const char *directory, uint64_t bytes, const char *what_for);
 
+/* Returns ERR_OK if the file exists, ERR_NO_FILE if it doesn't, or another error from opening it. */
+enum error disk_check_exists(struct disk *disk, const char *path);
 /* Opens the file, reads from it as disk_read does, and closes it. */
 enum error disk_read_file(struct disk *disk, const char *path, uint64_t offset, void *data, size_t size, size_t *got);
 

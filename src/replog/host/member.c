@@ -542,6 +542,7 @@ void member_tick(struct member *member)
     snapshot_create_await_log(member->snapshots);
     snapshot_store_tick(member->snapshots);
     scrub_tick(member->scrub, now);
+    if (!member->closing && !timer_is_running(member->timers.check_files, now)) deleted_files_check(member);
     member_correct_own_entry(member);
     member_update_admission(member);
     member_record_addresses(member);
@@ -638,6 +639,7 @@ void member_free(struct member *member)
     startup_verification_free(&member->verification);
     buffer_free(&member->report);
     scrub_free(member->scrub);
+    deleted_files_free(&member->file_check);
     snapshot_store_free(member->snapshots);
     replog_effects_free(&member->effects);
     replog_effects_free(&member->executing);
@@ -680,6 +682,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     if (member->replog != NULL) member_update_peers(member);
     timer_set(&member->obstacle_log.check, member_now(member));
     timer_set(&member->timers.rewrite_state, member_now(member) + REWRITE_STATE_INTERVAL);
+    timer_set(&member->timers.check_files, member_now(member) + DELETED_FILES_INTERVAL);
     member->started = true;
     return ERR_OK;
 }
@@ -699,21 +702,52 @@ void member_transfer_leadership(struct member *member)
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_TRANSFER}});
 }
 
+static bool member_needs_repair(const struct member *member)
+{
+    raft_index until;
+    return wal_corrupt_segments(member->wal, &until) > 0 || snapshot_store_needs_replacement(member->snapshots);
+}
+
 void member_close(struct member *member)
 {
     member->closing = true;
     scrub_stop(member->scrub);
-    snapshot_store_abort_create(member->snapshots);
+    if (!member_needs_repair(member)) snapshot_store_abort_create(member->snapshots);
     peers_stop(member->peers);
+}
+
+static bool member_disk_is_idle(const struct member *member)
+{
+    return wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
+           snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) && member->file_check.count == 0 &&
+           disk_reserve_idle(&member->reserve) && !quorum_recovery_has_job(&member->recovery);
+}
+
+/* Memory may have the last copy of what a missing file held. Each step is tried only once, so that the stop ends. */
+static void member_take_close_step(struct member *member)
+{
+    if (member->close_step == CLOSE_CHECK_FILES) {
+        deleted_files_check(member);
+    } else if (member_needs_repair(member) && member->close_step == CLOSE_REMOVE_LOG) {
+        member_compact_log(member);
+    } else if (member_needs_repair(member) && !member->is_witness) {
+        snapshot_store_create(member->snapshots, member->replog);
+    }
+    member->close_step++;
 }
 
 bool member_is_closed(struct member *member)
 {
-    bool is_idle = wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
-                   snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) &&
-                   disk_reserve_idle(&member->reserve) && !quorum_recovery_has_job(&member->recovery);
-    if (!is_idle) return false;
+    snapshot_create_await_log(member->snapshots);
+    if (member->replog == NULL || member->removed) member->close_step = CLOSE_RECORD_STOP;
+    while (member->close_step != CLOSE_RECORD_STOP && member_disk_is_idle(member)) member_take_close_step(member);
+    if (member->failed || !member_disk_is_idle(member)) return false;
     if (member->state.stopped || member->replog == NULL) return true;
+
+    if (member_needs_repair(member)) {
+        logger_error(member->ports.logger, "stopping with missing or corrupt files that could not be rewritten",
+                     "remedy=\"the next start needs the other members, or a backup\"");
+    }
     member->state.stopped = true;
     member->state.removed = member->removed;
     member_record_upgrade_wait(member);

@@ -103,7 +103,8 @@ bool member_can_transfer_leadership(const struct member *member);
 bool member_reaches_quorum(const struct member *member);
 /* Begins a clean shutdown: sends PEER_GOODBYE to the peers, and starts no new work. */
 void member_close(struct member *member);
-/* Returns true once the clean shutdown is durably recorded. Poll it after member_close. */
+/* Returns true once the clean shutdown is durably recorded. Poll it after member_close. If files were deleted or are
+   corrupt, a snapshot is created first. */
 bool member_is_closed(struct member *member);
 
 /* For metrics and status. */

@@ -7,6 +7,7 @@
  *      member_peers.c          handshakes and peer messages; bootstrap, joining, membership changes
  *      member_forced_start.c   force_start and force_new_cluster
  *      presence.c              which other members run, and with which data
+ *      deleted_files.c         notices files that were deleted
  *      member_step.c           steps the replicated log, and records fatal errors
  */
 #ifndef CORACLE_REPLOG_HOST_MEMBER_INTERNAL_H
@@ -102,6 +103,21 @@ struct obstacle_log {
     struct timer repeat;
 };
 
+/* The job of deleted_files.c. It is in flight while `count` isn't 0. */
+struct file_check {
+    struct disk_job job;
+    struct checked_file {
+        enum corrupt_file kind;
+        uint64_t number; /* of a segment, or the epoch of a snapshot */
+        char *path;
+        bool is_missing;
+    } * files;
+    uint32_t count, capacity;
+    bool lacks_lock;
+    uint64_t state_identity; /* disk_identity of the Raft state: first the known one, and then the one found */
+    uint64_t log_id;         /* in that file, if it may be a new one; otherwise 0 */
+};
+
 struct member {
     struct member_config *config;
     struct member_ports ports;
@@ -124,6 +140,8 @@ struct member {
     struct snapshot_store *snapshots;
     struct scrub *scrub;
     struct repair repair;
+    struct file_check file_check;
+    enum { CLOSE_CHECK_FILES, CLOSE_SAVE_DATA, CLOSE_REMOVE_LOG, CLOSE_RECORD_STOP } close_step; /* the next one */
     struct disk_reserve reserve;
     bool is_witness;
     struct log_position next_base; /* on a witness: becomes state.base once all data members have stored it */
@@ -154,6 +172,7 @@ struct member {
     bool started_removed;
 
     struct {
+        struct timer check_files;    /* until deleted_files_check runs */
         struct timer forced_wait;    /* until a pending force_new_cluster takes effect */
         struct timer own_entry;      /* until member_correct_own_entry runs; stopped once the entry is up to date */
         struct timer unknown_member; /* runs after a node with data has shown an unknown key */
@@ -200,6 +219,14 @@ void member_set_names(const struct configuration *members, member_set set, char 
 /* ---- member_obstacle.c and quorum_recovery.c; call both on each tick, the second only with a log ---- */
 void member_log_obstacle(struct member *member);
 void quorum_recovery_tick(struct member *member);
+
+/* ---- deleted_files.c ---- */
+
+#define DELETED_FILES_INTERVAL (5 * TIME_NS_PER_S)
+
+/* Starts a check, unless one is in flight. The member must have a log. */
+void deleted_files_check(struct member *member);
+void deleted_files_free(struct file_check *check);
 
 /* ---- member_forced_start.c ---- */
 

@@ -74,6 +74,10 @@ static enum error open_segment(struct wal_write *write, struct disk *disk)
 {
     if (write->target.file != NULL) disk_close(disk, write->target.file);
     write->target.file = NULL;
+    const char *directory = CONTAINER_OF(write, struct wal, write)->config.directory;
+    enum error error =
+        write->begins_segment ? wal_restore_spare(disk, directory, write->path, write->header.size_bytes) : ERR_OK;
+    if (error != ERR_OK) return error;
     return disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
 }
 

@@ -257,7 +257,8 @@ static enum error discard_snapshot_file(struct snapshot_task *task, struct disk 
 static void snapshot_task_run(struct disk_job *job, struct disk *disk)
 {
     struct snapshot_task *task = CONTAINER_OF(job, struct snapshot_task, job);
-    enum error error = ERR_OK;
+    enum error error = disk_make_directory(disk, task->directory); /* somebody may have deleted it */
+    if (disk_outcome_set(&task->outcome, error, disk) != ERR_OK) return;
     switch (task->action) {
     case SNAPSHOT_WRITE:
         error = write_snapshot_data(task, disk);

@@ -48,6 +48,7 @@
 #ifndef CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 #define CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 
+#include "test/sim/faults/sim_files.h"
 #include "test/sim/sim_cluster.h"
 
 #define SIM_CORRUPTIONS(X)                                                                                             \
@@ -119,6 +120,8 @@ void sim_budget_free(struct sim_fault_budget *budget);
 /* Corrupts the node's disk: immediately, or at a later operation for LOST, MISREAD and READ_ERROR. Returns false if the
    budget doesn't allow it now. Must not be called from within an event of the node's process. */
 bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind);
+/* Deletes a segment or a snapshot of a running node, and returns which. Returns false if that isn't allowed now. */
+bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned node, struct sim_location *out);
 /* Wipes the node's disk by the safe procedure: one node at a time, while all others are healthy. Returns false if that
    isn't possible now. */
 bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned node, time_ns down_for);

@@ -45,6 +45,8 @@
     X(ALL_DISKS_SLOW, "disks-slow", DISK, "all disks of that majority very slow")                                      \
     X(DISK_STALL, "disk-stall", DISK, "a disk stalled")                                                                \
     X(DISK_FULL, "disk-full", DISK, "a disk full for a while")                                                         \
+    X(FULL_AT_STEP, "full-at-step", DISK, "a disk full during a backup, a start or a membership change")               \
+    X(DELETED, "deleted", DISK, "a running node's segment or snapshot deleted")                                        \
     X(READ_ERROR, "read-error", DISK, "a read-only disk operation failed")                                             \
     X(BIT_FLIP, "bit-flip", DISK, "bits flipped on a disk")                                                            \
     X(ZEROED, "zeroed", DISK, "sectors of a disk zeroed")                                                              \

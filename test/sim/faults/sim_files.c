@@ -109,13 +109,14 @@ static bool has_later_batch(const struct sim_disk *disk, const struct sim_locati
     return search.found;
 }
 
-/* Returns the last index that is covered by the valid snapshot on the device, or 0 if there is no snapshot. */
-static raft_index snapshot_index(const struct sim_disk *disk)
+/* Returns the last index that is covered by the valid snapshot on the device, or 0 if there is no snapshot.
+   Sets `path` if the metadata names a file. */
+static raft_index snapshot_index(const struct sim_disk *disk, char path[static SIM_PATH_BYTES])
 {
     uint8_t file[SLOT_COUNT * SLOT_BYTES];
     struct snapshot_metadata metadata;
     uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES], path[SIM_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES], name[SNAPSHOT_NAME_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SIM_SLOT_SECTORS; sector++) {
         if (!sim_corruption_read(disk, SNAPSHOT_METADATA_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return 0;
     }
@@ -123,7 +124,7 @@ static raft_index snapshot_index(const struct sim_disk *disk)
     struct bytes bytes = bytes_of(file, sizeof file);
     if (snapshot_metadata_decode(bytes, &metadata, &generation, corruption) != ERR_OK) return 0;
     snapshot_name(metadata.epoch, name);
-    snprintf(path, sizeof path, "%s%s", SNAPSHOT_DIRECTORY, name);
+    snprintf(path, SIM_PATH_BYTES, "%s%s", SNAPSHOT_DIRECTORY, name);
     return sim_disk_file_is_durable(disk, path) && sim_corruption_sectors(disk, path) > 0 ? metadata.index : 0;
 }
 
@@ -131,24 +132,29 @@ static raft_index snapshot_index(const struct sim_disk *disk)
 static raft_index covered_index(const struct sim_disk *disk)
 {
     struct raft_state state;
-    raft_index index = snapshot_index(disk);
+    char path[SIM_PATH_BYTES];
+    raft_index index = snapshot_index(disk, path);
     bool is_saved =
         sim_files_slot_generation(disk, SIM_STATE_FILE, 0) == sim_files_slot_generation(disk, SIM_STATE_FILE, 1);
     return is_saved && sim_files_read_state(disk, &state) && state.base.index > index ? state.base.index : index;
 }
 
-/* Returns true if the log no longer uses the file. The file may become a spare without being checked again. */
-static bool is_retired(const struct sim_disk *disk, struct wal_file file)
+static bool read_log_metadata(const struct sim_disk *disk, struct wal_metadata *out)
 {
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-    struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SIM_SLOT_SECTORS; sector++) {
-        if (!sim_corruption_read(disk, LOG_METADATA_FILE, sector, slots + sector * SIM_SECTOR_BYTES)) return true;
+        if (!sim_corruption_read(disk, LOG_METADATA_FILE, sector, slots + sector * SIM_SECTOR_BYTES)) return false;
     }
-    return wal_metadata_decode(bytes_of(slots, sizeof slots), &metadata, &generation, corruption) != ERR_OK ||
-           file.number < metadata.first_segment;
+    return wal_metadata_decode(bytes_of(slots, sizeof slots), out, &generation, corruption) == ERR_OK;
+}
+
+/* Returns true if the log no longer uses the file. The file may become a spare without being checked again. */
+static bool is_retired(const struct sim_disk *disk, struct wal_file file)
+{
+    struct wal_metadata metadata;
+    return !read_log_metadata(disk, &metadata) || file.number < metadata.first_segment;
 }
 
 struct successor_search {
@@ -181,6 +187,19 @@ bool sim_files_sector_is_covered(const struct sim_disk *disk, const struct sim_l
     sim_disk_each_file(disk, SIM_LOG_DIRECTORY, find_successor, &search);
     return search.first_index != 0 && search.first_index <= covered_index(disk) + 1 &&
            has_later_segment_batch(disk, location);
+}
+
+bool sim_files_is_missing(const struct sim_disk *disk, const char *path)
+{
+    struct wal_file file;
+    if (sim_disk_find(disk, path) != NULL) return false;
+    struct wal_metadata metadata;
+    if (wal_segment_name_parse(name_of(path), &file))
+        return read_log_metadata(disk, &metadata) && file.number >= metadata.first_segment &&
+               file.number <= metadata.last_segment;
+    char current[SIM_PATH_BYTES] = "";
+    snapshot_index(disk, current);
+    return strcmp(path, current) == 0;
 }
 
 bool sim_files_segment_is_in_use(const struct sim_disk *disk, const char *path)

@@ -230,6 +230,62 @@ static void inject_corruption(struct sim_nemesis *nemesis, unsigned node, enum s
     sim_cluster_crash(nemesis->cluster, node, power_loss, up_to(nemesis, DOWN_NS_MAX));
 }
 
+static void fill_disk(struct sim_nemesis *nemesis, unsigned number, uint64_t free_bytes)
+{
+    struct sim_world *world = nemesis->cluster->world;
+    struct sim_node *node = &nemesis->cluster->nodes[number];
+    node->may_fail = true;
+    node->disk.capacity_bytes = sim_disk_used_bytes(&node->disk) + free_bytes;
+    if (node->disk.copied) nemesis->clones.live_copy.disk_was_full = true;
+    if (!sim_event_scheduled(&nemesis->disks_heal)) {
+        sim_world_schedule(world, &nemesis->disks_heal, world->now + up_to(nemesis, HEAL_NS_MAX));
+    }
+}
+
+static void inject_full_at_step(struct sim_nemesis *nemesis, unsigned number)
+{
+    static const char *const events[] = {
+        "WAL recovery finished",
+        "a new node requests to join the cluster",
+        "joined the cluster",
+        "receiving snapshot from the leader",
+        "resetting the WAL after a snapshot",
+        "promoting a new member to voter: it has caught up",
+        "removing the replaced member",
+    };
+    nemesis->full_at_event = events[random_below(&nemesis->random, ARRAY_COUNT(events))];
+    if (random_chance(&nemesis->random, 500)) {
+        for (unsigned i = 0; i < nemesis->cluster->node_count; i++) fill_disk(nemesis, i, 1);
+        sim_backup_begin(&nemesis->backup);
+    } else {
+        fill_disk(nemesis, number, 1);
+        sim_cluster_stop(nemesis->cluster, number, up_to(nemesis, DOWN_NS_MAX));
+    }
+}
+
+/* Stops the node in half of the cases, before its periodic check. */
+static void inject_deletion(struct sim_nemesis *nemesis, unsigned number)
+{
+    struct sim_location location;
+    if (!sim_budget_delete_file(&nemesis->budget, number, &location)) return;
+    nemesis->deleted[number] = (struct sim_deleted_file){location, nemesis->cluster->nodes[number].starts};
+    if (random_chance(&nemesis->random, 500)) sim_cluster_stop(nemesis->cluster, number, up_to(nemesis, DOWN_NS_MAX));
+}
+
+/* After a clean stop, a node's files don't depend on a deleted one, unless the node has said so. */
+static void check_deletion(struct sim_nemesis *nemesis, unsigned number)
+{
+    const struct sim_node *node = &nemesis->cluster->nodes[number];
+    const struct sim_deleted_file *deleted = &nemesis->deleted[number];
+    if (node->state != SIM_NODE_EXITING || deleted->start != node->starts) return;
+    struct raft_state state;
+    if (!sim_files_read_state(&node->disk, &state) || !state.stopped || state.removed) return;
+    if (sim_files_is_missing(&node->disk, deleted->location.path)) {
+        sim_checker_violated(&nemesis->cluster->checker, "node-%u has stopped without noticing that it lacks %s",
+                             number + 1, deleted->location.path);
+    }
+}
+
 /* ---- slowness ---- */
 
 /* Lets a fault that is in effect continue, because the members need seconds to notice it. */
@@ -305,12 +361,13 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
         node->queue.stalled_until = world->now + up_to(nemesis, STALL_NS_MAX);
         break;
     case SIM_FAULT_DISK_FULL:
-        node->may_fail = true;
-        node->disk.capacity_bytes = sim_disk_used_bytes(&node->disk) + random_below(random, 512 * 1024);
-        if (node->disk.copied) nemesis->clones.live_copy.disk_was_full = true;
-        if (!sim_event_scheduled(&nemesis->disks_heal)) {
-            sim_world_schedule(world, &nemesis->disks_heal, world->now + up_to(nemesis, HEAL_NS_MAX));
-        }
+        fill_disk(nemesis, number, random_below(random, 512 * 1024));
+        break;
+    case SIM_FAULT_FULL_AT_STEP:
+        inject_full_at_step(nemesis, number);
+        break;
+    case SIM_FAULT_DELETED:
+        inject_deletion(nemesis, number);
         break;
     case SIM_FAULT_ISOLATE:
         for (unsigned i = 0; i < count; i++) {
@@ -520,6 +577,7 @@ static bool is_possible(enum sim_fault fault, unsigned node_count)
     case SIM_FAULT_LOST_WRITE:
     case SIM_FAULT_MISREAD:
     case SIM_FAULT_STATE_LOST:
+    case SIM_FAULT_DELETED:
     case SIM_FAULT_WIPE:
     case SIM_FAULT_STALE_DISK:
     case SIM_FAULT_MOVE:
@@ -537,6 +595,11 @@ static void sim_nemesis_logged(void *user, unsigned node, enum logger_level leve
 {
     struct sim_nemesis *nemesis = user;
     (void)level;
+    if (nemesis->full_at_event != NULL && strcmp(event, nemesis->full_at_event) == 0) {
+        nemesis->full_at_event = NULL;
+        fill_disk(nemesis, node, 1);
+    }
+    if (strstr(event, "stopping with missing") != NULL) nemesis->deleted[node].start = 0;
     sim_crash_points_on_log(&nemesis->crash_points, node, event);
     sim_scenario_on_log(&nemesis->scenario, node, event, fields);
 }
@@ -544,6 +607,7 @@ static void sim_nemesis_logged(void *user, unsigned node, enum logger_level leve
 static void iteration_ended(void *user, unsigned node)
 {
     struct sim_nemesis *nemesis = user;
+    check_deletion(nemesis, node);
     sim_scenario_on_iteration(&nemesis->scenario, node);
 }
 
@@ -658,6 +722,7 @@ void sim_nemesis_pause(struct sim_nemesis *nemesis)
     sim_world_cancel(world, &nemesis->heal);
     sim_world_cancel(world, &nemesis->disks_heal);
     sim_world_cancel(world, &nemesis->versions_heal);
+    nemesis->full_at_event = NULL;
     sim_crash_points_disarm(&nemesis->crash_points);
     sim_scenario_end(&nemesis->scenario);
     sim_slowness_end(&nemesis->slowness);

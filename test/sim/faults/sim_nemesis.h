@@ -5,11 +5,13 @@
 #ifndef CORACLE_SIM_FAULTS_SIM_NEMESIS_H
 #define CORACLE_SIM_FAULTS_SIM_NEMESIS_H
 
+#include "test/sim/clients/sim_backup.h"
 #include "test/sim/clients/sim_workload.h"
 #include "test/sim/faults/sim_clones.h"
 #include "test/sim/faults/sim_crash_points.h"
 #include "test/sim/faults/sim_fault_budget.h"
 #include "test/sim/faults/sim_faults.h"
+#include "test/sim/faults/sim_files.h"
 #include "test/sim/faults/sim_relocation.h"
 #include "test/sim/faults/sim_scenario.h"
 #include "test/sim/faults/sim_slowness.h"
@@ -24,6 +26,12 @@ struct sim_nemesis {
     struct sim_clones clones;
     struct sim_relocation relocation;
     struct sim_slowness slowness;
+    struct sim_backup backup;  /* the run initializes and frees it */
+    const char *full_at_event; /* the disk of the node that next logs this becomes full; may be NULL */
+    struct sim_deleted_file {
+        struct sim_location location;
+        uint64_t start; /* the node's start in which it was deleted; 0 if there is nothing to check */
+    } deleted[SIM_NODES_MAX];
     struct random random;
     struct sim_event next, second_outage, heal, disks_heal, versions_heal;
     sim_fault_set allowed;

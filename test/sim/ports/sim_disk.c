@@ -423,6 +423,12 @@ static enum error operation_rename(struct disk *port, const char *from, const ch
     return ERR_OK;
 }
 
+void sim_disk_unlink(struct sim_disk *disk, const char *path)
+{
+    change_add(disk, path, NULL, sim_disk_find(disk, path));
+    names_remove(disk, &disk->current, path);
+}
+
 static enum error operation_remove(struct disk *port, const char *path)
 {
     struct sim_disk *disk = sim_disk_of(port);

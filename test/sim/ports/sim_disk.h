@@ -103,6 +103,8 @@ void sim_disk_kill(struct sim_disk *disk);
 /* Ends the process: closes its files and releases its locks. With power_loss, the cache is lost as well. */
 void sim_disk_restart(struct sim_disk *disk, bool power_loss);
 
+/* Deletes a file as another process would: no injected fault applies. */
+void sim_disk_unlink(struct sim_disk *disk, const char *path);
 /* Replaces the disk by an empty one. No process may be using it. */
 void sim_disk_wipe(struct sim_disk *disk);
 

@@ -13,10 +13,9 @@
 
 /* A host with one file. Each byte of the file depends on its position. */
 struct snapshot_download {
-    api_snapshot_reader read;
-    void *user;
     uint64_t at;
-    bool reading, closed;
+    enum error error;
+    bool closed;
 };
 
 static struct fixture fixture;
@@ -24,21 +23,14 @@ static struct fake_carrier carrier;
 static struct snapshot_download host;
 static enum error open_error;
 
-static enum error open_download(void *user, struct api_snapshot_kind kind, api_snapshot_reader read, void *reader,
-                                struct snapshot_download **out)
+static enum error open_download(void *user, struct api_snapshot_kind kind, struct snapshot_download **out)
 {
     assert_false(kind.own_format);
     struct snapshot_download *copy = user;
-    *copy = (struct snapshot_download){.read = read, .user = reader};
+    *copy = (struct snapshot_download){0};
     if (open_error != ERR_OK) return open_error;
     *out = copy;
     return ERR_OK;
-}
-
-static void read_next(struct snapshot_download *copy)
-{
-    assert_false(copy->reading || copy->closed);
-    copy->reading = true;
 }
 
 static void close_download(struct snapshot_download *copy)
@@ -47,27 +39,35 @@ static void close_download(struct snapshot_download *copy)
     copy->closed = true;
 }
 
-static const struct api_snapshots snapshots = {.open = open_download, .next = read_next, .close = close_download};
-
 static uint8_t byte_at(uint64_t at)
 {
     return (uint8_t)(at * 31 >> 8 ^ at);
 }
 
-/* Completes a disk read. */
+static enum error read_next(struct snapshot_download *copy, struct api_snapshot_chunk *out)
+{
+    assert_false(copy->closed);
+    static uint8_t chunk[READ_BYTES];
+    size_t size = FILE_BYTES - copy->at < READ_BYTES ? FILE_BYTES - copy->at : READ_BYTES;
+    for (size_t i = 0; i < size; i++) chunk[i] = byte_at(copy->at + i);
+    copy->at += size;
+    *out = (struct api_snapshot_chunk){.data = size > 0 ? bytes_of(chunk, size) : bytes_of_string(DIGEST),
+                                       .left_bytes = FILE_BYTES - copy->at,
+                                       .is_digest = size == 0};
+    return copy->error;
+}
+
+static const struct api_snapshots snapshots = {.open = open_download, .next = read_next, .close = close_download};
+
+static bool wants_step(void)
+{
+    return !carrier.finished && carrier.first_request < carrier.request_count;
+}
+
+/* Gives the call its next time slice. */
 static void deliver(void)
 {
-    assert_true(host.reading);
-    host.reading = false;
-    if (host.at == FILE_BYTES) {
-        host.read(host.user, ERR_OK, bytes_of_string(DIGEST), 0);
-        return;
-    }
-    static uint8_t chunk[READ_BYTES];
-    size_t size = FILE_BYTES - host.at < READ_BYTES ? FILE_BYTES - host.at : READ_BYTES;
-    for (size_t i = 0; i < size; i++) chunk[i] = byte_at(host.at + i);
-    host.at += size;
-    host.read(host.user, ERR_OK, bytes_of(chunk, size), FILE_BYTES - host.at);
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
 }
 
 static void begin(void)
@@ -79,7 +79,7 @@ static void begin(void)
     fake_carrier_open(&carrier, &fixture.api, METHOD);
     fake_carrier_send(&carrier, &(struct buffer){.data = NULL});
     assert_int_equal(carrier.request_count, 1);
-    assert_int_equal(carrier.requests[0].wait, API_SNAPSHOT);
+    assert_int_equal(carrier.requests[0].wait, API_READ);
 }
 
 static void end(void)
@@ -101,7 +101,7 @@ TEST(test_pieces_for_a_slow_client)
     uint64_t at = 0;
     const Etcdserverpb__SnapshotResponse *piece;
     for (;;) {
-        while (host.reading) {
+        while (wants_step()) {
             deliver();
             assert_true(waiting_bytes() <= ETCD_STREAM_WAITING_BYTES_MAX);
         }
@@ -132,10 +132,10 @@ static uint32_t seconds_until_the_end(uint32_t pieces)
     uint32_t seconds = 0;
     for (; !carrier.finished && seconds < 1000; seconds++) {
         for (uint32_t i = 0; i < pieces; i++) {
-            while (host.reading) deliver();
+            while (wants_step()) deliver();
             fake_carrier_take(&carrier);
         }
-        while (host.reading) deliver();
+        while (wants_step()) deliver();
         etcd_stream_tick(carrier.stream, (1000 + seconds) * TIME_NS_PER_S);
     }
     return seconds;
@@ -161,13 +161,12 @@ TEST(test_a_lost_role)
     begin();
     carrier.stream->caller = fixture_enable_auth(&fixture);
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
-    deliver();
     assert_false(carrier.finished);
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
     while (fake_carrier_take(&carrier) != NULL) continue;
     assert_true(carrier.finished);
     assert_int_equal(carrier.status, GRPC_PERMISSION_DENIED);
-    assert_false(host.reading);
+    assert_false(wants_step());
     end();
     assert_true(host.closed);
 }
@@ -187,14 +186,14 @@ TEST(test_failures)
 
     begin();
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    host.error = ERR_NO_MEMORY;
+    fake_carrier_read(&carrier);
     deliver();
-    host.reading = false;
-    host.read(host.user, ERR_CORRUPT_FILE, bytes_of(NULL, 0), 0);
-    assert_int_equal(carrier.status, GRPC_DATA_LOSS);
+    assert_int_equal(carrier.status, GRPC_RESOURCE_EXHAUSTED);
     end();
     assert_true(host.closed);
 
-    /* The client disconnects during a disk read. */
+    /* The client disconnects between two steps. */
     begin();
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     end();

@@ -62,8 +62,8 @@ PURE = ["store", "replog", "kv", "codec", "http", "api"]
 # The simulator's checkers compare what the cluster did with what it should have done. For that, they may include every pure
 # header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the fault budget,
 # which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker and the insider, which speak
-# it, the reader of a node's files, and the operators that create join tokens and requests for a recovery.
-SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|fault_budget|middle_box|attacker|insider|files|join_tokens|operator)")
+# it, the readers of a node's files and of backups, and the operators that create join tokens and requests for a recovery.
+SIM_CHECKER = re.compile(r"^sim_(backup|check|changes|contents|sweep|fault_budget|middle_box|attacker|insider|files|join_tokens|operator)")
 
 # Headers from outside the repository. Pure directories may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
 # format macros, sys/param.h for MIN and MAX, and sys/queue.h, which only has macros for lists.
@@ -223,7 +223,7 @@ def include_violation(directory, file_name, quoted, header, pure):
         return f"{directory} may not include {header}, which is no part of replog's face"
     if used == directory or used in MAY_INCLUDE[directory]:
         return None
-    if directory == "sim" and SIM_CHECKER.match(file_name) and used in PURE:
+    if directory == "sim" and SIM_CHECKER.match(file_name) and (used in PURE or used == "etcd_files"):
         return None
     return f"{directory} may not include {used}"
 

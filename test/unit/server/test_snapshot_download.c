@@ -1,185 +1,167 @@
-/* Clients download the current snapshot. */
+/* Clients download backups from the memory of a node that has no disk. */
 #include "server/snapshot_download.h"
 
-#include "../replog/snapshot_fixture.h"
+#include <stdio.h>
+
+#include "../api/fixture.h"
+#include "../unit.h"
 #include "base/digest.h"
+#include "etcd_files/etcd_db.h"
+#include "kv/kv_internal.h"
+#include "kv/kv_snapshot.h"
 
-static struct node node;
-static struct snapshot_downloads *copies;
+#define KEY_COUNT 3000u
+#define LEASE_COUNT 20000u
 
-static void begin(uint64_t seed)
+static const struct api_snapshots *const functions = &snapshot_downloads_functions;
+static struct fixture fixture;
+static struct snapshot_downloads downloads;
+
+static void fill_with_ones(void *user, void *data, size_t size)
 {
-    start(&node, LEADER, seed);
-    copies = snapshot_downloads_new(node.handler, &node.disk_fixture.queue, &node.disk_fixture.logger);
+    (void)user;
+    memset(data, 1, size);
 }
 
-static void end(void)
+/* Sets all values to this letter, and compacts the old ones. */
+static void rewrite_keys(char letter)
 {
-    snapshot_downloads_free(copies);
-    node_free(&node);
+    char key[16], value[500];
+    memset(value, letter, sizeof value);
+    for (unsigned i = 0; i < KEY_COUNT; i++) {
+        snprintf(key, sizeof key, "key-%u", i);
+        fixture_put(&fixture, bytes_of_string(key), bytes_of(value, sizeof value));
+    }
+    struct store *store = fixture_store(&fixture);
+    store_compact(store, store_current_revision(store));
+    while (store_compact_step(store, SIZE_MAX)) continue;
+    fixture_end_iteration(&fixture);
 }
 
-/* The part that a client has downloaded so far. */
-struct reading {
-    struct snapshot_download *copy;
-    uint64_t size_bytes;
-    struct buffer got;
-    size_t last_bytes;
-    enum error error;
+static void begin(void)
+{
+    fixture_open(&fixture);
+    fixture.api.entropy = fill_with_ones;
+    downloads = (struct snapshot_downloads){.api = &fixture.api, .logger = &logger_none};
+    rewrite_keys('a');
+}
+
+static enum error open_download(bool own_format, struct snapshot_download **out)
+{
+    return functions->open(&downloads, (struct api_snapshot_kind){.own_format = own_format, .has_users = true}, out);
+}
+
+struct content {
+    size_t key_count, lease_count;
 };
 
-static void on_read(void *user, enum error error, struct bytes data, uint64_t left_bytes)
+static bool count_content(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    struct reading *reading = user;
-    if (reading->size_bytes == 0) reading->size_bytes = data.size + left_bytes;
-    if (error == ERR_OK && reading->got.size < reading->size_bytes) {
-        assert_int_equal(reading->got.size + data.size + left_bytes, reading->size_bytes);
+    struct content *content = user;
+    assert_int_equal(header->position, KEY_COUNT + 1);
+    if (chunk->type == KV_CHUNK_LEASES) content->lease_count += chunk->payload.size / STORE_LEASE_ITEM_BYTES;
+    if (chunk->type != KV_CHUNK_KEYS) return true;
+    struct snapshot_item_reader reader;
+    snapshot_item_reader_open(&reader, chunk->payload);
+    for (struct snapshot_item item; snapshot_item_next(&reader, &item); content->key_count++)
+        assert_true(item.value.size == 500 && item.value.data[499] == 'a');
+    return snapshot_item_reader_close(&reader);
+}
+
+static struct content read_backup(struct bytes file, bool own_format)
+{
+    struct content content = {0};
+    uint8_t digest[SHA256_BYTES];
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(file.size % SNAPSHOT_COPY_ALIGNMENT, SHA256_BYTES);
+    assert_int_equal(etcd_db_check_digest(&file, digest, text), ERR_OK);
+    if (!own_format) {
+        assert_int_equal(etcd_db_read(file, count_content, &content, text), ERR_OK);
+        return content;
     }
-    assert_int_equal(reading->error, ERR_OK);
-    reading->error = error;
-    reading->last_bytes = data.size;
-    assert_true(data.size <= node.machine.chunk_bytes + SNAPSHOT_DOWNLOAD_READ_BYTES + KIB);
-    if (data.size > 0) buffer_append(&reading->got, data.data, data.size);
-}
 
-static enum error open_download(struct reading *reading)
-{
-    *reading = (struct reading){.copy = NULL};
-    struct api_snapshot_kind kind = {.own_format = true, .has_users = true};
-    return snapshot_downloads_functions.open(copies, kind, on_read, reading, &reading->copy);
-}
-
-static void read_next(struct reading *reading)
-{
-    snapshot_downloads_functions.next(reading->copy);
-    assert_true(STAILQ_EMPTY(&node.disk_fixture.urgent)); /* log writes have priority */
-    disk_fixture_run(&node.disk_fixture);
-}
-
-static void read_all(struct reading *reading)
-{
-    do {
-        read_next(reading);
-    } while (reading->error == ERR_OK && reading->got.size < reading->size_bytes);
-}
-
-static void close_download(struct reading *reading)
-{
-    snapshot_downloads_functions.close(reading->copy);
-    disk_fixture_run(&node.disk_fixture);
-    buffer_free(&reading->got);
-}
-
-/* The download is the file, padded with zeros to a multiple of 512 bytes, and then the SHA-256 of all that. */
-TEST(test_complete_downloads)
-{
-    begin(1);
-    make(&node, 1, 1000);
-    size_t overhead = (size_t)snapshot_store_current(node.handler)->size_bytes - 1000;
-    node.machine.chunk_bytes = 2 * MIB;
-    static const size_t sizes[] = {4096, 4097, 4096 + 511, 128 * KIB - 1, 128 * KIB, 128 * KIB + 1, MIB + 3};
-    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
-        make(&node, 10 + i, sizes[i] - overhead);
-        assert_int_equal(disk_fixture_size(&node.disk_fixture, current_path(&node)), sizes[i]);
-        struct reading reading;
-        assert_int_equal(open_download(&reading), ERR_OK);
-        read_all(&reading);
-        assert_int_equal(reading.size_bytes, (sizes[i] + 511) / 512 * 512);
-        assert_int_equal(reading.got.size, reading.size_bytes);
-        read_next(&reading);
-        assert_int_equal(reading.last_bytes, SHA256_BYTES);
-
-        uint8_t *expected = mem_alloc_zero(reading.size_bytes);
-        disk_fixture_read(&node.disk_fixture, current_path(&node), 0, expected, sizes[i]);
-        assert_memory_equal(reading.got.data, expected, reading.size_bytes);
-        uint8_t digest[SHA256_BYTES];
-        digest_sha256(bytes_of(expected, reading.size_bytes), digest);
-        assert_memory_equal(reading.got.data + reading.size_bytes, digest, SHA256_BYTES);
-        mem_free(expected);
-        close_download(&reading);
+    struct snapshot_reader *reader = snapshot_reader_new();
+    snapshot_reader_feed(reader, file);
+    for (struct snapshot_chunk chunk = {0}; chunk.type != SNAPSHOT_CHUNK_END;) {
+        assert_int_equal(snapshot_reader_next(reader, &chunk), ERR_OK);
+        assert_true(count_content(&content, snapshot_reader_header(reader), &chunk));
     }
-    end();
+    snapshot_reader_free(reader);
+    return content;
 }
 
-/* Newer snapshots are made meanwhile. An old one is deleted when its last reader closes it. */
-TEST(test_stays_until_the_last_reader_closes)
+TEST(test_writes_and_compactions_between_the_steps_do_not_show)
 {
-    begin(1);
-    make(&node, 5, MIB);
-    char old[64];
-    strcpy(old, current_path(&node));
-    struct reading first, second;
-    assert_int_equal(open_download(&first), ERR_OK);
-    assert_int_equal(open_download(&second), ERR_OK);
-    read_next(&first);
-    make(&node, 6, 1000);
-    make(&node, 7, 1000);
-    assert_int_equal(disk_fixture_count(&node.disk_fixture, DIRECTORY, ".snap"), 2);
-    read_all(&first);
-    assert_int_equal(first.error, ERR_OK);
-    assert_int_equal(first.got.size, first.size_bytes);
-    close_download(&first);
-    assert_true(disk_fixture_exists(&node.disk_fixture, old));
-    /* Closes the download during a read. */
-    snapshot_downloads_functions.next(second.copy);
-    assert_false(snapshot_downloads_idle(copies));
-    snapshot_downloads_functions.close(second.copy);
-    assert_true(disk_fixture_exists(&node.disk_fixture, old));
-    disk_fixture_run(&node.disk_fixture);
-    assert_int_equal(second.got.size, 0);
-    assert_false(disk_fixture_exists(&node.disk_fixture, old));
-    assert_true(snapshot_store_idle(node.handler));
-    end();
-}
+    for (int own_format = 0; own_format <= 1; own_format++) {
+        begin();
+        for (uint64_t id = 1; id <= LEASE_COUNT; id++) store_lease_grant(fixture_store(&fixture), id, 60);
+        struct snapshot_download *download;
+        assert_int_equal(open_download(own_format, &download), ERR_OK);
+        struct buffer file = {0};
+        struct api_snapshot_chunk chunk = {0};
+        for (unsigned step = 0; !chunk.is_digest; step++) {
+            if (step % 4 == 0) rewrite_keys('b');
+            bool was_complete = step > 0 && chunk.left_bytes == 0;
+            assert_int_equal(functions->next(download, &chunk), ERR_OK);
+            assert_int_equal(chunk.is_digest, was_complete);
+            assert_true(chunk.data.size <= 2 * SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET);
+            buffer_append(&file, chunk.data.data, chunk.data.size);
+        }
+        functions->close(download);
+        assert_false(fixture_has_view(&fixture));
 
-/* For any corrupt byte, the download fails before the SHA-256, so the client can't mistake it for an intact
-   snapshot. */
-TEST(test_corruption_is_found)
-{
-    static const struct {
-        uint64_t at;
-        bool from_end;
-    } offsets[] = {{0, false}, {100, false}, {200 * KIB, false}, {1, true}, {30, true}};
-    for (size_t i = 0; i < ARRAY_COUNT(offsets); i++) {
-        begin(i);
-        make(&node, 5, 300 * KIB);
-        uint64_t size = snapshot_store_current(node.handler)->size_bytes;
-        disk_fixture_flip(&node.disk_fixture, current_path(&node),
-                          offsets[i].from_end ? size - offsets[i].at : offsets[i].at, 4);
-        struct reading reading;
-        assert_int_equal(open_download(&reading), ERR_OK);
-        read_all(&reading);
-        assert_int_equal(reading.error, ERR_CORRUPT_FILE);
-        assert_int_equal(node.suspect_count, 1);
-        assert_true(disk_fixture_logged(&node.disk_fixture, "failed to read the snapshot for a client download"));
-        close_download(&reading);
-        /* A snapshot that is known to be corrupt isn't offered. */
-        snapshot_store_mark_bad(node.handler, snapshot_store_current(node.handler)->epoch, true);
-        assert_int_equal(open_download(&reading), ERR_NOT_READY);
-        end();
+        struct content content = read_backup(buffer_bytes(&file), own_format);
+        assert_int_equal(content.key_count, KEY_COUNT);
+        assert_int_equal(content.lease_count, LEASE_COUNT);
+        buffer_free(&file);
+        fixture_close(&fixture);
     }
+}
+
+TEST(test_a_stalled_download_ends_only_when_memory_runs_out)
+{
+    begin();
+    fixture.kv->memory.measured.limit_bytes = 3 * store_memory_bytes(fixture_store(&fixture));
+    struct snapshot_download *download;
+    struct api_snapshot_chunk chunk;
+    assert_int_equal(open_download(false, &download), ERR_OK);
+    rewrite_keys('b');
+    assert_int_equal(functions->next(download, &chunk), ERR_OK);
+
+    rewrite_keys('c');
+    rewrite_keys('d');
+    assert_false(fixture_has_view(&fixture));
+    assert_int_equal(functions->next(download, &chunk), ERR_NO_MEMORY);
+    functions->close(download);
+    fixture_close(&fixture);
+}
+
+TEST(test_the_store_is_released_during_a_download)
+{
+    begin();
+    struct snapshot_download *download;
+    struct api_snapshot_chunk chunk;
+    assert_int_equal(open_download(false, &download), ERR_OK);
+    assert_int_equal(functions->next(download, &chunk), ERR_OK);
+    lessor_stop(fixture.kv);
+    while (!kv_machine.restore.release(fixture.kv)) continue;
+    assert_int_equal(functions->next(download, &chunk), ERR_NOT_READY);
+    functions->close(download);
+    fixture_close(&fixture);
 }
 
 TEST(test_limits)
 {
-    begin(1);
-    struct reading readings[SNAPSHOT_DOWNLOADS_MAX + 1];
-    assert_int_equal(open_download(&readings[0]), ERR_NOT_READY); /* there is no snapshot */
-    make(&node, 5, 1000);
-    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) assert_int_equal(open_download(&readings[i]), ERR_OK);
-    assert_int_equal(open_download(&readings[SNAPSHOT_DOWNLOADS_MAX]), ERR_OVERLOADED);
-    close_download(&readings[3]);
-    assert_int_equal(open_download(&readings[3]), ERR_OK);
-    /* The node stops while clients read, and one read is in progress. */
-    snapshot_downloads_functions.next(readings[0].copy);
-    make(&node, 6, 1000);
-    snapshot_store_stop(node.handler);
-    snapshot_downloads_functions.next(readings[1].copy);
+    begin();
+    struct snapshot_download *open[SNAPSHOT_DOWNLOADS_MAX], *more;
     for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) {
-        snapshot_downloads_functions.close(readings[i].copy);
-        buffer_free(&readings[i].got);
+        bool own_format = i >= SNAPSHOT_ETCD_DOWNLOADS_MAX;
+        if (own_format) assert_int_equal(open_download(false, &more), ERR_OVERLOADED);
+        assert_int_equal(open_download(own_format, &open[i]), ERR_OK);
     }
-    assert_int_equal(disk_fixture_waiting(&node.disk_fixture),
-                     1); /* only the read; nothing was started for the old snapshot */
-    end();
+    assert_int_equal(open_download(true, &more), ERR_OVERLOADED);
+    functions->close(open[0]);
+    assert_int_equal(open_download(false, &open[0]), ERR_OK);
+    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) functions->close(open[i]);
+    fixture_close(&fixture);
 }

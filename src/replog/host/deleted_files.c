@@ -1,0 +1,120 @@
+/*
+ * deleted_files.c - notices that files of a running member were deleted, while memory still has their content.
+ *
+ * A disk job opens each file that a start would need, every DELETED_FILES_INTERVAL and when the member stops. A missing
+ * file is repaired like a corrupt one (recovery/corruption_repair.h). A write that comes before the check creates its
+ * file and its directory again by itself.
+ *
+ * The directory may also have been moved away to restore a backup in its place. If it has the Raft state of another
+ * log, the member exits, so that it doesn't overwrite those files.
+ */
+#include "base/mem.h"
+#include "replog/host/member_internal.h"
+
+/* ---- on the writer thread ---- */
+
+/* Returns 0 if the file can't be read. */
+static uint64_t read_log_id(struct disk *disk, const char *path)
+{
+    uint8_t data[SLOT_COUNT * SLOT_BYTES];
+    size_t got;
+    if (disk_read_file(disk, path, 0, data, sizeof data, &got) != ERR_OK) return 0;
+
+    struct raft_state state;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    return raft_state_decode(bytes_of(data, got), &state, &generation, corruption) == ERR_OK ? state.log_id : 0;
+}
+
+static void file_check_run(struct disk_job *job, struct disk *disk)
+{
+    struct member *member = CONTAINER_OF(job, struct member, file_check.job);
+    struct file_check *check = &member->file_check;
+    for (uint32_t i = 0; i < check->count; i++)
+        check->files[i].is_missing = disk_check_exists(disk, check->files[i].path) == ERR_NO_FILE;
+    check->lacks_lock = disk_check_exists(disk, member->config->lock_file) == ERR_NO_FILE;
+
+    uint64_t identity = disk_identity(disk, member->config->raft_state_file);
+    bool is_same_file = identity != 0 && identity == check->state_identity;
+    check->log_id = is_same_file ? 0 : read_log_id(disk, member->config->raft_state_file);
+    check->state_identity = identity;
+}
+
+/* ---- on the core thread ---- */
+
+static void repair_deleted_file(struct member *member, const struct checked_file *file)
+{
+    char text[ERROR_TEXT_BYTES];
+    disk_text_format(text, "file=%s cause=\"" WAL_MISSING_TEXT "\"", file->path);
+    if (file->kind == CORRUPT_LOG) {
+        wal_mark_missing(member->wal, file->number);
+    } else if (file->kind == CORRUPT_SNAPSHOT) {
+        repair_bad_snapshot(&member->repair, member->replog, file->number, text);
+    } else {
+        repair_bad_slot(&member->repair, member->replog, file->kind, 0, text);
+    }
+}
+
+static void file_check_done(struct disk_job *job)
+{
+    struct member *member = CONTAINER_OF(job, struct member, file_check.job);
+    struct file_check *check = &member->file_check;
+    if (check->log_id == member->state.log_id) {
+        member->state.file_identity = check->state_identity; /* or the next start would take the file for a copy */
+    } else if (check->log_id != 0) {
+        member_fail(member, "the data directory was replaced while the node ran; start it again to use the new files");
+    }
+    for (uint32_t i = 0; i < check->count && !member->failed; i++) {
+        if (check->files[i].is_missing) repair_deleted_file(member, &check->files[i]);
+    }
+
+    struct disk_lock *lock;
+    if (check->lacks_lock && disk_lock(member->ports.disk, member->config->lock_file, &lock) == ERR_OK) {
+        disk_unlock(member->ports.disk, member->lock);
+        member->lock = lock;
+    }
+    deleted_files_free(check);
+}
+
+/* Takes ownership of `path`. */
+static void file_check_add(struct file_check *check, enum corrupt_file kind, uint64_t number, char *path)
+{
+    MEM_GROW(check->files, check->count, check->capacity);
+    check->files[check->count++] = (struct checked_file){.kind = kind, .number = number, .path = path};
+}
+
+static void file_check_add_slots(struct file_check *check, enum corrupt_file kind, const struct slot_file *slots)
+{
+    if (slots->exists) file_check_add(check, kind, 0, mem_copy_string(slots->path));
+}
+
+void deleted_files_check(struct member *member)
+{
+    struct file_check *check = &member->file_check;
+    timer_set(&member->timers.check_files, member_now(member) + DELETED_FILES_INTERVAL);
+    if (check->count > 0) return;
+
+    file_check_add_slots(check, CORRUPT_RAFT_STATE, state_file_slots(member->startup.state_file));
+    struct wal_file spare = wal_ready_spare(member->wal);
+    if (spare.number != 0) file_check_add(check, CORRUPT_LOG, spare.number, wal_segment_path(member->wal, spare));
+    for (struct wal_segment_view view = {0}; wal_next_segment(member->wal, view.file.number, &view);)
+        file_check_add(check, CORRUPT_LOG, view.file.number, wal_segment_path(member->wal, view.file));
+    file_check_add_slots(check, CORRUPT_LOG_METADATA, wal_metadata_file(member->wal));
+
+    uint64_t epoch = snapshot_store_current(member->snapshots)->epoch;
+    if (epoch != 0 && !snapshot_store_needs_replacement(member->snapshots)) {
+        file_check_add(check, CORRUPT_SNAPSHOT, epoch, snapshot_store_current_path(member->snapshots));
+        file_check_add_slots(check, CORRUPT_SNAPSHOT_METADATA, snapshot_store_metadata_file(member->snapshots));
+    }
+
+    check->state_identity = member->state.file_identity;
+    check->job = (struct disk_job){.run = file_check_run, .done = file_check_done};
+    disk_submit(member->ports.disk_queue, &check->job);
+}
+
+void deleted_files_free(struct file_check *check)
+{
+    for (uint32_t i = 0; i < check->count; i++) mem_free(check->files[i].path);
+    mem_free(check->files);
+    *check = (struct file_check){0};
+}

@@ -179,8 +179,9 @@ time_ns sim_rest_process(struct sim_rest *rest)
     if (rest->done != NULL && now >= rest->deadline) {
         enum error error = rest->sent ? ERR_TIMEOUT : ERR_NETWORK;
         rest->sent = false;
+        /* Between two attempts, the next endpoint is chosen already. Moving on could skip the same one each time. */
+        if (rest->stream != NULL) client_endpoints_next(&rest->endpoints);
         drop_connection(rest);
-        client_endpoints_next(&rest->endpoints);
         complete_request(rest, error, 0, bytes_of(NULL, 0));
     } else if (rest->done != NULL && now >= rest->next_at) {
         if (rest->stream != NULL) client_endpoints_next(&rest->endpoints);

@@ -27,6 +27,13 @@ groups:
           summary: "{{ $labels.instance }} has no leader, and can't serve writes."
           description: "Either a majority of the members is down, or this member can't reach the others. `coracle status` shows which."
 
+      - alert: CoracleSplit
+        expr: coracle_split == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is on one side of a split: two clusters accept writes."
+          description: "A recovery has removed members that kept serving. `coracle doctor` says how to keep either side."
+
       - alert: CoraclePeerUnreachable
         expr: coracle_peer_reachable == 0
         for: 5m

@@ -50,6 +50,7 @@
     X(CONFIGURATION_ROLLED_BACK, "a configuration entry was truncated, and the previous configuration was restored")   \
     X(LEADER_REMOVED_ITSELF, "a leader kept leading until its own removal was committed")                              \
     X(MEMBERS_LEARNED, "a member learned of new members before receiving their configuration entry")                   \
+    X(SPLIT_RECORDED, "members kept serving after a recovery had removed them")                                        \
     X(MEMBER_REMOVED, "a member learned that it had been removed")                                                     \
     X(MEMBER_JOINED, "a joining node became a member")                                                                 \
     X(MEMBER_PROMOTED, "a member caught up and was promoted to voter")                                                 \

@@ -35,6 +35,7 @@
 #include "os/thread.h"
 #include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
+#include "replog/recovery/recover_mailbox.h"
 #include "server/server.h"
 
 /* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */
@@ -781,6 +782,12 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     if (ahead != NULL) heap_prefault_end(ahead);
     if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);
     if (error != ERR_OK) context_free_server(context);
+
+    /* Reserve the mailbox's space. If that fails, `coracle recover` tries again, and says why it can't. */
+    if (error == ERR_OK && !member->stands_by) {
+        recover_mailbox_write(ports.disk, member->raft_state_file, RECOVER_REQUEST, NULL);
+        recover_mailbox_write(ports.disk, member->raft_state_file, RECOVER_RESPONSE, NULL);
+    }
     return error;
 }
 

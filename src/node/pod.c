@@ -17,7 +17,6 @@
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
-#include "replog/recovery/recover_request.h"
 
 /* The pause between two rounds of queries. */
 #define QUERY_INTERVAL (500 * TIME_NS_PER_MS)
@@ -127,7 +126,7 @@ static enum pod_volume inspect_volume(const struct config *config, struct disk *
     char corruption[SLOT_CORRUPTION_BYTES];
     enum error error = disk_read_file(disk, config->raft_state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
     if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), state, &generation, corruption);
-    bool is_removed = error == ERR_OK && state->removed && !recover_request_exists(disk, config->raft_state_file);
+    bool is_removed = error == ERR_OK && state->removed;
     bool is_new = error == ERR_OK ? state->cluster_id == 0 : error == ERR_NO_FILE || error == ERR_CORRUPT_FILE;
     mem_free(file);
     mem_free(state);
@@ -313,9 +312,13 @@ static struct pod_decision pod_observe(struct pod *pod, const struct member_port
                                        const struct private_key *secret)
 {
     const struct pod_facts *facts = &pod->facts;
-    /* `coracle recover` may undo a removal, and needs a node with the files for that. */
-    if (facts->volume == POD_VOLUME_REMOVED && recover_request_exists(&pod->disk.port, pod->config->raft_state_file))
+    /* `coracle recover` may undo a removal. It holds the lock until it has finished. */
+    struct disk_lock *lock;
+    if (facts->volume == POD_VOLUME_REMOVED && inspect_volume(pod->config, &pod->disk.port) == POD_VOLUME_MEMBER &&
+        pod_lock_volume(pod, &lock) == ERR_OK) {
+        disk_unlock(&pod->disk.port, lock);
         pod->facts.volume = POD_VOLUME_MEMBER;
+    }
     bool needs_queries = facts->volume == POD_VOLUME_REMOVED ? !facts->awaits_deletion
                                                              : facts->volume == POD_VOLUME_EMPTY && facts->ordinal == 0;
     if (!needs_queries) pod_cancel_queries(pod);

@@ -284,16 +284,35 @@ static bool obeys_dsync(int fd)
     return fstatfs(fd, &status) == 0 && (status.f_type == EXT4_SUPER_MAGIC || status.f_type == XFS_SUPER_MAGIC);
 }
 
+/* Without the sticky bit, whoever can add a file can replace all others, too. There the owner proves nothing, and some
+   file systems don't keep it. */
+static bool is_planted(int fd, const char *path)
+{
+    struct stat file, directory;
+    if (fstat(fd, &file) != 0) return true;
+    if (file.st_uid == geteuid() || file.st_uid == 0) return false;
+    const char *slash = strrchr(path, '/');
+    char *parent = mem_format("%.*s.", slash != NULL ? (int)(slash + 1 - path) : 0, path);
+    bool is_shared = stat(parent, &directory) != 0 || (directory.st_mode & S_ISVTX) != 0;
+    mem_free(parent);
+    return is_shared;
+}
+
 static enum error posix_open(struct disk *disk, const char *path, unsigned flags, struct disk_file **out)
 {
     CHECK(flags & (DISK_READ | DISK_WRITE));
     int access = flags & DISK_WRITE ? (flags & DISK_READ ? O_RDWR : O_WRONLY) : O_RDONLY;
     if (flags & DISK_CREATE) access |= O_CREAT;
     if (flags & DISK_EXCLUSIVE) access |= O_EXCL;
+    if (flags & DISK_TRUSTED) access |= O_NOFOLLOW | O_NONBLOCK; /* a FIFO would block */
     bool uncached = flags & DISK_UNCACHED;
 
     int fd = open_waiting_for_fds(disk, path, access);
     if (fd < 0) return os_disk_fail(disk, "open", path);
+    if ((flags & DISK_TRUSTED) && is_planted(fd, path)) {
+        close(fd);
+        return error_format(disk->error_text, ERR_NO_PERMISSION, "%s belongs to another user; remove it", path);
+    }
     /* Open a second descriptor with O_DIRECT. The first one is still needed for writes that aren't aligned. */
     int direct_fd = -1;
     if (uncached && !CONTAINER_OF(disk, struct os_disk, port)->avoid_direct) {

@@ -28,6 +28,8 @@ struct disk_lock;
 #define DISK_EXCLUSIVE 8u /* with DISK_CREATE: ERR_EXISTS if the file exists */
 /* O_DIRECT, where supported: reads and aligned writes bypass the page cache. A sync is still needed. */
 #define DISK_UNCACHED 16u
+/* Follows no symbolic link. In a directory like /tmp, fails with ERR_NO_PERMISSION if another user owns the file. */
+#define DISK_TRUSTED 32u
 
 /* The alignment of offset, size and buffer for uncached I/O. Required for reads, optional for writes. */
 #define DISK_ALIGNMENT 4096u

@@ -752,7 +752,7 @@ class OperatorTest(e2e.TestCase):
         wait_for_members(rest)
 
         leaves.start()
-        stop_once_it_says(leaves, "removed", "start this node with an empty data directory and the flags that it prints")
+        stop_once_it_says(leaves, "removed", "move its data aside, and start it with the printed flags")
         # A new name doesn't make it another node.
         machines.join(leaves, "node-4", rest)
         stop_once_it_says(leaves, "removed")

@@ -4,6 +4,7 @@ import json
 import os
 import shlex
 import shutil
+import signal
 import struct
 import subprocess
 import unittest
@@ -164,25 +165,35 @@ class LostQuorumTest(ObstacleTest):
         self.assertIn(codes, ([0, 1], [1, 1]), commands)
         self.assertEqual(sum("continuing as the only voter" in node.log() for node in (first, second)), codes.count(0))
 
-    def test_a_stopped_survivor_recovers_at_its_next_start_only(self):
-        survivor, *others = self.begin()
-        survivor.stop()
-        self.assertIn("isn't running", self.recover(survivor, others)[1])
-        request = survivor.data / "state.recover"
-        old = request.read_bytes()
-        survivor.start()
-        e2e.wait_until(lambda: "there is nothing to recover" in survivor.log(), "the request is rejected")
-
-        for node in (survivor, *others):
+    def test_a_request_lives_only_as_long_as_its_command(self):
+        survivor, *lost = self.begin()
+        for node in (survivor, *lost):
             node.kill()
-        request.write_bytes(old)
+        self.assertIn("isn't running", self.recover(survivor, lost, code=1)[1])
+        survivor.flags.append("--rpc-timeout=60000")  # so the check lasts until the command is stopped
         survivor.start()
-        e2e.wait_until(lambda: "is from an earlier start" in survivor.log(), "the old request is rejected")
+        command = [e2e.BINARY, *shlex.split(wait_for_obstacle(survivor, "no_quorum"))[1:]]
+        self.assertNotIn("checking a request", survivor.log())
 
-        survivor.stop()
-        self.recover(survivor, others)
+        mailbox = survivor.data / "state.mailbox"
+        for count, (number, last_words) in enumerate([(signal.SIGINT, "The request is withdrawn. Nothing was changed.\n"), (signal.SIGKILL, "")], 1):
+            with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as run:
+                self.assertIn("is checking", run.stderr.readline())
+                second, copied = e2e.coracle(*command[1:]), mailbox.read_bytes()
+                run.send_signal(number)
+                self.assertEqual(run.stdout.read(), last_words)
+            self.assertNotEqual(run.returncode, 0)
+            self.assertIn("another `coracle recover --run`", second.stderr)
+            e2e.wait_until(lambda: survivor.log().count("was withdrawn") == count, "the node drops the request")
+
+        survivor.kill()
+        survivor.flags.pop()
         survivor.start()
-        self.assertTrue(e2e.wait_until_writable(survivor) or has(survivor, "first"))
+        wait_for_obstacle(survivor, "no_quorum")
+        count = survivor.log().count("was withdrawn")
+        mailbox.write_bytes(copied)
+        e2e.wait_until(lambda: survivor.log().count("was withdrawn") > count, "the node drops a copied request")
+        self.assertNotIn("continuing as the only voter", survivor.log())
 
     def test_the_archive_continues_in_a_new_timeline(self):
         survivor, *lost = self.begin()
@@ -219,7 +230,18 @@ class LostQuorumTest(ObstacleTest):
         e2e.run("chown", "-R", "65534:65534", self.machines.directory)
         survivor.binary, survivor.prefix = program, ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
         survivor.start()
-        self.assertEqual(follow(wait_for_obstacle(survivor, "no_quorum")).returncode, 0)
+        command = wait_for_obstacle(survivor, "no_quorum")
+
+        # In a directory like /tmp, a third user could have created the mailbox.
+        mailbox = survivor.data / "state.mailbox"
+        survivor.data.chmod(0o1777)
+        mailbox.chmod(0o666)
+        os.chown(mailbox, 1234, 1234)
+        self.assertEqual(follow(command).returncode, 1)
+        self.assertNotIn("checking a request", survivor.log())
+        mailbox.unlink()
+
+        self.assertEqual(follow(command).returncode, 0)
         self.assertEqual({path.stat().st_uid for path in survivor.data.rglob("*")}, {65534})
 
 
@@ -352,7 +374,9 @@ class EtcdTest(ObstacleTest):
         intact, wiped, dead = nodes
         e2e.wait_until(lambda: all(map(is_ready, nodes)), "all vote")
         put(intact, "first")
+        e2e.wait_until_equal(nodes)
         wait_until_durable(intact)
+        wait_until_durable(dead)
         for node in nodes:
             node.kill()
         wiped.wipe()
@@ -366,6 +390,17 @@ class EtcdTest(ObstacleTest):
 
         dead.exit_expected = dead.start() or True
         self.assertEqual(dead.wait(), 0)  # as a removed etcd does
+
+        # It would only exit again, so the command works on its files, but not while the others continue.
+        self.assertEqual(self.recover(dead, [intact, wiped], code=1)[0], "recovered_elsewhere")
+        intact.kill()
+        wiped.kill()
+        self.recover(dead, [intact, wiped])
+        dead.exit_expected = False
+        dead.start()
+        put(dead, "later")
+        self.assertTrue(has(dead, "first"))
+        self.assertGreater(dead.cluster()["revision"], JUMP)
 
 
 @unittest.skipUnless(e2e.namespaces_work(), "there are no network namespaces")

@@ -7,7 +7,6 @@ import json
 import os
 import re
 import shutil
-import socket
 import ssl
 import subprocess
 import sys
@@ -404,7 +403,7 @@ class WitnessTest(e2e.TestCase):
         def has_dropped():
             site.put("filler", e2e.incompressible(500_000))
             # The node would take a directory listing for the start of a copy, and keep its old files.
-            return not (site.data("node-3") / "member/log/log-0000000000000001.seg").exists()
+            return not (site.data(site.names[-1]) / "member/log/log-0000000000000001.seg").exists()
 
         e2e.wait_until(has_dropped, "the witness drops a segment")
 
@@ -453,6 +452,20 @@ class WitnessTest(e2e.TestCase):
         site.add_again("node-2", "node-3", "node-4")
         site.assert_intact({"first": "1"}, witnesses=["node-5"])
 
+    def test_only_the_witness_has_the_last_writes_and_it_has_dropped_the_first(self):
+        site, gone = Site(self, 5, witness=True), "--gone=node-2,node-3,node-4"
+        self.fill_until_the_witness_drops_its_log(site)
+        site.stop("node-1", "node-2")
+        site.put("missed", "by node-1", "node-3")
+        site.lose("node-2", "node-3", "node-4")
+        site.start("node-1")
+        e2e.wait_until(lambda: "where node-5 runs" in site.view("node-1")["obstacle"]["advice"], "the advice names the witness")
+        self.assertIn("has the newest data: node-5", site.recover("node-1", gone, "--run", code=1))
+        site.paste(site.recover("node-1", gone), "node-1")
+        site.put("later", "1")
+        site.add_again("node-2", "node-3", "node-4")
+        site.assert_intact({"first": "1", "missed": "by node-1"}, witnesses=["node-5"])
+
     def test_initial_members_with_a_witness_are_restored(self):
         site = Site(self, 3, witness=True)
         backup = site.root / "monday.snap"
@@ -483,7 +496,11 @@ class LocalClusterTest(e2e.TestCase):
             self.local("cluster", "kill", name)
             shutil.rmtree(self.work_dir / name / "data")
 
-    def test_it_runs_the_commands_only_on_request(self):
+    def paste(self, plan):
+        commands = "".join(re.findall(r"^    .*\n", plan, re.M))
+        e2e.run("sh", "-ec", f'coracle() {{ "$0" "$@"; }}\n{commands}', e2e.BINARY)
+
+    def test_the_survivor_continues_and_a_backup_is_restored_as_on_other_hosts(self):
         self.work_dir, ports = self.directory() / "a cluster", e2e.free_ports(6)
         self.local("cluster", "init", "--secure", f"--api-port-start={ports[0]}", f"--rpc-port-start={ports[3]}")
         self.addCleanup(self.local, "cluster", "down")
@@ -502,16 +519,18 @@ class LocalClusterTest(e2e.TestCase):
         self.lose("node-3")
         self.local("cluster", "down")
         before = digest(self.work_dir)
-        self.assertIn("Add --run", self.local("recover"))
-        self.local("recover", "--run", f"--from={certs}/ca.crt", code=1)
+        self.assertIn("coracle recover --run --cluster-dir=", self.local("recover"))
+        self.local("recover", f"--from={certs}/ca.crt", code=1)
         self.assertEqual(digest(self.work_dir), before)
         result = json.loads(self.local("recover", "--run", "--json"))
         self.assertEqual((result["source"], result["has_run"]), ("node-2", True))
         self.assertEqual(self.local("get", "color", *access), "blue\n")
+        self.assertEqual(self.local("get", "color", *access[:-1], f"--endpoints=127.0.0.1:{ports[0]}"), "blue\n")
 
         self.lose("node-1", "node-2", "node-3")
         self.assertIn("--from=FILE", self.local("recover", "--run", code=1))
-        self.local("recover", "--run", f"--from={backup}")
+        self.local("recover", "--run", f"--from={backup}", code=2)
+        self.paste(self.local("recover", f"--from={backup}"))
         self.assertEqual(self.local("get", "color", *access), "red\n")
 
     def begin(self):
@@ -530,51 +549,42 @@ class LocalClusterTest(e2e.TestCase):
         archiver.wait_for_base_backups(1)
         archiver.wait_until_safe()
         archiver.stop()
-        self.assertIn("A majority still has its data", self.local("recover", "--run", f"--from={target}", key, code=1))
+        self.assertIn("A majority still has its data", self.local("recover", f"--from={target}", key, code=1))
         self.lose("node-1", "node-2", "node-3")
         self.local("cluster", "up", "--detach")
 
         for flags in ([], [make_key(self.directory() / "key")], [key, "--revision=1000"]):
-            self.assertEqual(self.local("recover", "--run", f"--from={target}", *flags, code=1), "")
+            self.assertEqual(self.local("recover", f"--from={target}", *flags, code=1), "")
         self.local("recover", "--run", key, code=2)
         self.local("get", "color", endpoints, code=3)  # it wasn't even stopped
-        text = self.local("recover", "--run", f"--from={target}", key)
+        text = self.local("recover", f"--from={target}", key)
         self.assertEqual(text.count(" --revision=2 "), 3)
-        self.assertIn("--new-timeline=N", text.splitlines()[-1])
+        self.assertIn("--new-timeline=N", text)
+        self.paste(text)
         self.assertEqual(self.local("get", "color", endpoints), "red\n")
 
-    def test_bad_inputs_move_nothing_and_a_late_failure_can_be_rolled_back(self):
-        self.begin()
-        self.lose("node-2", "node-3")
-        self.local("cluster", "down")
-        settings, before = self.work_dir / "node-3/config.json", digest(self.work_dir)
-        original = settings.read_text()
-        elsewhere = str(self.directory())
-        mistakes = {"node_id": "node-2", "data_dir": elsewhere, "snapshot_path": elsewhere, "cluster_secret_file": "/nowhere"}
-        for name, value in mistakes.items():
-            settings.write_text(json.dumps(json.loads(original) | {name: value}))
-            done = e2e.coracle("recover", "--run", f"--cluster-dir={self.work_dir}")
-            self.assertEqual((done.returncode != 0, done.stdout), (True, ""), name)
-        settings.write_text(original)
-        (self.work_dir / "node-3/pid").unlink(missing_ok=True)
-        (self.work_dir / "node-3/pid").mkdir()  # not even root can write to it
-        self.assertEqual(self.local("recover", "--run", code=1), "")
-        (self.work_dir / "node-3/pid").rmdir()
-        with socket.create_server(("127.0.0.1", self.ports[2])):
-            self.assertEqual(self.local("recover", "--run", code=1), "")
-        self.assertEqual(digest(self.work_dir), before)
-
-        # This mv fails for the last node, when the others have their new data.
-        old, tools = digest(self.work_dir / "node-1/data/member"), self.directory()
-        (tools / "mv").write_text(f'#!/bin/sh\ncase "$2" in */node-3/*) exit 1;; esac\nexec {shutil.which("mv")} "$@"\n')
-        (tools / "mv").chmod(0o755)
-        done = e2e.coracle("recover", "--run", f"--cluster-dir={self.work_dir}", environment={"PATH": f"{tools}:{os.environ['PATH']}"})
-        self.assertNotEqual(digest(self.work_dir / "node-1/data/member"), old)
-        rollback = done.stderr.split("To roll back to the old data, run:\n")[1]
+    def test_a_serving_majority_outlives_the_recovery_of_a_member_that_was_cut_off(self):
+        alone, majority = self.begin(), f"--endpoints=127.0.0.1:{self.ports[1]}"
+        self.local("cluster", "cut", "node-1")
+        e2e.wait_until(lambda: e2e.coracle("put", "color", "blue", majority).returncode == 0, "the majority serves")
+        self.local("recover", "--run", "--gone=node-2,node-3", f"--data-dir={self.work_dir}/node-1/data")
         for _ in range(2):
-            subprocess.run(["sh", "-ec", f'coracle() {{ "$0" "$@"; }}\n{rollback}', e2e.BINARY], check=True, capture_output=True)
-            self.assertEqual(digest(self.work_dir / "node-1/data/member"), old)
-        self.assertEqual(json.loads(self.local("recover", "--run", "--json"))["source"], "node-1")
+            self.local("cluster", "start")
+            for number, endpoints, side, color in (1, alone, "recovered", "red"), (2, majority, "original", "blue"):
+                e2e.wait_until(lambda: f"the {side} side. Back" in " ".join(e2e.coracle("doctor", endpoints).stdout.split()), "doctor reports the split")
+                e2e.wait_until(lambda: "reason=split" in (self.work_dir / f"node-{number}/server.log").read_text(), "the log reports it")
+                self.assertEqual(self.local("get", "color", endpoints), color + "\n")
+                with e2e.Client("127.0.0.1", self.ports[number - 1]) as client:
+                    self.assertIn(b"\ncoracle_split 1\n", client.request("GET", "/metrics").body)
+                    self.assertEqual(client.request("GET", "/readyz").status, 200)
+            e2e.wait_until(lambda: "reason=split" in (self.work_dir / "node-3/server.log").read_text(), "all know")
+            self.local("cluster", "down")
+
+        # With the cluster secret, an empty node needs no command.
+        shutil.rmtree(self.work_dir / "node-1/data")
+        self.local("cluster", "start")
+        self.assertEqual(self.local("get", "color", alone), "blue\n")
+        e2e.wait_until(lambda: "split" not in e2e.coracle("doctor", majority).stdout, "the split has ended")
 
 
 if __name__ == "__main__":

@@ -1,27 +1,20 @@
 /*
- * fuzz_recover_files.c - reads any bytes as the request and as the response of `coracle recover`. An accepted input must
- * give the same bytes when it is written again. The input is also tried as a request's fields, between a correct magic
- * and checksum.
+ * fuzz_recover_files.c - reads any bytes as a slot of the mailbox of `coracle recover`, also with a correct checksum
+ * appended. An accepted input must give the same bytes when it is written again.
  */
 #include "base/check.h"
 #include "base/crc32c.h"
-#include "replog/recovery/recover_request.h"
+#include "replog/recovery/recover_mailbox.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_file(struct bytes file)
 {
-    struct recover_request request;
-    struct recover_response response;
+    struct recover_message message;
+    if (!recover_message_decode(file, &message)) return;
     struct buffer again = {0};
-    if (recover_request_decode(file, &request)) {
-        recover_request_encode(&request, &again);
-    } else if (recover_response_decode(file, &response)) {
-        recover_response_encode(&response, &again);
-    } else {
-        return;
-    }
-    CHECK(bytes_equal(buffer_bytes(&again), file));
+    recover_message_encode(&message, &again);
+    CHECK(again.size <= file.size && memcmp(again.data, file.data, again.size) == 0);
     buffer_free(&again);
 }
 
@@ -30,7 +23,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_file(bytes_of(data, size));
 
     struct buffer sealed = {0};
-    buffer_append_string(&sealed, "CRRQ");
     buffer_append(&sealed, data, size);
     buffer_append_u32(&sealed, crc32c(0, sealed.data, sealed.size));
     check_file(buffer_bytes(&sealed));

@@ -65,6 +65,10 @@
     X(STALE_TRUSTS_ADDRESSES, "a restarted member trusts addresses before it has heard from a leader")                 \
     X(CLONE_COUNTS, "a process with a member's key counts as that member, at whichever address")                       \
     X(NAME_IS_IDENTITY, "a member that was renamed is rejected")                                                       \
+    X(RECOVERY_IGNORES_WITNESS, "a recovery ignores the newer log of a witness")                                       \
+    X(MAJORITY_OBEYS_RECOVERY, "a serving majority yields to a recovered member")                                      \
+    X(SPLIT_FORGOTTEN, "a member doesn't save that the cluster has split")                                             \
+    X(REQUEST_OUTLIVES_COMMAND, "a node recovers although the command was killed")                                     \
     X(LEARNER_ANNOUNCES_REMOVAL, "a member believes a learner's notice that it was removed")                           \
     X(LEARNER_IS_BELIEVED, "a member believes a learner's configuration and notices")                                  \
     X(IGNORES_VOUCHERS, "a member that missed an addition ignores the new member's voucher")                           \

@@ -15,6 +15,7 @@
 #include "test/sim/clients/sim_watchers.h"
 #include "test/sim/faults/sim_attacker.h"
 #include "test/sim/faults/sim_insider.h"
+#include "test/sim/faults/sim_panic.h"
 #include "test/sim/mutant.h"
 #include "test/sim/ports/sim_overflow.h"
 
@@ -753,7 +754,7 @@ static bool has_written(struct run *run)
 /* Checks that a cluster without an intact majority serves by itself, or after the one command that a node names. */
 static void check_way_out(struct run *run, struct sim_run_report *report)
 {
-    sim_attacker_free(&run->attacker); /* for a minute, unknown peers make a node advise against a recovery */
+    sim_attacker_free(&run->attacker); /* under the policy ADDRESSES, a lost member's address is a credential */
     sim_insider_free(&run->insider);
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
     if (run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written)) {
@@ -771,6 +772,20 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
         report_stuck(report, "the cluster accepts no write, and no node names a way out");
         describe_nodes(run, report);
     }
+}
+
+#define PANIC_PER_MILLE 400u
+
+static void check_panic(struct run *run, struct sim_run_report *report)
+{
+    sim_attacker_free(&run->attacker);
+    sim_insider_free(&run->insider);
+    sim_watchers_end(&run->watchers);
+    sim_cluster_kill_clones(&run->cluster);
+    run->cluster.checker.only_observes = run->cluster.operators_wait = true;
+    run->cluster.changes = NULL;
+    run->nemesis.counts[SIM_FAULT_PANIC] += sim_panic_run(&run->op, &run->liveness.writer);
+    violated(run, report);
 }
 
 static bool liveness_is_satisfied(struct run *run)
@@ -886,7 +901,8 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     static uint64_t runs; /* must not influence a run */
     if (MUTANT(RUNS_DIFFER)) sim_world_fold(world, runs++);
     sim_world_note(world, SIM_NO_PROCESS, "faults end");
-    sim_nemesis_end(&run->nemesis, random_chance(random, 250));
+    bool heals_only_majority = random_chance(random, 250);
+    sim_nemesis_end(&run->nemesis, heals_only_majority);
     run->attacker.intercepts_running = false;
     sim_holders_quiet(&run->holders);
     sim_watchers_quiet(&run->watchers);
@@ -904,6 +920,8 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     sim_workload_quiet(&run->workload);
     if (!check_contents(run, report)) return;
     check_history(run, report);
+    bool panics = sim_faults_have(options->faults, SIM_FAULT_PANIC) && random_chance(random, PANIC_PER_MILLE);
+    if (panics && !heals_only_majority && report->outcome == SIM_RUN_CLEAN) check_panic(run, report);
 }
 
 /* The workload already logs in as root. */

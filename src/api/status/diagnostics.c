@@ -1105,6 +1105,8 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
 
     /* Within a level, the diagnostics keep this order. So whatever endangers the quorum is checked first. */
     diagnostics_summarize(cluster, out);
+    if (cluster->obstacle != NULL && cluster->obstacle->reason == OBSTACLE_SPLIT)
+        text_format(out->sentence, sizeof out->sentence, "The cluster has split, and you must choose one side.");
     check_alarms(cluster, out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_reachability(cluster, &cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_links(cluster, i, out);

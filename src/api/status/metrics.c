@@ -72,8 +72,9 @@ static void write_has_leader(struct buffer *out, bool has_leader)
     metric_gauge(out, "etcd_server_has_leader", "1 if this member knows a leader, otherwise 0.", has_leader);
 }
 
-static void write_consensus(struct buffer *out, const struct replog_status *status)
+static void write_consensus(struct buffer *out, const struct api *api)
 {
+    const struct replog_status *status = api_log(api);
     const struct raft_status *raft = &status->raft;
     metric_header(out, "etcd_server_id", "gauge", "1, with this member's ID in hexadecimal as a label.");
     buffer_append_format(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", status->self);
@@ -112,6 +113,8 @@ static void write_consensus(struct buffer *out, const struct replog_status *stat
                  "1 while this member doesn't count toward a quorum, because its log was corrupt or lost.",
                  raft->recovering);
     metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
+    metric_gauge(out, "coracle_split", "1 while members that a recovery has removed continue as a second cluster.",
+                 api->host->member.obstacle.reason == OBSTACLE_SPLIT);
     metric_gauge(out, "coracle_disk_full",
                  "1 while this member rejects writes as the leader, because its disk is full.", status->disk_full);
     metric_counter(out, "coracle_commands_applied_total", "Commands applied by this member since it started.",
@@ -593,12 +596,12 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     api->refresh_host(api->user);
     struct buffer body = {0};
     if (api->kv != NULL && api->host->is_witness) {
-        write_consensus(&body, api_log(api));
+        write_consensus(&body, api);
     } else if (api->kv != NULL) {
         struct prefix_survey fullest = prefix_survey_of(kv_prefix_quotas(api->kv), kv_store(api->kv));
         enum error error = api_write_prefix_metrics(call, request, &fullest, &body);
         if (error != ERR_OK) return api_fail(call, error, NULL);
-        write_consensus(&body, api_log(api));
+        write_consensus(&body, api);
         metrics_write_alarms(&body, api);
         write_store(&body, kv_store(api->kv));
         metric_gauge(&body, "etcd_debugging_auth_revision",

@@ -1,15 +1,13 @@
 /*
  * recover.c - `coracle recover`: disaster recovery after quorum loss. Assesses what is left of a cluster
  * (recover_survey.h), and prints a plan (recover_plan.h). With --run, a surviving node recovers by itself
- * (recover_node.h), and a local cluster follows the plan.
+ * (recover_node.h).
  */
 #include "cli/backup/archive.h"
 #include "cli/call.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -86,7 +84,7 @@ static bool inspect_hosts(struct recover_run *recovery)
 }
 
 /* Surveys a local cluster (`coracle cluster`) by reading its nodes' files. The nodes aren't queried, since a different
-   cluster may be listening on the same ports. A node without data counts as permanently lost. */
+   cluster may be listening on the same ports. A node without data counts as wiped. */
 static bool inspect_local_cluster(struct recover_run *recovery)
 {
     struct local_cluster *local = &recovery->local;
@@ -98,7 +96,7 @@ static bool inspect_local_cluster(struct recover_run *recovery)
     for (uint32_t i = 0; i < survey->members.count; i++) {
         struct sighting *sighting = survey_member(survey, i);
         bool is_here = configuration_find_name(&local->members, survey->members.items[i].node_id) != NULL;
-        sighting->is_gone = is_here && !sighting_is_seen(sighting);
+        sighting->is_wiped = is_here && !sighting_is_seen(sighting);
     }
     return true;
 }
@@ -158,7 +156,7 @@ static bool apply_gone_flag(struct recover_run *recovery)
             if (!bytes_equal(name, bytes_of_string(survey->members.items[i].node_id))) continue;
             struct sighting *sighting = survey_member(survey, i);
             found = true;
-            sighting->is_gone = !sighting_is_running(sighting); /* a node that runs isn't gone, despite --gone */
+            sighting->data.is_gone = !sighting_is_running(sighting); /* a node that runs isn't gone, despite --gone */
         }
         if (found) continue;
         return cli_error("--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
@@ -179,52 +177,30 @@ static void explain_names(struct recover_run *recovery, member_set set, const ch
     }
 }
 
-/* Returns the index of the member with the newest usable log, or MEMBERS_MAX. Among equal logs, prefers a member that
-   can restart in place, without a restore. */
-static uint32_t choose_source(struct survey *survey)
+static void explain_losses(struct recover_run *recovery)
 {
-    uint32_t best = MEMBERS_MAX;
-    int best_rank = 0;
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        const struct sighting *one = survey_member(survey, i);
-        if (one->last_index == 0 || one->diverged || one->lacks_state) continue;
-        int rank = (one->corrupt ? 0 : 8) + (one->recovering ? 0 : 4) + (survey->members.items[i].witness ? 0 : 2) +
-                   (one->is_gone ? 0 : 1);
-        const struct sighting *other = best != MEMBERS_MAX ? survey_member(survey, best) : NULL;
-        if (other != NULL && (sighting_is_newer(other, one) || (!sighting_is_newer(one, other) && rank <= best_rank)))
-            continue;
-        best = i;
-        best_rank = rank;
-    }
-    return best;
-}
-
-/* Explains which writes may be lost if the cluster is recovered from the member at index `position`. `intact` is the
-   set of members that were found and have lost no data. */
-static void explain_losses(struct recover_run *recovery, uint32_t position, member_set intact)
-{
+    uint32_t position = recovery->steps.assessment.source;
     struct survey *survey = &recovery->survey;
     const struct sighting *source = survey_member(survey, position);
     const char *name = survey->members.items[position].node_id;
     EXPLAIN(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
-            sighting_is_newer(&survey->newest, source) ? " that can be used" : "", source->last_index,
-            source->last_term);
-    bool has_all = !source->corrupt && !sighting_is_newer(&survey->newest, source);
-    if (has_all && !configuration_is_quorum(&survey->members, ~intact)) {
+            survivor_is_newer(&survey->newest.data, &source->data) ? " that can be used" : "", source->data.last_index,
+            source->data.last_term);
+    if (recovery->steps.assessment.loses_nothing) {
         EXPLAIN(recovery, "No acknowledged write is lost: each one reached at least one surviving member.\n");
         return;
     }
-    if (survey->newest.commit_index > source->last_index) {
+    if (survey->newest.commit_index > source->data.last_index) {
         EXPLAIN(recovery, "Definitely lost: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
-                source->last_index + 1, survey->newest.commit_index);
+                source->data.last_index + 1, survey->newest.commit_index);
     }
-    if (source->corrupt)
+    if (source->data.is_corrupt)
         EXPLAIN(recovery, "Some of its files are corrupt. `coracle backup` will list what is missing.\n");
-    if (source->recovering && !source->corrupt) {
+    if (source->data.is_recovering && !source->data.is_corrupt) {
         EXPLAIN(recovery,
                 "It was itself recovering from data loss, so a backup or an archive (--from) may be newer.\n");
     }
-    EXPLAIN(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
+    EXPLAIN(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->data.last_index);
     if (source->revision > 0) EXPLAIN(recovery, " (revision %" PRIu64 " or later)", source->revision);
     EXPLAIN(recovery, ". The surviving members can't tell whether there were any.\n");
 }
@@ -232,9 +208,10 @@ static void explain_losses(struct recover_run *recovery, uint32_t position, memb
 static void explain_witness(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
+    const struct assessment *assessment = &recovery->steps.assessment;
     bool has_data_member = false;
     for (uint32_t i = 0; i < survey->members.count; i++) {
-        has_data_member |= !survey->members.items[i].witness && !survey_member(survey, i)->is_gone;
+        has_data_member |= !survey->members.items[i].witness && !survey_member(survey, i)->data.is_gone;
     }
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct sighting *one = survey_member(survey, i);
@@ -242,15 +219,16 @@ static void explain_witness(struct recover_run *recovery)
         if (!survey->members.items[i].witness || !sighting_is_seen(one)) continue;
         if (!has_data_member)
             EXPLAIN(recovery, "All data members are gone, and the witness %s can't serve alone.\n", name);
-        if (one->lacks_state && one->directory == NULL) {
+        if (assessment->way == RECOVERY_CONTINUES && !(assessment->ahead >> i & 1)) continue;
+        if (one->data.lacks_state && one->directory == NULL) {
             EXPLAIN(
                 recovery,
                 "The witness has dropped part of its log. Its files may still contain that part: run this command on "
                 "its host to find out.\n");
-        } else if (one->lacks_state) {
+        } else if (one->data.lacks_state) {
             EXPLAIN(recovery,
                     "The witness has dropped part of its log, so the data can't be restored from its files.\n");
-        } else if (i == recovery->steps.source) {
+        } else if (assessment->way == RECOVERY_RESTORES && i == assessment->source) {
             EXPLAIN(recovery, "The witness's files still hold all data, from which a data member can be restored.\n");
         }
     }
@@ -262,7 +240,8 @@ static bool is_cluster_empty(struct survey *survey)
     bool is_empty = false;
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct sighting *one = survey_member(survey, i);
-        if (survey->members.items[i].witness || (!sighting_is_seen(one) && (one->is_gone || one->is_wiped))) continue;
+        if (survey->members.items[i].witness || (!sighting_is_seen(one) && (one->data.is_gone || one->is_wiped)))
+            continue;
         if (!one->is_empty) return false;
         is_empty = true;
     }
@@ -273,22 +252,23 @@ static enum verdict assess_recovery(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
     const struct configuration *members = &survey->members;
-    member_set intact = 0, gone = 0, unseen = 0, could_vote = 0, stopped = 0, recovering = 0, denied = 0;
+    struct survivor survivors[MEMBERS_MAX];
+    member_set gone = 0, unseen = 0, could_vote = 0, stopped = 0, recovering = 0, denied = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct sighting *one = survey_member(survey, i);
         bool is_seen = sighting_is_seen(one);
+        survivors[i] = one->data;
         if (members->items[i].node_id[0] == '\0') continue; /* the member never started */
-        if (is_seen && !one->recovering && !one->corrupt) intact |= 1u << i;
-        if (one->is_gone) gone |= 1u << i;
+        if (one->data.is_gone) gone |= 1u << i;
         if (one->is_wiped) {
             recovering |= 1u << i;
             continue;
         }
-        if (!one->is_gone && !is_seen) unseen |= 1u << i;
-        if (!one->is_gone && !one->recovering && !one->diverged) could_vote |= 1u << i;
-        if (!one->is_gone && !sighting_is_running(one)) stopped |= 1u << i;
+        if (!one->data.is_gone && !is_seen) unseen |= 1u << i;
+        if (!one->data.is_gone && !one->data.is_recovering && !one->data.is_diverged) could_vote |= 1u << i;
+        if (!one->data.is_gone && !sighting_is_running(one)) stopped |= 1u << i;
         if (one->denied && !is_seen) denied |= 1u << i;
-        if (one->responded && one->recovering) recovering |= 1u << i;
+        if (one->responded && one->data.is_recovering) recovering |= 1u << i;
     }
     if (is_cluster_empty(survey)) {
         EXPLAIN(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
@@ -338,23 +318,29 @@ static enum verdict assess_recovery(struct recover_run *recovery)
         EXPLAIN(recovery, ".\nStart each of them, or pass its directory with --data-dir, or add it to --gone.\n");
         return NOT_ALL_SEEN;
     }
-    uint32_t source = recovery->steps.source = choose_source(survey);
+    struct assessment assessment = recovery->steps.assessment = survivors_assess(members, survivors, ~recovering);
     EXPLAIN(recovery, "The quorum is lost.\n");
     explain_witness(recovery);
     if (given.from != NULL) {
         EXPLAIN(recovery, "The data will be restored from %s. Any later writes are lost.\n", given.from);
-        if (source != MEMBERS_MAX)
+        if (assessment.way != RECOVERY_NEEDS_BACKUP)
             EXPLAIN(recovery, "Without --from, the data of %s would be used, which may be newer.\n",
-                    members->items[source].node_id);
+                    members->items[assessment.source].node_id);
         return HAS_PLAN;
     }
-    if (source == MEMBERS_MAX) {
+    if (assessment.way == RECOVERY_NEEDS_BACKUP) {
         EXPLAIN(recovery,
                 "No surviving member has the data. Specify a backup or an archive: --from=FILE, --from=DIRECTORY "
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
-    explain_losses(recovery, source, intact);
+    explain_losses(recovery);
+    if (assessment.way == RECOVERY_CONTINUES && (assessment.ahead & ~gone) != 0) {
+        EXPLAIN(recovery, "These members have newer changes, which can't be used: ");
+        explain_names(recovery, assessment.ahead & ~gone, ", ");
+        EXPLAIN(recovery, ".\nTo give those up, stop these members, and add them to --gone.\n");
+        return NOT_ALL_SEEN;
+    }
     return HAS_PLAN;
 }
 
@@ -362,12 +348,12 @@ static enum verdict assess_recovery(struct recover_run *recovery)
 
 static const char *sighting_state_name(const struct sighting *one)
 {
-    if (one->is_gone) return "gone";
+    if (one->data.is_gone) return "gone";
     if (one->is_wiped) return "wiped";
     if (!sighting_is_seen(one)) return "unknown";
-    if (one->diverged) return "diverged";
-    if (one->corrupt) return "damaged";
-    return one->recovering ? "recovering" : "intact";
+    if (one->data.is_diverged) return "diverged";
+    if (one->data.is_corrupt) return "damaged";
+    return one->data.is_recovering ? "recovering" : "intact";
 }
 
 static const char *role_of(const struct configured_member *member)
@@ -385,7 +371,7 @@ static void print_survey_table(struct survey *survey)
         const struct sighting *one = survey_member(survey, i);
         buffer_append_format(&table, "%s\t%s\t%s\t", member->node_id, role_of(member), sighting_state_name(one));
         if (sighting_is_seen(one)) {
-            buffer_append_format(&table, "%6" PRIu64 "\t%10" PRIu64 "\t%s\n", one->last_term, one->last_index,
+            buffer_append_format(&table, "%6" PRIu64 "\t%10" PRIu64 "\t%s\n", one->data.last_term, one->data.last_index,
                                  one->responded ? "responding" : one->directory);
         } else {
             buffer_append_format(&table, "%6s\t%10s\tno%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
@@ -394,11 +380,11 @@ static void print_survey_table(struct survey *survey)
     cli_print_table(&table, TABLE_PLAIN);
 }
 
-static void print_step_commands(const struct recovery_step *step, FILE *out)
+static void print_step_commands(const struct recovery_step *step)
 {
     for (size_t at = 0; at < step->commands.size; at++) {
-        if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", out);
-        fputc(step->commands.data[at], out);
+        if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", stdout);
+        putchar(step->commands.data[at]);
     }
 }
 
@@ -414,18 +400,18 @@ static void print_recovery_text(struct recover_run *recovery)
         struct recovery_step *step = &recovery->steps.items[i];
         printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
                step->machine != NULL ? step->machine : "", buffer_string(&step->what));
-        print_step_commands(step, stdout);
+        print_step_commands(step);
     }
-    if (!given.run) printf("\nNothing was changed.%s\n", recovery->is_local ? " Add --run to run these commands." : "");
+    puts("\nNothing was changed.");
 }
 
-static void print_recovery_json(struct recover_run *recovery, bool has_run)
+static void print_recovery_json(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
     struct buffer out = {0};
     bool has_source = recovery->verdict == HAS_PLAN && given.from == NULL;
-    json_append_format(&out, "{'verdict':%s,'source':%s,'has_run':%hhd,'sentences':", verdict_names[recovery->verdict],
-                       has_source ? survey->members.items[recovery->steps.source].node_id : NULL, has_run);
+    json_append_format(&out, "{'verdict':%s,'source':%s,'has_run':false,'sentences':", verdict_names[recovery->verdict],
+                       has_source ? survey->members.items[recovery->steps.assessment.source].node_id : NULL);
     json_append_lines(&out, buffer_bytes(&recovery->explanation));
     json_append_format(&out, ",'members':[");
     for (uint32_t i = 0; i < survey->members.count; i++) {
@@ -434,7 +420,8 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
         json_append_format(&out, ",{'node_id':%s,'role':%s,'state':%s,'answers':%hhd,'directory':%s", member->node_id,
                            role_of(member), sighting_state_name(one), one->responded, one->directory);
         if (sighting_is_seen(one)) {
-            json_append_format(&out, ",'last_term':%" PRIu64 ",'last_index':%" PRIu64, one->last_term, one->last_index);
+            json_append_format(&out, ",'last_term':%" PRIu64 ",'last_index':%" PRIu64, one->data.last_term,
+                               one->data.last_index);
         } else if (one->note[0] != '\0') {
             json_append_format(&out, ",'error':%s", one->note);
         }
@@ -451,58 +438,6 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
     cli_print_and_free(&out);
 }
 
-/* ---- running ---- */
-
-/* Runs the step's shell commands exactly as they were printed. In them, `coracle` refers to this executable. Returns
-   false if a command fails. */
-static bool run_step(struct recovery_step *step, bool json)
-{
-    struct buffer script = {0};
-    char *executable = cli_executable_path();
-    int status = -1;
-    buffer_append_format(&script, "coracle() { command \"$0\" \"$@\"; }\n%s%c", buffer_string(&step->commands), 0);
-    fflush(NULL);
-    pid_t child = fork();
-    if (child == 0) {
-        if (json) dup2(STDERR_FILENO, STDOUT_FILENO);
-        execl("/bin/sh", "sh", "-ec", (const char *)script.data, executable, (char *)NULL);
-        perror("/bin/sh");
-        _exit(CLI_FAILED);
-    }
-    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-    mem_free(executable);
-    buffer_free(&script);
-    return status == 0;
-}
-
-static int run_steps(struct recovery_plan *steps, bool json)
-{
-    for (uint32_t i = 0; i < steps->count; i++) {
-        struct recovery_step *step = &steps->items[i];
-        if (step->commands.size == 0) {
-            fprintf(json ? stderr : stdout, "\nStep %u must be done manually: %s\n", i + 1, buffer_string(&step->what));
-            continue;
-        }
-        fprintf(json ? stderr : stdout, "\nRunning step %u.\n", i + 1);
-        if (run_step(step, json)) continue;
-        if (i < steps->first_move) {
-            return cli_fail(CLI_FAILED,
-                            "step %u failed. The old data wasn't moved. Either start the nodes on the old data with "
-                            "`coracle cluster up`, or fix the cause and run this command again. Directories named "
-                            "restored-%s can be deleted",
-                            i + 1, steps->stamp);
-        }
-        cli_fail(
-            CLI_FAILED,
-            "step %u failed. No data was deleted: fix the cause, and run the remaining steps manually. To roll back to "
-            "the old data, run:",
-            i + 1);
-        print_step_commands(&steps->rollback, stderr);
-        return CLI_FAILED;
-    }
-    return CLI_OK;
-}
-
 /* ---- the command ---- */
 
 /* Returns the directory of the local cluster (`coracle cluster`) to recover. Returns NULL if there is none, or if flags
@@ -516,33 +451,33 @@ static const char *local_directory(const struct remote_options *remote)
     return is_local ? local_cluster_default_directory() : NULL;
 }
 
-/* Runs the preflight checks. If the plan would fail, prints why and returns false. */
-static bool check_inputs(struct recover_run *recovery)
+/* Reads the backup or archive. If a restore would fail, prints why and returns false. */
+static bool check_backup(struct recover_run *recovery)
 {
     struct recovery_source *source = &recovery->source;
     struct survey *survey = &recovery->survey;
-    const struct local_cluster *local = &recovery->local;
-    if (given.from != NULL) {
-        if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
-        EXPLAIN(recovery, "The data to restore was verified up to revision %" PRId64 ".\n", source->revision);
-        bool is_foreign =
-            source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
-        if (is_foreign && !is_cluster_empty(survey)) {
-            EXPLAIN(recovery,
-                    "Warning: it belongs to cluster %016" PRIx64 ", but this cluster is %016" PRIx64
-                    ". That is expected only if it was "
-                    "taken before this cluster was last restored.\n",
-                    source->cluster_id, survey->cluster_id);
-        }
-    } else if (recovery->is_local) {
-        const char *directory = survey_member(survey, recovery->steps.source)->directory;
-        for (uint32_t i = 0; i < local->members.count; i++) {
-            if (strcmp(local->nodes[i].data, directory) != 0) continue;
-            if (!preflight_read_member(local->nodes[i].config_file, source)) return false;
-        }
+    if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
+    EXPLAIN(recovery, "The data to restore was verified up to revision %" PRId64 ".\n", source->revision);
+    bool is_foreign = source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
+    if (is_foreign && !is_cluster_empty(survey)) {
+        EXPLAIN(recovery,
+                "Warning: it belongs to cluster %016" PRIx64 ", but this cluster is %016" PRIx64
+                ". That is expected only if it was taken before this cluster was last restored.\n",
+                source->cluster_id, survey->cluster_id);
     }
-    if (!recovery->is_local) return true;
-    return preflight_check_local_cluster(local, source) && (!given.run || local_cluster_ports_are_free(local));
+    return true;
+}
+
+/* All nodes of a local cluster are on this host. So --run starts them, and goes to the one with the newest data. */
+static int run_on_local_source(struct recover_run *recovery)
+{
+    struct local_cluster *local = &recovery->local;
+    for (uint32_t i = 0; i < local->members.count; i++) {
+        bool must_start = local->nodes[i].pid == 0 && !is_named_gone(local->members.items[i].node_id);
+        if (must_start && !local_cluster_start_node(local, i, false)) return CLI_FAILED;
+    }
+    const char *directory = survey_member(&recovery->survey, recovery->steps.assessment.source)->directory;
+    return recover_node_run(NULL, directory, NULL, given.gone, recovery->remote.json);
 }
 
 static const char *data_dir_of_others(struct recover_run *recovery)
@@ -550,7 +485,7 @@ static const char *data_dir_of_others(struct recover_run *recovery)
     struct survey *survey = &recovery->survey;
     for (uint32_t i = 0; recovery->data_dir == NULL && i < survey->members.count; i++) {
         const struct sighting *one = survey_member(survey, i);
-        if (one->directory != NULL && !one->is_gone) return one->directory;
+        if (one->directory != NULL && !one->data.is_gone) return one->directory;
     }
     return recovery->data_dir != NULL ? recovery->data_dir : RECOVER_PACKAGE_DATA;
 }
@@ -566,11 +501,10 @@ static int plan_recovery(struct recover_run *recovery)
         return cli_fail(CLI_USAGE, "--from is empty; is a shell variable unset?");
     if (recovery->is_local && (given.config_file != NULL || given.data_dirs != NULL))
         return cli_fail(CLI_USAGE, "--cluster-dir can't be combined with --config-file or --data-dir");
-    if (given.run && !recovery->is_local) {
-        if (given.from != NULL)
-            return cli_fail(CLI_USAGE, "--from can't be combined with --run; follow its plan instead");
+    if (given.run && given.from != NULL)
+        return cli_fail(CLI_USAGE, "--from can't be combined with --run; follow its plan instead");
+    if (given.run && !recovery->is_local)
         return recover_node_run(given.state_file, given.data_dirs, given.config_file, given.gone, json);
-    }
     if (!survey_cluster(recovery)) return CLI_USAGE;
     if (survey->members.count == 0) {
         cli_print_error(buffer_bytes(&survey->problems));
@@ -589,22 +523,19 @@ static int plan_recovery(struct recover_run *recovery)
     if (!apply_gone_flag(recovery)) return CLI_USAGE;
     recovery->verdict = assess_recovery(recovery);
     if (recovery->verdict == HAS_PLAN) {
-        if (!check_inputs(recovery))
+        if (given.from != NULL && !check_backup(recovery))
             return cli_fail_with(json, ERR_CONFIG, "the preflight checks failed; nothing was changed");
         steps->survey = survey;
         steps->backup = given.from != NULL ? &recovery->source : NULL;
         steps->data_dir = data_dir_of_others(recovery);
         steps->config_file = given.config_file != NULL ? given.config_file : RECOVER_PACKAGE_SETTINGS;
         steps->listed = recovery->listed.count > 0 ? &recovery->listed : &survey->members;
-        if (recovery->is_local) recovery_plan_for_local_cluster(steps, &recovery->local);
-        if (!recovery->is_local) recovery_plan_for_hosts(steps);
+        steps->local = recovery->is_local ? &recovery->local : NULL;
+        if (given.run && steps->assessment.way == RECOVERY_CONTINUES) return run_on_local_source(recovery);
+        recovery_plan_build(steps);
     }
-    int exit_code = recovery->verdict == HAS_PLAN || recovery->verdict == HAS_QUORUM ? CLI_OK : CLI_FAILED;
-    bool runs = given.run && recovery->verdict == HAS_PLAN;
-    if (!json) print_recovery_text(recovery);
-    if (runs) exit_code = run_steps(steps, json);
-    if (json) print_recovery_json(recovery, runs && exit_code == CLI_OK);
-    return exit_code;
+    (json ? print_recovery_json : print_recovery_text)(recovery);
+    return recovery->verdict == HAS_QUORUM || (recovery->verdict == HAS_PLAN && !given.run) ? CLI_OK : CLI_FAILED;
 }
 
 static int run_recover(struct call_run *run)
@@ -652,7 +583,7 @@ const struct call recover_calls[] = {
      .description = "With --run, the node on this host continues as the only voter, and the other survivors catch up.\n"
                     "That needs access to its data directory, but no password and no restart. The node rejects the\n"
                     "request if a member in --gone responds with its data, or if another member is unaccounted for or\n"
-                    "has newer data.\n\n"
+                    "has newer data. The node must be running. Ctrl-C withdraws the request.\n\n"
                     "Without --run, nothing is changed. The command reports which member has the newest data and what\n"
                     "may be lost, and prints the commands to run. With --from, these restore a backup or an archive,\n"
                     "which must be readable on this host.\n"

@@ -1,7 +1,7 @@
 /*
  * recover_node.h - `coracle recover --run` on a surviving node: hands a request to the node through its data directory
- * (replog/recovery/recover_request.h), and waits for the response. The node does all checks itself. This module reads
- * only the Raft state file, so it needs no password, and little memory.
+ * (replog/recovery/recover_mailbox.h), and confirms it until the node has decided. The node does all checks itself, so
+ * this needs no password, and little memory.
  */
 #ifndef CORACLE_CLI_BACKUP_RECOVER_NODE_H
 #define CORACLE_CLI_BACKUP_RECOVER_NODE_H

@@ -67,12 +67,12 @@ static struct sighting *survey_record_log(struct survey *survey, uint64_t cluste
         survey->is_mixed = true;
         return NULL;
     }
-    if (members->count > 0 && (survey->members.count == 0 || !sighting_is_newer(&survey->lister, found))) {
+    if (members->count > 0 && (survey->members.count == 0 || !survivor_is_newer(&survey->lister.data, &found->data))) {
         survey->members = *members;
         survey_sanitize_members(&survey->members);
         survey->lister = *found;
     }
-    if (sighting_is_newer(found, &survey->newest)) survey->newest = *found;
+    if (survivor_is_newer(&found->data, &survey->newest.data)) survey->newest = *found;
     return sighting_of(survey, found->member, MEMBERS_MAX);
 }
 
@@ -87,14 +87,14 @@ void survey_read_files(struct survey *survey, const struct config *config)
     enum error error = node_data_read(config, NULL, NULL, NULL, &report, text);
     const struct raft_state *identity = &report.identity;
     struct sighting found = {.member = identity->member,
-                             .recovering = identity->recovering,
-                             .corrupt = report.missing.size > 0 && !report.lacks_state,
-                             .lacks_state = report.lacks_state,
-                             .last_term = report.last_term,
-                             .last_index = report.last_index,
+                             .data.is_recovering = identity->recovering,
+                             .data.is_corrupt = report.missing.size > 0 && !report.lacks_state,
+                             .data.lacks_state = report.lacks_state,
+                             .data.last_term = report.last_term,
+                             .data.last_index = report.last_index,
                              .commit_index = report.commit_index,
                              .revision = (uint64_t)report.revision};
-    found.last_index = MAX(found.last_index, MAX(report.snapshot_index, identity->base.index));
+    found.data.last_index = MAX(found.data.last_index, MAX(report.snapshot_index, identity->base.index));
     buffer_free(&report.missing);
     if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
         buffer_append_format(&survey->problems, "%s contains no member data\n", directory);
@@ -103,10 +103,10 @@ void survey_read_files(struct survey *survey, const struct config *config)
             survey_record_node(survey, identity->node_id, 0, true);
         return;
     }
-    found.is_empty = found.revision <= 1 && !found.corrupt && !found.lacks_state;
+    found.is_empty = found.revision <= 1 && !found.data.is_corrupt && !found.data.lacks_state;
     survey_record_node(survey, identity->node_id, identity->cluster_id, found.is_empty);
     struct sighting *sighting = survey_record_log(survey, identity->cluster_id, &found, &identity->members);
-    if (sighting == NULL || (sighting->directory != NULL && !sighting_is_newer(&found, sighting))) return;
+    if (sighting == NULL || (sighting->directory != NULL && !survivor_is_newer(&found.data, &sighting->data))) return;
     mem_free(sighting->directory);
     *sighting = found;
     sighting->directory = mem_copy_string(directory);
@@ -154,9 +154,9 @@ static void survey_record_response(struct survey *survey, uint64_t cluster_id, s
     if (sighting == NULL) return;
     survey->has_quorum |= has_quorum;
     bool is_witness = configuration_is_witness(&survey->members, found.member);
-    found.lacks_state &= is_witness;
+    found.data.lacks_state &= is_witness;
     if (is_witness) found.revision = 0; /* a witness applies no entries */
-    if (sighting->directory != NULL) found.lacks_state = sighting->lacks_state;
+    if (sighting->directory != NULL) found.data.lacks_state = sighting->data.lacks_state;
     found.revision = MAX(found.revision, sighting->revision);
     found.directory = sighting->directory;
     *sighting = found;
@@ -171,13 +171,13 @@ static const char *survey_parse_status(struct survey *survey, const json_t *root
     if (json_object_get(root, "last_term") == NULL) return TOO_OLD;
     struct sighting found = {.member = survey_parse_id(root, "member_id"),
                              .responded = true,
-                             .recovering = json_get_flag(root, "recovering"),
-                             .diverged = json_get_flag(root, "diverged"),
-                             .last_term = (raft_term)json_get_integer(root, "last_term"),
-                             .last_index = (raft_index)json_get_integer(root, "last_index"),
+                             .data.is_recovering = json_get_flag(root, "recovering"),
+                             .data.is_diverged = json_get_flag(root, "diverged"),
+                             .data.last_term = (raft_term)json_get_integer(root, "last_term"),
+                             .data.last_index = (raft_index)json_get_integer(root, "last_index"),
                              .commit_index = (raft_index)json_get_integer(root, "commit_index"),
                              .revision = (uint64_t)json_get_integer(root, "revision")};
-    found.lacks_state =
+    found.data.lacks_state =
         (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
     bool has_quorum = survey_parse_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
     /* A new store is at revision 1, but so is the store of a node that hasn't applied its log yet. So revision 1 proves

@@ -2,9 +2,7 @@
  * recover_survey.h - finds what is left of a cluster, by querying its nodes and reading data directories. Nothing is
  * modified.
  *
- * A log is newer than another if its last entry has a higher term, or the same term and a higher index. The newest log
- * has every committed entry that any of the others has (Raft dissertation §3.6.1). The member list is taken from the
- * newest log.
+ * The member list is taken from the newest log. replog/recovery/survivors.h assesses the result.
  *
  * A member is wiped if its node has restarted without data. That node might be waiting for the others, have an identity
  * but no log, or have bootstrapped a new cluster. In the last case the survey finds several clusters, and the caller
@@ -15,27 +13,22 @@
 
 #include "cli/remote.h"
 #include "node/config.h"
-#include "replog/configuration/configuration.h"
+#include "replog/recovery/survivors.h"
 
 #define SURVEY_NOTE_BYTES 200u
 
 /* What the survey found out about one member. */
 struct sighting {
     member_id member;
-    bool responded;  /* the member's node is running, and reported its log position */
-    bool denied;     /* a node runs at the member's address, but didn't accept the credentials */
-    char *directory; /* the node's --data-dir, if its files were read; owned */
-    bool recovering; /* the member has lost data, and doesn't vote */
-    bool corrupt;    /* some of the node's files can't be read */
-    bool diverged;
+    bool responded;       /* the member's node is running, and reported its log position */
+    bool denied;          /* a node runs at the member's address, but didn't accept the credentials */
+    char *directory;      /* the node's --data-dir, if its files were read; owned */
+    struct survivor data; /* the caller sets is_gone */
     /* The member's data wasn't found, and its node has restarted without data or now belongs to another cluster. */
     bool is_wiped;
-    bool is_empty;    /* no key was ever written */
-    bool lacks_state; /* the member is a witness, and has dropped log entries that its snapshot doesn't cover */
-    raft_term last_term;
-    raft_index last_index, commit_index;
+    bool is_empty; /* no key was ever written */
+    raft_index commit_index;
     uint64_t revision;            /* 0 if it isn't known */
-    bool is_gone;                 /* permanently lost; set by the caller */
     char note[SURVEY_NOTE_BYTES]; /* why the node didn't respond; may be empty */
 };
 
@@ -81,10 +74,6 @@ void survey_free(struct survey *survey);
 static inline bool sighting_is_seen(const struct sighting *sighting)
 {
     return sighting->responded || sighting->directory != NULL;
-}
-static inline bool sighting_is_newer(const struct sighting *a, const struct sighting *b)
-{
-    return a->last_term != b->last_term ? a->last_term > b->last_term : a->last_index > b->last_index;
 }
 
 #endif

@@ -25,6 +25,9 @@ struct member_config {
     bool stands_by;
     /* Start even if the files show that this member was removed. It then only reports that (host/obstacle.h). */
     bool outlives_removal;
+    /* Only respond to `coracle recover`. The state machine and the other settings may then be placeholders, since the
+       member proposes nothing, and creates no snapshot unless member_prepare is called. */
+    bool only_recovers;
     /* The parts of an obstacle's command that depend on how this node is run. They must outlive the member. */
     struct {
         const char *start;     /* starts another node */

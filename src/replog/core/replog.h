@@ -67,6 +67,8 @@ struct replog_current {
     time_ns now;        /* the latest timestamp of any event */
     raft_index applied; /* index of the last entry that was applied */
     raft_term applied_term;
+    /* The last applied command that isn't maintenance (replog_entry), or else the last entry of the loaded snapshot. */
+    struct log_position last_write;
     member_id leader;    /* 0 if unknown */
     bool diverged;       /* this member's state differs from the other members', so it serves no requests */
     bool disk_full;      /* as the leader, this member rejects commands that may grow the state */
@@ -101,6 +103,7 @@ struct replog_entry {
     /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
        then delivered through `respond`, once commands.is_complete returns true for that value. */
     uint64_t waits_for;
+    bool is_maintenance; /* an output of `apply`: no client would miss this command if it were lost */
 };
 
 struct replog_response {
@@ -251,6 +254,9 @@ struct replog_machine {
     /* Called in each loop iteration, and after each replayed batch. The result must not influence what `apply` does. */
     struct replog_memory (*check_memory)(void *machine);
 };
+
+/* Discards all entries and snapshots. It can neither respond to a request nor create a snapshot. */
+extern const struct replog_machine replog_empty_machine;
 
 /* ---- settings, events, effects ---- */
 

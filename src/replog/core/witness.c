@@ -47,19 +47,27 @@ static enum error empty_load_finish(void *machine)
     return ERR_OK;
 }
 
-/* The empty state machine has no snapshot callbacks, because a witness never creates a snapshot. The original `respond`
-   callback is kept, because health checks need it. */
+static uint64_t empty_state_bytes(const void *machine)
+{
+    (void)machine;
+    return 0;
+}
+
+const struct replog_machine replog_empty_machine = {
+    .apply = empty_apply,
+    .snapshot.state_bytes = empty_state_bytes,
+    .restore = {.begin = empty_load_begin,
+                .chunk = empty_load_chunk,
+                .finish = empty_load_finish,
+                .commit = empty_no_op,
+                .abort = empty_no_op},
+};
+
+/* The original `respond` callback is kept, because health checks need it. */
 void witness_init(struct replog *replog)
 {
-    replog->empty_machine = (struct replog_machine){
-        .apply = empty_apply,
-        .respond = replog->functions->respond,
-        .restore = {.begin = empty_load_begin,
-                    .chunk = empty_load_chunk,
-                    .finish = empty_load_finish,
-                    .commit = empty_no_op,
-                    .abort = empty_no_op},
-    };
+    replog->empty_machine = replog_empty_machine;
+    replog->empty_machine.respond = replog->functions->respond;
     replog->functions = &replog->empty_machine;
 }
 

@@ -6,6 +6,7 @@
 #define FIXED_BYTES 73u /* the payload's fixed-size fields, up to and including the node ID's length byte */
 #define BASE_BYTES 20u
 #define IS_SUSPECTED 4u
+#define IS_SPLIT 8u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
@@ -94,6 +95,7 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     payload[65] = state->stopped;
     payload[66] = state->removed;
     payload[67] = state->spent_settings | (state->recovering && state->suspected ? IS_SUSPECTED : 0);
+    if (state->is_split) payload[67] |= IS_SPLIT;
     put_u32(payload + 68, state->upgrade_release * RAFT_STATE_UPGRADE_SECONDS + state->upgrade_waited_s);
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
@@ -159,7 +161,8 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->no_vote_before_term = reader_u64(&reader);
     uint8_t recovering = reader_u8(&reader), stopped = reader_u8(&reader), removed = reader_u8(&reader);
     uint8_t flags = reader_u8(&reader);
-    out->spent_settings = flags & (uint8_t)~IS_SUSPECTED;
+    out->spent_settings = flags & (uint8_t) ~(IS_SUSPECTED | IS_SPLIT);
+    out->is_split = (flags & IS_SPLIT) != 0;
     uint32_t upgrade = reader_u32(&reader);
     out->upgrade_waited_s = upgrade % RAFT_STATE_UPGRADE_SECONDS;
     out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;

@@ -17,7 +17,7 @@
  *          65     1  stopped: 1 after a clean shutdown, when the files reflect every message that the member sent
  *          66     1  removed: 1 if the member was permanently removed from the cluster
  *          67     1  spent one-time settings (replog/recovery/forced_start.h): 1 force_start, 2 force_new_cluster;
- *                    and 4 if a recovering member is only suspected
+ *                    4 if a recovering member is only suspected; 8 after a split (replog/host/removal_notice.c)
  *          68     4  progress of an unfinished upgrade (replog/core/finish_upgrade.c): seconds waited in the low
  *                    25 bits, and the new release modulo 128 above them; zero if there is none
  *          72     1  length of the node ID, followed by the node ID (at most 255 bytes)
@@ -29,7 +29,8 @@
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
  * - u8 count of peer records (replog/recovery/stale_disk.h), each with u64 member ID, incarnation, term, last term and
- *   last index. A record with member ID 0 has configuration_lineage as its incarnation.
+ *   last index. A record with member ID 0 has configuration_lineage as its incarnation. That of a
+ *   member which a recovery has removed has incarnation 0, and the last entry before the recovery.
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
  * - The member's private key (port/crypto.h).
@@ -77,6 +78,7 @@ struct raft_state {
     bool suspected; /* only together with `recovering` */
     bool stopped;
     bool removed;
+    bool is_split;
     uint8_t spent_settings;    /* SPENT_… bits: the one-time settings that were already used */
     uint32_t upgrade_waited_s; /* seconds waited to finish an upgrade; below RAFT_STATE_UPGRADE_SECONDS */
     /* The release that the cluster is upgrading to, modulo RAFT_STATE_UPGRADE_RELEASES. If it changes, upgrade_waited_s

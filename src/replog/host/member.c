@@ -19,8 +19,6 @@
    size of that extra WAL is this number times the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
-#define REWRITE_STATE_INTERVAL (10 * TIME_NS_PER_S)
-
 /* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
 #define SAVE_OF_STOP UINT64_MAX
 
@@ -457,7 +455,8 @@ static void member_execute_effects(struct member *member)
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
         snapshot_store_send(member->snapshots, effects->snapshot_peers[i], replog_consensus(member->replog).term);
     }
-    if (member->executing.snapshot_due && !member->failed) snapshot_store_create(member->snapshots, member->replog);
+    if (member->executing.snapshot_due && !member->failed && !member->config->only_recovers)
+        snapshot_store_create(member->snapshots, member->replog);
 }
 
 bool member_flush(struct member *member)
@@ -515,17 +514,6 @@ static void save_upgrade_wait_if_due(struct member *member)
     member_request_save(member);
 }
 
-/* `coracle recover` reads the Raft state of the member on which it runs. Without a leader and a scrub, nothing else
-   would rewrite that file if it became corrupt. */
-static void rewrite_state_for_recovery(struct member *member, time_ns now)
-{
-    if (!timer_has_expired(member->timers.rewrite_state, now)) return;
-    timer_set(&member->timers.rewrite_state, now + REWRITE_STATE_INTERVAL);
-    struct obstacle obstacle;
-    member_get_obstacle(member, &obstacle);
-    if (obstacle.remedy == REMEDY_RECOVER && obstacle.runs_on == member->state.member) member_request_save(member);
-}
-
 void member_tick(struct member *member)
 {
     time_ns now = member_now(member);
@@ -539,6 +527,10 @@ void member_tick(struct member *member)
     quorum_recovery_tick(member);
     if (member->started_removed) return;
     wal_tick(member->wal);
+    if (member->config->only_recovers) {
+        member_step(member, &(struct replog_event){.type = REPLOG_TICK});
+        return;
+    }
     snapshot_create_await_log(member->snapshots);
     snapshot_store_tick(member->snapshots);
     scrub_tick(member->scrub, now);
@@ -548,7 +540,7 @@ void member_tick(struct member *member)
     member_record_addresses(member);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
-    rewrite_state_for_recovery(member, now);
+    removal_notice_tick(member);
 }
 
 time_ns member_deadline(const struct member *member)
@@ -557,6 +549,8 @@ time_ns member_deadline(const struct member *member)
     if (member->failed) return next;
     if (member->verification.phase == VERIFICATION_COLLECTING && !member->closing)
         next = time_earlier(next, timer_deadline(member->verification.timeout));
+    if (member->recovery.phase != RECOVERY_IDLE && !member->recovery.has_job && !member->closing)
+        next = time_earlier(next, timer_deadline(member->recovery.poll));
     if (member->replog == NULL || member->started_removed)
         return time_earlier(next, timer_deadline(member->obstacle_log.check));
 
@@ -676,12 +670,11 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
     peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
     member->removed = member->started_removed = member->state.removed;
-    member->recovery.previous_incarnation = member->state.past_incarnations[0];
+    peers_set_split(member->peers, member->state.is_split);
     if (member->state.cluster_id != 0) member_start_replog(member);
     if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
     if (member->replog != NULL) member_update_peers(member);
     timer_set(&member->obstacle_log.check, member_now(member));
-    timer_set(&member->timers.rewrite_state, member_now(member) + REWRITE_STATE_INTERVAL);
     timer_set(&member->timers.check_files, member_now(member) + DELETED_FILES_INTERVAL);
     member->started = true;
     return ERR_OK;
@@ -720,7 +713,7 @@ static bool member_disk_is_idle(const struct member *member)
 {
     return wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
            snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) && member->file_check.count == 0 &&
-           disk_reserve_idle(&member->reserve) && !quorum_recovery_has_job(&member->recovery);
+           disk_reserve_idle(&member->reserve) && !member->recovery.has_job;
 }
 
 /* Memory may have the last copy of what a missing file held. Each step is tried only once, so that the stop ends. */
@@ -739,7 +732,8 @@ static void member_take_close_step(struct member *member)
 bool member_is_closed(struct member *member)
 {
     snapshot_create_await_log(member->snapshots);
-    if (member->replog == NULL || member->removed) member->close_step = CLOSE_RECORD_STOP;
+    if (member->replog == NULL || member->removed || member->config->only_recovers)
+        member->close_step = CLOSE_RECORD_STOP;
     while (member->close_step != CLOSE_RECORD_STOP && member_disk_is_idle(member)) member_take_close_step(member);
     if (member->failed || !member_disk_is_idle(member)) return false;
     if (member->state.stopped || member->replog == NULL) return true;
@@ -782,7 +776,7 @@ static void member_check_without_log(const struct member *member)
     /* The node only looks for its cluster. It opens the log in the same event in which it enters one. */
     CHECK(member->membership.phase <= MEMBERSHIP_JOINING && member->state.cluster_id == 0);
     CHECK(!member->stepped && member->write_number == 0);
-    CHECK(!member->removed && !member->removal_notice.is_pending);
+    CHECK(!member->removed && !member->removal_notice.lifetime.is_set);
     CHECK(member->verification.phase != VERIFICATION_DONE && member->recovery.phase == RECOVERY_IDLE);
 }
 

@@ -5,6 +5,7 @@
  *      member_obstacle.c       why the node doesn't take part
  *      quorum_recovery.c       acts on `coracle recover --run`
  *      member_peers.c          handshakes and peer messages; bootstrap, joining, membership changes
+ *      removal_notice.c        whether a member yields to the news of its removal, or the cluster has split
  *      member_forced_start.c   force_start and force_new_cluster
  *      presence.c              which other members run, and with which data
  *      deleted_files.c         notices files that were deleted
@@ -22,17 +23,18 @@
 #include "replog/log/wal.h"
 #include "replog/recovery/corruption_repair.h"
 #include "replog/recovery/last_seen.h"
-#include "replog/recovery/recover_request.h"
+#include "replog/recovery/recover_mailbox.h"
 #include "replog/recovery/startup_recovery.h"
+#include "replog/recovery/survivors.h"
 #include "replog/snapshot/snapshot_store.h"
 
 /* What a member knows about another one (presence.c). */
 enum presence {
     PRESENCE_SILENT,
-    PRESENCE_EMPTY,      /* its node has no data, or a node with an unknown key and no data has its address */
+    PRESENCE_EMPTY,      /* its node has no data, or an empty node with a credential has its address */
     PRESENCE_KEPT_OUT,   /* a process with its key responds, but one of the two rejects the other */
     PRESENCE_CONNECTING, /* it is connected, but hasn't reported its log */
-    PRESENCE_REPLACED,   /* a node with an unknown key and with data has its address */
+    PRESENCE_REPLACED,   /* a node with a credential, an unknown key and data has its address */
     PRESENCE_CONNECTED,  /* it has data, and has reported its log; or it is this member */
     PRESENCE_COUNT,
 };
@@ -50,48 +52,43 @@ struct presences {
     struct peer_log logs[MEMBERS_MAX]; /* for PRESENCE_CONNECTED */
     member_set intact;                 /* connected, and not recovering */
     member_set removed;                /* connected, and believes that it was removed */
-    member_set ahead;                  /* connected voters that know a configuration which the newest log lacks */
-    /* The connected member with the newest log. Among equal logs, one that can lead is preferred, and then this one. */
-    member_id newest;
-    struct peer_log newest_log;
-    bool newest_can_lead; /* it is no witness, and its data is neither empty nor corrupt */
 };
 
-/* quorum_recovery.c has the diagram. In the phases with a job, the job owns `request`, `response` and `outcome`. */
+/* The connected members, as survivors. Sets are indexed like `members`. */
+struct presence_assessment {
+    struct configuration members; /* replog_members, with this member appended if it was removed */
+    member_set self;
+    struct assessment result;
+};
+
+/* quorum_recovery.c has the diagram. While there is a job, it owns the fields that follow it. */
 struct quorum_recovery {
-    enum recovery_phase {
-        RECOVERY_IDLE,
-        RECOVERY_READING, /* has a job */
-        RECOVERY_CHECKING,
-        RECOVERY_COPYING, /* has a job */
-        RECOVERY_COMMITTING,
-        RECOVERY_RESPONDING, /* has a job */
-    } phase;
-    bool has_looked;               /* this process has looked for a request at least once */
-    uint64_t previous_incarnation; /* the one in the files when this process started */
+    enum recovery_phase { RECOVERY_IDLE, RECOVERY_CHECKING, RECOVERY_CONFIRMING, RECOVERY_COMMITTING } phase;
     struct timer poll;
     time_ns checks_since;
     raft_index entry_index; /* of the new configuration, in RECOVERY_COMMITTING */
+    bool has_job;
 
     struct disk_job job;
     struct disk_outcome outcome;
-    struct recover_request request;
-    struct recover_response response;
+    struct recover_message request, response;
+    bool must_respond;
+    uint32_t silent_polls; /* since the command has last repeated a challenge */
     char copy_directory[ERROR_TEXT_BYTES];
     uint64_t copy_bytes;
     bool has_copy;
 };
 
-static inline bool quorum_recovery_is_requested(const struct quorum_recovery *recovery)
-{
-    return recovery->phase >= RECOVERY_CHECKING && recovery->phase <= RECOVERY_COMMITTING;
-}
-
-static inline bool quorum_recovery_has_job(const struct quorum_recovery *recovery)
-{
-    enum recovery_phase phase = recovery->phase;
-    return phase == RECOVERY_READING || phase == RECOVERY_COPYING || phase == RECOVERY_RESPONDING;
-}
+/* What voters have recently said about this member's removal (removal_notice.c). */
+struct removal_notice {
+    struct timer lifetime; /* the other fields count while it runs */
+    time_ns since;
+    bool has_lasted;
+    struct admission_evidence sender;
+    bool was_connected;
+    raft_index members_index;
+    struct log_position kept;
+};
 
 /* What member_obstacle.c has logged. */
 struct obstacle_log {
@@ -130,11 +127,7 @@ struct member {
     struct membership membership;
     struct last_seen_exchange last_seen;
     struct startup_verification verification;
-    struct {
-        /* A peer has reported that this member was removed. The report is handled once startup verification is done. */
-        bool is_pending;
-        struct admission_evidence sender;
-    } removal_notice;
+    struct removal_notice removal_notice;
     struct buffer report; /* for the Status message that is being sent */
     struct wal *wal;
     struct snapshot_store *snapshots;
@@ -172,11 +165,11 @@ struct member {
     bool started_removed;
 
     struct {
-        struct timer check_files;    /* until deleted_files_check runs */
-        struct timer forced_wait;    /* until a pending force_new_cluster takes effect */
-        struct timer own_entry;      /* until member_correct_own_entry runs; stopped once the entry is up to date */
-        struct timer unknown_member; /* runs after a node with data has shown an unknown key */
-        struct timer rewrite_state;  /* until rewrite_state_for_recovery runs */
+        struct timer check_files; /* until deleted_files_check runs */
+        struct timer forced_wait; /* until a pending force_new_cluster takes effect */
+        struct timer own_entry;   /* until member_correct_own_entry runs; stopped once the entry is up to date */
+        struct timer served;      /* runs after this member has served as part of a quorum */
+        struct timer rival;       /* runs after a removed member has said that it continues */
         /* While one of these runs, the member doesn't repeat that proposal or warning. */
         struct timer add_node, update_admission, record_addresses, warn_slow;
     } timers;
@@ -201,20 +194,27 @@ void member_request_save(struct member *member);
 
 /* ---- presence.c; all but the first two need a log ---- */
 
-/* Call it with each peer that has proved its key, even if the peer isn't admitted. */
-void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission);
+/* Call it with each peer that has proved its key, even if the peer isn't admitted. A peer without a credential is
+   ignored, so that it can neither block a recovery nor change the advice. */
+void presence_record(struct member *member, const struct admission_evidence *evidence);
 /* Call it when a connection ends. The member may have received data on it, so it is no longer known to be empty. */
 void presence_lose(struct member *member, member_id id);
-/* Returns true if a node with data has recently shown an unknown key. It may be a member that this one has missed,
-   unless a quorum of the known members is connected. */
-bool presence_has_unknown_members(const struct member *member, const struct presences *presences);
 struct peer_log member_own_log(const struct member *member);
 /* A member that has no connection counts as responding only if it was seen at or after `since`. */
 void presence_survey(const struct member *member, time_ns since, struct presences *out);
+void presence_assess(const struct member *member, const struct presences *presences, struct presence_assessment *out);
 /* Returns true if there is a leader, unless it is known that it can't commit. */
 bool member_has_working_leader(const struct member *member);
 /* Writes the names of a set as in obstacle.names. */
 void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES]);
+
+/* ---- removal_notice.c; all need a log ---- */
+
+void removal_notice_tick(struct member *member);
+void removal_notice_receive(struct member *member, const struct peer_identity *peer,
+                            const struct peer_reject *rejection);
+/* Returns true if the member must yield. Call it in each loop iteration while a verified voter's notice counts. */
+bool removal_notice_decide(struct member *member);
 
 /* ---- member_obstacle.c and quorum_recovery.c; call both on each tick, the second only with a log ---- */
 void member_log_obstacle(struct member *member);

@@ -17,7 +17,8 @@
 #define ADVISE(obstacle, ...) text_format((obstacle)->advice, sizeof(obstacle)->advice, __VA_ARGS__)
 #define COMMAND(obstacle, ...) text_format((obstacle)->command, sizeof(obstacle)->command, __VA_ARGS__)
 
-#define REJOIN_ADVICE "start this node with an empty data directory and the flags that it prints."
+/* The command fails without a quorum, so a node that has the last copy keeps it. */
+#define REJOIN_ADVICE "if it succeeds, stop this node, move its data aside, and start it with the printed flags."
 
 static void obstacle_write_command(const struct member *member, struct obstacle *out)
 {
@@ -50,6 +51,9 @@ static void obstacle_write_command(const struct member *member, struct obstacle 
         break;
     case REMEDY_MEMBER_REMOVE:
         COMMAND(out, "coracle member remove %.*s", (int)strcspn(out->names, ","), out->names);
+        break;
+    case REMEDY_CHOOSE_SIDE:
+        COMMAND(out, "coracle backup split.snap");
         break;
     case REMEDY_RECOVER:
     case REMEDY_RESTORE:
@@ -190,25 +194,29 @@ static void find_lost_quorum(const struct member *member, const struct presences
         return;
     }
 
+    struct presence_assessment assessed;
+    presence_assess(member, presences, &assessed);
+    const struct assessment *result = &assessed.result;
     bool may_return = configuration_is_quorum(members, voting | missing);
     const char *first = "No member is missing, so";
     if (missing != 0) first = "Start the missing members if they have their data, which may be the newest. Otherwise";
     if (may_return)
-        first = "Start the missing members with their data, and nothing is lost. Only if they are gone for good,";
+        first = "Start the missing members with their data, and nothing is lost. Check that the cluster doesn't serve "
+                "without this node. Only if they are gone for good,";
     if (kept_out != 0)
         first = "A missing member runs, but can't connect; its log says why. If that can't be fixed, stop it, and";
-    if (presences->ahead != 0) {
-        first = "The members in --gone that still run know of a change that no log has anymore. Stop them, and";
+    if (result->ahead != 0) {
+        first = "The members in --gone that still run have newer changes, which can't be used. Stop them, and";
         out->member_count = 0;
-        obstacle_set_members(out, members, missing | presences->ahead);
+        obstacle_set_members(out, members, missing | result->ahead);
     }
-    out->runs_on = presences->newest;
     obstacle_set(out, may_return ? OBSTACLE_NO_QUORUM : OBSTACLE_DATA_LOST,
-                 presences->newest_can_lead ? REMEDY_RECOVER : REMEDY_RESTORE);
+                 result->way == RECOVERY_CONTINUES ? REMEDY_RECOVER : REMEDY_RESTORE);
 
-    const struct configured_member *newest = configuration_find(members, presences->newest);
-    const char *name = newest != NULL ? newest->node_id : member->config->node_id;
-    if (presences->newest_can_lead) {
+    out->runs_on =
+        result->way == RECOVERY_NEEDS_BACKUP ? member->state.member : assessed.members.items[result->source].id;
+    const char *name = configuration_find(&assessed.members, out->runs_on)->node_id;
+    if (result->way == RECOVERY_CONTINUES) {
         ADVISE(out, "%s run this command where %.100s runs. Writes that never reached it are then lost.", first, name);
     } else {
         ADVISE(out,
@@ -248,12 +256,6 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     if (presences.sets[PRESENCE_KEPT_OUT] != 0 && peers_own_location(member->peers).state == LOCATION_MOVED) {
         /* Their rejection takes as long as their dials of the old address, which may time out. */
         advise_new_address(out);
-    } else if (presence_has_unknown_members(member, &presences)) {
-        /* A recovery would split the cluster if these are its new members. */
-        ADVISE(out,
-               "They claim to have data. If they aren't members, `coracle recover` shows the way out. If they have "
-               "replaced the members that it knows, and have a leader, run this command, and " REJOIN_ADVICE);
-        obstacle_set(out, OBSTACLE_UNKNOWN_PEERS, REMEDY_MEMBER_REPLACE);
     } else if (!find_unresolved_quorum(member, &presences, out)) {
         find_lost_quorum(member, &presences, out);
     }
@@ -274,6 +276,28 @@ static void find_awaited_members(const struct member *member, struct obstacle *o
     obstacle_set(out, OBSTACLE_AWAITING_MEMBERS, REMEDY_MEMBER_REMOVE);
 }
 
+/* Without a leader, only a fresh notice counts, so that a split doesn't hide the way out of a lost quorum. */
+static bool is_split(const struct member *member)
+{
+    time_ns now = member_now(member);
+    if (member_has_working_leader(member)) return member->state.is_split || timer_is_running(member->timers.rival, now);
+    return member->state.is_split && timer_is_running(member->removal_notice.lifetime, now);
+}
+
+static void advise_choosing_side(const struct member *member, struct obstacle *out)
+{
+    const struct configuration *members = replog_members(member->replog);
+    member_set reached = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
+    if (member->state.is_split) obstacle_set_members(out, members, ~reached);
+    ADVISE(out,
+           "A recovery has removed members that kept serving. This node is on the %s side. Back up both sides, and "
+           "stop the nodes of one. To keep the original side, run `coracle member replace NAME` there for each stopped "
+           "node. To keep the recovered side, run `coracle member add HOST:PORT` there. Then move their data aside, "
+           "and start them with the printed flags.",
+           member->state.is_split ? "original" : "recovered");
+    obstacle_set(out, OBSTACLE_SPLIT, REMEDY_CHOOSE_SIDE);
+}
+
 void member_get_obstacle(const struct member *member, struct obstacle *out)
 {
     *out = (struct obstacle){.reason = OBSTACLE_NONE};
@@ -283,12 +307,14 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     } else if (member->replog == NULL) {
         find_obstacle_without_log(member, out);
     } else if (member->removed) {
-        ADVISE(out, "Stop it. To add it again as a new member, run this command, and " REJOIN_ADVICE);
+        ADVISE(out, "To add it again as a new member, run this command, and " REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_REMOVED, REMEDY_MEMBER_ADD);
     } else if (replog_current(member->replog)->diverged) {
         ADVISE(out, "Keep a copy of its files, and read 'A node has diverged' in docs/guides/troubleshooting.md. To "
                     "replace the member, stop it, run this command, and " REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_DIVERGED, REMEDY_MEMBER_REPLACE);
+    } else if (is_split(member)) {
+        advise_choosing_side(member, out);
     } else if (!member_has_working_leader(member)) {
         find_obstacle_without_leader(member, out);
     } else if (replog_consensus(member->replog).recovering) {
@@ -309,8 +335,9 @@ void member_log_obstacle(struct member *member)
     struct obstacle obstacle;
     member_get_obstacle(member, &obstacle);
     if (obstacle.reason == OBSTACLE_NONE) {
-        if (log->reason != OBSTACLE_NONE && obstacle_log_level(log->reason) == LOGGER_LEVEL_ERROR)
-            logger_info(member->ports.logger, "the cluster has a leader again", "");
+        const char *news =
+            log->reason == OBSTACLE_SPLIT ? "the other side of the split is gone" : "the cluster has a leader again";
+        if (obstacle_log_level(log->reason) == LOGGER_LEVEL_ERROR) logger_info(member->ports.logger, news, "");
         *log = (struct obstacle_log){.check = log->check};
         return;
     }

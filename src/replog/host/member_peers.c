@@ -9,6 +9,9 @@
 #include "base/release.h"
 #include "replog/host/member_internal.h"
 
+/* Much longer than the interval at which the other side of a split dials this one. */
+#define RIVAL_LIFETIME (20 * TIME_NS_PER_S)
+
 static struct admission_decision member_admit_peer(void *user, const struct admission_evidence *evidence,
                                                    const struct admission_claim *claim)
 {
@@ -16,7 +19,9 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_rules rules = membership_rules(&member->membership);
     rules.has_moved = peers_own_location(member->peers).state == LOCATION_MOVED;
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
-    presence_record(member, evidence, decision.error);
+    presence_record(member, evidence);
+    if (evidence->is_split && admission_find_removed(rules.committed, &evidence->key) != 0)
+        timer_set(&member->timers.rival, member_now(member) + RIVAL_LIFETIME);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         timer_set(&member->membership.distrust,
                   member_now(member) + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout));
@@ -132,7 +137,7 @@ void member_undo_removal(struct member *member)
 {
     if (!member->removed) return;
     member->removed = member->started_removed = member->state.removed = false;
-    member->removal_notice.is_pending = false;
+    timer_stop(&member->removal_notice.lifetime);
     logger_warn(member->ports.logger, "a recovery has made this node a member again", "node=%s",
                 member->config->node_id);
 }
@@ -144,11 +149,7 @@ bool member_is_dormant(const struct member *member)
 
 bool member_was_removed(const struct member *member)
 {
-    if (!member->started_removed) return member->removed;
-
-    /* Without outlives_removal, the member has started only for a request of `coracle recover`. */
-    const struct quorum_recovery *recovery = &member->recovery;
-    return !member->config->outlives_removal && recovery->has_looked && recovery->phase == RECOVERY_IDLE;
+    return member->removed && !member->started_removed;
 }
 
 static void member_on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
@@ -165,10 +166,7 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 
     /* A node that has moved may be a clone, and the notice may be meant for its original. */
     bool is_removed = membership_receive_rejection(&member->membership, peer, rejection);
-    if (is_removed && (peer->is_located || has_stayed)) {
-        member->removal_notice.is_pending = true;
-        member->removal_notice.sender = *peer->evidence;
-    }
+    if (is_removed && (peer->is_located || has_stayed)) removal_notice_receive(member, peer, rejection);
 }
 
 /* If startup verification still distrusts a peer this many times rpc_timeout after verification.timeout, that is
@@ -212,11 +210,11 @@ static void member_advance_verification(struct member *member)
                                                                   member->state.member);
     }
 
-    if (!member->removal_notice.is_pending || verification->phase != VERIFICATION_DONE) return;
-    member->removal_notice.is_pending = false;
-    struct admission_decision sender = member_admit_peer(member, &member->removal_notice.sender, NULL);
+    bool has_notice = timer_is_running(member->removal_notice.lifetime, member_now(member));
+    if (!has_notice || member->removed || verification->phase != VERIFICATION_DONE) return;
     struct admission_rules rules = membership_rules(membership);
-    if (admission_is_voter(&rules, &sender)) member_mark_removed(member);
+    struct admission_decision sender = admission_decide(&rules, &member->removal_notice.sender, NULL);
+    if (admission_is_voter(&rules, &sender) && removal_notice_decide(member)) member_mark_removed(member);
 }
 
 /*

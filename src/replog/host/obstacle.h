@@ -5,6 +5,8 @@
  * the console all print from it. An obstacle is computed from the member's current state (member_get_obstacle), and
  * changes nothing. It has a form for people, `advice` and `command`, and one for programs, `remedy` and its arguments.
  *
+ * A split is the only reason that a node may have while it serves.
+ *
  * A node can't know whether a silent member is down or lost. So `advice` first says how to lose nothing, and `command`
  * is what gets out if that isn't possible.
  */
@@ -40,7 +42,7 @@
     X(OBSTACLE_UNRESOLVED,        "unresolved_names",      ERROR, DELAYED, "can't connect to other members, because DNS doesn't resolve a host name") \
     X(OBSTACLE_DISPUTE,           "peers_disagree",        WARN,  DELAYED, "not trusting a peer, because other members contradict it") \
     /* A node with a log. */ \
-    X(OBSTACLE_UNKNOWN_PEERS,     "unknown_peers",         WARN,  DELAYED, "this member has no leader, and is rejecting peers with unknown keys") \
+    X(OBSTACLE_SPLIT,             "split",                 ERROR, AT_ONCE, "the cluster has split into two clusters with different data") \
     X(OBSTACLE_NO_LEADER,         "no_leader",             ERROR, DELAYED, "no leader, although a majority of the members is connected") \
     X(OBSTACLE_NO_QUORUM,         "no_quorum",             ERROR, DELAYED, "no leader; reads and writes are blocked until a majority of the members is available") \
     X(OBSTACLE_DATA_LOST,         "data_lost",             ERROR, DELAYED, "no leader; a majority of the members may have lost data, and can't vote") \
@@ -63,6 +65,7 @@ enum obstacle_remedy {
     REMEDY_MEMBER_UPDATE,  /* record the address in this node's settings as that of its member */
     REMEDY_MEMBER_REMOVE,  /* remove members[0] */
     REMEDY_RECOVER,        /* `coracle recover --run` on the node of `runs_on`, with `names` as --gone */
+    REMEDY_CHOOSE_SIDE,    /* stop one side of a split, and add its nodes to the other one */
     REMEDY_RESTORE,        /* no connected member can continue with its files; `coracle recover` plans a restore */
 };
 

@@ -9,9 +9,6 @@
 /* A longer name is replaced by the ID, so that the names of all members fit into one command. */
 #define COMMAND_NAME_BYTES_MAX 63u
 
-/* Longer than the interval at which a member dials one that it can't reach. */
-#define UNKNOWN_MEMBER_LIFETIME (60 * TIME_NS_PER_S)
-
 static bool is_key_of_any_member(const struct configuration *members, const struct public_key *key)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -32,11 +29,14 @@ static struct sighting *sighting_slot(struct member *member, member_id id)
     return unused;
 }
 
-void presence_record(struct member *member, const struct admission_evidence *evidence, enum error admission)
+void presence_record(struct member *member, const struct admission_evidence *evidence)
 {
     if (member->replog == NULL) return;
-    if (admission == ERR_PEER_UNAUTHENTICATED && evidence->has_log)
-        timer_set(&member->timers.unknown_member, member_now(member) + UNKNOWN_MEMBER_LIFETIME);
+
+    /* Under the policy ADDRESSES, an address is a credential, although a stale member doesn't connect to it yet. */
+    struct admission_rules rules = membership_rules(&member->membership);
+    rules.stale = false;
+    if (admission_decide(&rules, evidence, NULL).error != ERR_OK) return;
 
     const struct configuration *members = replog_members(member->replog);
     bool is_unknown = !is_key_of_any_member(members, &evidence->key);
@@ -56,14 +56,6 @@ void presence_lose(struct member *member, member_id id)
     for (struct sighting *seen = member->sightings; seen < member->sightings + MEMBERS_MAX; seen++) {
         if (seen->id == id && seen->presence == PRESENCE_EMPTY) *seen = (struct sighting){0};
     }
-}
-
-bool presence_has_unknown_members(const struct member *member, const struct presences *presences)
-{
-    /* Anybody can make that claim, so it counts only if this node has no evidence about a majority. */
-    member_set unaccounted = presences->sets[PRESENCE_SILENT] | presences->sets[PRESENCE_REPLACED];
-    if (configuration_is_quorum(replog_members(member->replog), ~unaccounted)) return false;
-    return timer_is_running(member->timers.unknown_member, member_now(member));
 }
 
 /* Returns true if a connected node without data has this member's name, or its successor has its address. */
@@ -129,24 +121,10 @@ struct peer_log member_own_log(const struct member *member)
         .is_removed = member->removed,
         .has_leader = status.leader != 0 && replog_current(member->replog)->applied_term == status.term,
         .is_corrupt = (status.recovering && lost_entries) || replog_current(member->replog)->diverged,
-        .has_recover_request = quorum_recovery_is_requested(&member->recovery)};
-}
-
-/* Returns true if `a` has the newer log (Raft dissertation §3.6.1). */
-static bool peer_log_is_newer(const struct peer_log *a, const struct peer_log *b)
-{
-    return incarnation_log_is_newer(a->last_term, a->last_index, b->last_term, b->last_index);
-}
-
-/* Returns the index of the newest configuration that the member has reported, or 0. Its log may end before that. */
-static raft_index known_members_index(const struct member *member, const struct peer_survey *survey, member_id id)
-{
-    if (id == member->state.member) return member->state.members.index;
-    for (uint32_t i = 0; i < survey->count; i++) {
-        const struct peer_identity *peer = survey->items[i].identity;
-        if (survey->items[i].id == id && peer != NULL && peer->members != NULL) return peer->members->index;
-    }
-    return 0;
+        .is_diverged = replog_current(member->replog)->diverged,
+        .lacks_state = member->is_witness && status.first_index > snapshot_store_current(member->snapshots)->index + 1,
+        .is_split = member->state.is_split,
+        .has_recover_request = member->recovery.phase != RECOVERY_IDLE};
 }
 
 void presence_survey(const struct member *member, time_ns since, struct presences *out)
@@ -154,8 +132,7 @@ void presence_survey(const struct member *member, time_ns since, struct presence
     const struct configuration *members = replog_members(member->replog);
     struct peer_survey survey = peers_survey(member->peers);
 
-    *out = (struct presences){.newest = member->state.member, .newest_log = member_own_log(member)};
-    out->newest_can_lead = !member->is_witness && !out->newest_log.is_corrupt && out->newest_log.last_index > 0;
+    *out = (struct presences){0};
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *other = &members->items[i];
         struct peer_log *log = &out->logs[i];
@@ -165,24 +142,41 @@ void presence_survey(const struct member *member, time_ns since, struct presence
 
         if (!log->is_recovering) out->intact |= 1u << i;
         if (log->is_removed) out->removed |= 1u << i;
-        bool can_lead = !other->witness && !log->is_corrupt && log->last_index > 0;
+    }
+}
 
-        /* A witness has usually discarded the entries that the others lack, so any data member is better. */
-        if (other->witness && out->newest_can_lead) continue;
-        bool is_better = can_lead && !out->newest_can_lead &&
-                         (configuration_is_witness(members, out->newest) || !peer_log_is_newer(&out->newest_log, log));
-        if (!is_better && !peer_log_is_newer(log, &out->newest_log)) continue;
-        out->newest = other->id;
-        out->newest_log = *log;
-        out->newest_can_lead = can_lead;
+void presence_assess(const struct member *member, const struct presences *presences, struct presence_assessment *out)
+{
+    struct configuration *members = &out->members;
+    member_id self = member->state.member;
+    *members = *replog_members(member->replog);
+    if (configuration_find(members, self) == NULL) {
+        if (members->count == MEMBERS_MAX) configuration_remove(members, members->items[MEMBERS_MAX - 1].id);
+        configuration_forget_removal(members, self);
+        struct configured_member *own = &members->items[members->count++];
+        *own = *member_config_self(member->config);
+        own->id = self;
+        own->role = MEMBER_LEARNER;
     }
 
+    struct peer_survey survey = peers_survey(member->peers);
+    struct survivor survivors[MEMBERS_MAX];
     for (uint32_t i = 0; i < members->count; i++) {
         member_id id = members->items[i].id;
-        if (id != out->newest && configuration_is_voter(members, id) &&
-            known_members_index(member, &survey, id) > out->newest_log.last_index)
-            out->ahead |= 1u << i;
+        const struct peer_identity *peer = peer_survey_find(&survey, id);
+        const struct configuration *known = id == self ? &member->state.members : peer != NULL ? peer->members : NULL;
+        struct peer_log log = id == self ? member_own_log(member) : presences->logs[i];
+        survivors[i] = (struct survivor){.last_term = log.last_term,
+                                         .last_index = log.last_index,
+                                         .members_index = known != NULL ? known->index : 0,
+                                         .is_recovering = log.is_recovering,
+                                         .is_corrupt = log.is_corrupt,
+                                         .is_diverged = log.is_diverged,
+                                         .is_removed = log.is_removed,
+                                         .lacks_state = log.lacks_state};
     }
+    out->self = configuration_set_of(members, self);
+    out->result = survivors_assess(members, survivors, out->self);
 }
 
 bool member_has_working_leader(const struct member *member)

@@ -1,16 +1,16 @@
 /*
  * quorum_recovery.c - the node's side of `coracle recover --run`: continues with this member's data after the quorum is
- * lost. recovery/recover_request.h has the files, and docs/reference/recover.md the operator's view.
+ * lost. recovery/recover_mailbox.h has the dialog, and docs/reference/recover.md the operator's view.
  *
- *      IDLE ──no leader──▶ READING ──a valid request──▶ CHECKING ──▶ COPYING ──▶ COMMITTING ──▶ RESPONDING ──▶ IDLE
- *                                                           └──rejected──┴──────────────────────────▲
+ *      IDLE ──a new request──▶ CHECKING ──the files are copied──▶ CONFIRMING ──▶ COMMITTING ──▶ IDLE
+ *                                  └─────────rejected, or withdrawn────┴──────────────────────────▲
  *
- * CHECKING lasts long enough for every running member to connect. COPYING removes the request, so that it acts once,
- * and keeps a copy of the files. If the checks still pass, the member appends one configuration in a new term
- * (RAFT_FORCE_MEMBERS), in which it is the only voter. The other survivors become joining members, and are promoted
- * once they have caught up. After a crash, either that entry is in the log, or nothing has happened.
+ * CHECKING lasts long enough for every running member to connect. If the checks still pass when the command has
+ * confirmed, the member appends one configuration in a new term (RAFT_FORCE_MEMBERS), in which it is the only voter. A
+ * witness keeps one data member as a second voter, and hands over to it. The other survivors become joining members,
+ * and are promoted once they have caught up. After a crash, either that entry is in the log, or nothing has happened.
  *
- * WHY THIS IS SAFE, IF THE MEMBERS IN `gone` STAY AWAY
+ * WHY THIS IS SAFE, IF THE MEMBERS IN --gone STAY AWAY (otherwise see removal_notice.c)
  *
  * - Every other member is connected or has no data, and none that stays has a newer log. So this log has every committed
  *   entry that any survivor has (Raft dissertation §3.6.1), and the new term is above all of theirs.
@@ -25,7 +25,9 @@
 #include "replog/files/disk_tools.h"
 #include "replog/host/member_internal.h"
 
-#define POLL_INTERVAL (500 * TIME_NS_PER_MS)
+#define IDLE_POLL_INTERVAL (500 * TIME_NS_PER_MS)
+/* After this many polls, a silent command counts as killed. If it was only paused, its request starts over. */
+#define SILENT_POLLS_MAX 30u
 /* The duration of RECOVERY_CHECKING, in multiples of rpc_timeout. Every running peer reconnects within this time. */
 #define CHECKING_TIMEOUTS 5
 /* The files are copied only if this many times their size is free, because the next snapshot needs space, too. */
@@ -38,37 +40,29 @@ static struct member *member_of_job(struct disk_job *job)
     return CONTAINER_OF(job, struct member, recovery.job);
 }
 
-static void recovery_submit(struct member *member, enum recovery_phase phase,
-                            void (*run)(struct disk_job *, struct disk *), void (*done)(struct disk_job *))
+static void recovery_submit(struct member *member, void (*run)(struct disk_job *, struct disk *),
+                            void (*done)(struct disk_job *))
 {
     struct quorum_recovery *recovery = &member->recovery;
-    recovery->phase = phase;
+    recovery->has_job = true;
     recovery->job = (struct disk_job){.run = run, .done = done};
     disk_submit(member->ports.disk_queue, &recovery->job);
 }
 
-/* Reads the request, and tells the operator that it has arrived. */
-static void recovery_read_job(struct disk_job *job, struct disk *disk)
+/* After an error, the next poll tries again. */
+static void recovery_poll_job(struct disk_job *job, struct disk *disk)
 {
     struct member *member = member_of_job(job);
     struct quorum_recovery *recovery = &member->recovery;
     const char *file = member->config->raft_state_file;
-    recovery->request.id = 0;
-    if (disk_outcome_set(&recovery->outcome, recover_request_read(disk, file, &recovery->request), disk) != ERR_OK)
-        return;
-    recovery->response = (struct recover_response){.id = recovery->request.id, .state = RECOVER_CHECKING};
-    recover_response_write(disk, file, &recovery->response);
-}
-
-static void recovery_respond_job(struct disk_job *job, struct disk *disk)
-{
-    struct member *member = member_of_job(job);
-    struct quorum_recovery *recovery = &member->recovery;
-    const char *file = member->config->raft_state_file;
-    struct recover_request present;
-    bool is_replaced = recover_request_read(disk, file, &present) == ERR_OK && present.id != recovery->response.id;
-    if (!is_replaced) recover_request_remove(disk, file);
-    recover_response_write(disk, file, &recovery->response);
+    if (recovery->must_respond)
+        recovery->must_respond = recover_mailbox_write(disk, file, RECOVER_RESPONSE, &recovery->response) != ERR_OK;
+    if (recovery->silent_polls < SILENT_POLLS_MAX) {
+        recover_mailbox_read(disk, file, RECOVER_REQUEST, &recovery->request);
+    } else {
+        recover_mailbox_write(disk, file, RECOVER_REQUEST, NULL);
+        recovery->request.id = 0;
+    }
 }
 
 /* Copies the member's files in the default layout, so that commands take recovery->copy_directory as --data-dir. No
@@ -93,15 +87,9 @@ static void recovery_copy_job(struct disk_job *job, struct disk *disk)
     struct member *member = member_of_job(job);
     struct quorum_recovery *recovery = &member->recovery;
     const struct member_config *config = member->config;
-    struct recover_request present;
-    enum error error = recover_request_read(disk, config->raft_state_file, &present);
-    if (error == ERR_OK && present.id != recovery->request.id) error = ERR_NO_FILE;
-    if (error == ERR_OK) error = recover_request_remove(disk, config->raft_state_file);
-
     char *parent = path_directory(config->raft_state_file);
-    recovery->has_copy =
-        error == ERR_OK && disk_check_free_space(disk, parent, COPY_SPACE_FACTOR * recovery->copy_bytes, "") == ERR_OK;
-    if (recovery->has_copy) error = copy_member_files(disk, config, recovery->copy_directory);
+    recovery->has_copy = disk_check_free_space(disk, parent, COPY_SPACE_FACTOR * recovery->copy_bytes, "") == ERR_OK;
+    enum error error = recovery->has_copy ? copy_member_files(disk, config, recovery->copy_directory) : ERR_OK;
     disk_outcome_set(&recovery->outcome, error, disk);
     mem_free(parent);
 }
@@ -118,15 +106,16 @@ __attribute__((format(printf, 2, 3))) static void recovery_explain(struct member
     va_end(arguments);
 }
 
-static void recovery_on_responded(struct disk_job *job)
-{
-    member_of_job(job)->recovery.phase = RECOVERY_IDLE;
-}
-
 static void recovery_respond(struct member *member, enum recover_state state)
 {
-    struct recover_response *response = &member->recovery.response;
+    struct quorum_recovery *recovery = &member->recovery;
+    struct recover_message *response = &recovery->response;
     response->state = state;
+    loop_entropy(member->ports.loop, &response->challenge, sizeof response->challenge);
+    recovery->must_respond = true;
+    if (state < RECOVER_DONE) return;
+
+    recovery->phase = RECOVERY_IDLE;
     if (state != RECOVER_DONE) {
         logger_warn(member->ports.logger, "rejected a request of `coracle recover`", "cause=\"%.*s\"",
                     (int)strcspn(response->text, "\n"), response->text);
@@ -136,7 +125,6 @@ static void recovery_respond(struct member *member, enum recover_state state)
         logger_info(member->ports.logger, "result of `coracle recover`", "text=\"%.*s\"", size, line);
         line += size;
     }
-    recovery_submit(member, RECOVERY_RESPONDING, recovery_respond_job, recovery_on_responded);
 }
 
 /* ---- the checks; each explains its result unless that is RECOVER_CHECKING, which means that it has passed ---- */
@@ -147,7 +135,7 @@ static enum recover_state recovery_parse_gone(struct member *member, member_set 
 {
     const struct configuration *members = replog_members(member->replog);
     *out = 0;
-    for (const char *rest = member->recovery.request.gone; rest[0] != 0; rest += rest[0] == ',') {
+    for (const char *rest = member->recovery.request.text; rest[0] != 0; rest += rest[0] == ',') {
         struct bytes name = bytes_of(rest, strcspn(rest, ","));
         member_set named = 0;
         for (uint32_t i = 0; i < members->count; i++) {
@@ -178,31 +166,24 @@ static bool recovery_objects(struct member *member, member_set set, const char *
     return true;
 }
 
-static enum recover_state recovery_check_peers(struct member *member, member_set gone)
+static enum recover_state recovery_check_peers(struct member *member, member_set gone,
+                                               const struct presences *presences)
 {
     const struct configuration *members = replog_members(member->replog);
-    struct presences presences;
-    presence_survey(member, member->recovery.checks_since, &presences);
-    const member_set *sets = presences.sets;
+    const member_set *sets = presences->sets;
     member_set unconnected = sets[PRESENCE_KEPT_OUT] | sets[PRESENCE_CONNECTING] | sets[PRESENCE_REPLACED];
 
     /* A member that follows a leader which this one can't reach is part of a quorum. */
     member_set led = 0, requested = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].id == member->state.member) continue;
-        led |= (member_set)presences.logs[i].has_leader << i;
-        requested |= (member_set)presences.logs[i].has_recover_request << i;
+        led |= (member_set)presences->logs[i].has_leader << i;
+        requested |= (member_set)presences->logs[i].has_recover_request << i;
     }
     if (replog_consensus(member->replog).leader == 0 &&
         recovery_objects(member, led, "Members have a leader that this node can't reach",
                          "The cluster still has its quorum. Repair this node's connections."))
         return RECOVER_HAS_QUORUM;
-    if (presence_has_unknown_members(member, &presences)) {
-        recovery_explain(member,
-                         "Nodes with unknown keys claim to have data. They may have replaced the other members.\n"
-                         "The log says where they are. If they aren't members, block them, and retry in a minute.\n");
-        return RECOVER_ELSEWHERE;
-    }
     if (recovery_objects(member, requested, "Another member is being recovered at the same time",
                          "Run the command on one member only.") ||
         recovery_objects(member, member->removed ? unconnected : 0,
@@ -214,78 +195,66 @@ static enum recover_state recovery_check_peers(struct member *member, member_set
                          "Omit them from --gone. Or stop them, and make sure that they never start with that data."))
         return RECOVER_RESPONDS;
     if (recovery_objects(member, ~gone & sets[PRESENCE_SILENT], "Members that may have newer data don't respond",
-                         "Start them. If they are gone for good, add them to --gone.") ||
+                         "Start them. If they are gone for good, or have lost their data, add them to --gone.") ||
         recovery_objects(member, unconnected, "Members respond, but don't say which data they have",
                          "Their logs say why. Fix that, or stop them and add them to --gone."))
         return RECOVER_UNACCOUNTED;
+    return RECOVER_CHECKING;
+}
 
-    struct peer_log own = member_own_log(member);
-    const struct peer_log *newest = &presences.newest_log;
-    bool is_behind = incarnation_log_is_newer(newest->last_term, newest->last_index, own.last_term, own.last_index);
-    if (recovery_objects(member, is_behind ? configuration_set_of(members, presences.newest) : 0,
-                         "Another member has newer data",
-                         presences.newest_can_lead
+static enum recover_state recovery_check_data(struct member *member, const struct presence_assessment *assessed)
+{
+    const struct assessment *result = &assessed->result;
+    member_set source = result->way != RECOVERY_NEEDS_BACKUP ? 1u << result->source : assessed->self;
+    if (recovery_objects(member, source & ~assessed->self, "Another member has the newest data",
+                         result->way == RECOVERY_CONTINUES
                              ? "Run the command there."
                              : "It can't continue with its files. Stop it, and run the command there without --run, "
-                               "which plans a restore.") ||
-        recovery_objects(member, presences.ahead, "Members know of a membership change that no surviving log has",
-                         "Stop them, and add them to --gone."))
+                               "which plans a restore."))
         return RECOVER_NEWER_DATA;
-    return RECOVER_CHECKING;
+    if (result->way != RECOVERY_CONTINUES) {
+        recovery_explain(member,
+                         "%s can't continue alone: %s.\nNo other survivor has better data. So stop this node, and run "
+                         "the command without --run, which plans a restore.\n",
+                         member->config->node_id,
+                         member->is_witness ? "it is a witness" : "its data is corrupt or missing");
+        return RECOVER_NEEDS_RESTORE;
+    }
+    bool is_behind = recovery_objects(member, result->ahead, "Members have newer changes, which can't be used",
+                                      "To give those up, stop these members, and add them to --gone.");
+    return is_behind ? RECOVER_NEWER_DATA : RECOVER_CHECKING;
 }
 
 /* The checks that need no response from a peer. */
 static enum recover_state recovery_check_self(struct member *member, member_set *gone)
 {
-    const char *name = member->config->node_id;
     if (!member->removed && member_has_working_leader(member)) {
         recovery_explain(member, "The cluster has a leader and a quorum, so there is nothing to recover.\n");
         return RECOVER_HAS_QUORUM;
     }
-    struct peer_log own = member_own_log(member);
     if (replog_is_installing(member->replog)) {
-        recovery_explain(member, "%s is installing a snapshot. Retry when it has finished.\n", name);
+        recovery_explain(member, "%s is installing a snapshot. Retry when it has finished.\n", member->config->node_id);
         return RECOVER_INVALID;
-    }
-    if (member->is_witness || own.is_corrupt || own.last_index == 0) {
-        recovery_explain(member,
-                         "%s can't continue alone: %s.\nRun the command on a member with intact data. If there is "
-                         "none, stop this node, and run the command without --run, which plans a restore.\n",
-                         name,
-                         member->is_witness ? "it is a witness"
-                         : own.is_corrupt   ? "its data is corrupt"
-                                            : "it has no data");
-        return RECOVER_NEEDS_RESTORE;
     }
     return recovery_parse_gone(member, gone);
 }
 
-static enum recover_state recovery_check(struct member *member, member_set *gone)
-{
-    enum recover_state state = recovery_check_self(member, gone);
-    return state == RECOVER_CHECKING ? recovery_check_peers(member, *gone) : state;
-}
-
 /* ---- acting ---- */
 
-/* Makes this member the only voter of `next`, even if it was removed. */
-static void make_sole_voter(const struct member *member, struct configuration *next)
+/* Removes the members in `gone` and those that are being replaced, and demotes all voters that aren't in `voters`. */
+static void keep_voters(const struct member *member, member_set voters, member_set gone, struct configuration *next)
 {
     member_id self = member->state.member;
-    for (uint32_t i = next->count; i-- > 0;) {
-        member_id id = next->items[i].id;
-        if (id != self && configuration_successor(next, id) != NULL) configuration_remove(next, id);
-    }
     for (uint32_t i = 0; i < next->count; i++) {
+        if (voters >> i & 1) continue;
         if (next->items[i].role == MEMBER_VOTER) next->items[i].role = MEMBER_JOINING;
+        const struct configured_member *successor = configuration_successor(next, next->items[i].id);
+        if (successor != NULL && !(gone & configuration_set_of(next, successor->id))) gone |= 1u << i;
+    }
+    for (uint32_t i = next->count; i-- > 0;) {
+        if ((gone & ~voters) >> i & 1) configuration_remove(next, next->items[i].id);
     }
 
-    if (configuration_find(next, self) == NULL) {
-        if (next->count == MEMBERS_MAX) configuration_remove(next, next->items[MEMBERS_MAX - 1].id);
-        configuration_forget_removal(next, self);
-        next->items[next->count] = *member_config_self(member->config);
-        next->items[next->count++].id = self;
-    }
     struct configured_member *own = &next->items[configuration_slot(next, self)];
     text_format(own->node_id, sizeof own->node_id, "%s", member->config->node_id);
     own->role = MEMBER_VOTER;
@@ -309,15 +278,15 @@ static void record_own_move(const struct member *member, struct configuration *n
     }
 }
 
-static void recovery_explain_result(struct member *member, member_set gone, const struct presences *presences)
+static void recovery_explain_result(struct member *member, member_set gone, const struct assessment *result)
 {
     const struct configuration *members = replog_members(member->replog);
     const struct quorum_recovery *recovery = &member->recovery;
     struct raft_status status = replog_consensus(member->replog);
-    recovery_explain(member,
-                     "%s continues as the only voter, with its data up to entry %" PRIu64 " of term %" PRIu64 ".\n",
-                     member->config->node_id, status.last_index, status.last_term);
-    if (configuration_is_quorum(members, ~presences->intact)) {
+    recovery_explain(member, "%s continues %s, with its data up to entry %" PRIu64 " of term %" PRIu64 ".\n",
+                     member->config->node_id, member->is_witness ? "with one data member" : "as the only voter",
+                     status.last_index, status.last_term);
+    if (!result->loses_nothing) {
         recovery_explain(member, "May be lost: writes that the others acknowledged after that entry. The survivors "
                                  "can't tell whether there were any.\n");
     } else {
@@ -339,35 +308,27 @@ static void recovery_explain_result(struct member *member, member_set gone, cons
     }
 }
 
-static void recovery_force_members(struct member *member, member_set gone)
+static void recovery_force_members(struct member *member, member_set gone, struct presence_assessment *assessed)
 {
-    const struct configuration *members = replog_members(member->replog);
-    struct presences presences;
-    presence_survey(member, member->recovery.checks_since, &presences);
-
-    /* Only a witness can have a newer log (presence_survey). It would diverge, so it has to go. */
-    struct peer_log own = member_own_log(member);
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct peer_log *log = &presences.logs[i];
-        if (incarnation_log_is_newer(log->last_term, log->last_index, own.last_term, own.last_index)) gone |= 1u << i;
-    }
-    presences.intact &= ~gone;
-    recovery_explain_result(member, gone, &presences);
+    struct configuration *next = &assessed->members;
+    struct raft_status status = replog_consensus(member->replog);
+    recovery_explain_result(member, gone, &assessed->result);
     logger_warn(member->ports.logger, "recovering from the loss of the quorum; continuing as the only voter",
-                "last_index=%" PRIu64 " gone=\"%s\"", replog_consensus(member->replog).last_index,
-                member->recovery.request.gone);
+                "last_index=%" PRIu64 " gone=\"%s\"", status.last_index, member->recovery.request.text);
 
-    struct configuration *next = mem_alloc(sizeof *next);
-    *next = *members;
-    record_own_move(member, next);
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (gone >> i & 1) configuration_remove(next, members->items[i].id);
+    /* If the removed members come back, they compare their last write with this (peer_reject.kept). */
+    for (uint32_t i = 0; i < next->count; i++) {
+        struct incarnation_record *record =
+            gone >> i & 1 ? raft_state_peer_record(&member->state, next->items[i].id) : NULL;
+        if (record != NULL)
+            *record = (struct incarnation_record){.last_term = status.last_term, .last_index = status.last_index};
     }
-    make_sole_voter(member, next);
+
+    record_own_move(member, next);
+    keep_voters(member, assessed->result.voters, gone, next);
     member_undo_removal(member);
     time_ns wall_clock = loop_wall_clock(member->ports.loop);
     member_step(member, &(struct replog_event){REPLOG_FORCE_MEMBERS, .members = next, .wall_clock = wall_clock});
-    mem_free(next);
     /* The committed configuration's index may have been lowered. That must be saved before the entry is written. */
     member_sync_membership(member);
 
@@ -379,40 +340,49 @@ static void recovery_on_copied(struct disk_job *job)
 {
     struct member *member = member_of_job(job);
     struct quorum_recovery *recovery = &member->recovery;
-    recovery->phase = RECOVERY_IDLE;
-    if (member->failed || member->closing) return;
-
-    member_set gone;
-    enum recover_state state = RECOVER_INVALID;
-    if (recovery->outcome.error == ERR_OK) {
-        state = recovery_check(member, &gone);
-    } else if (recovery->outcome.error == ERR_NO_FILE && !recovery->has_copy) {
-        recovery_explain(member, "The request was withdrawn.\n");
-    } else {
-        recovery_explain(member, "The old files can't be kept: %s.\n", recovery->outcome.text);
-    }
-    if (state == RECOVER_CHECKING) {
-        recovery_force_members(member, gone);
-    } else {
-        recovery_respond(member, state);
-    }
+    bool has_failed = recovery->outcome.error != ERR_OK;
+    recovery->has_job = false;
+    recovery->phase = RECOVERY_CONFIRMING;
+    if (has_failed) recovery_explain(member, "The old files can't be kept: %s.\n", recovery->outcome.text);
+    recovery_respond(member, has_failed ? RECOVER_INVALID : RECOVER_CONFIRMING);
 }
 
-static void recovery_continue_checking(struct member *member)
+/* The copy has the member's key. Its name is random, so that no other user can have prepared the directory. */
+static void recovery_begin_copy(struct member *member)
 {
     struct quorum_recovery *recovery = &member->recovery;
-    bool is_due = member_now(member) >= recovery->checks_since + CHECKING_TIMEOUTS * member->config->rpc_timeout;
-    member_set gone;
-    enum recover_state state = is_due ? recovery_check(member, &gone) : recovery_check_self(member, &gone);
+    char *parent = path_directory(member->config->raft_state_file);
+    text_format(recovery->copy_directory, sizeof recovery->copy_directory, "%s/before-recovery-%" PRIu64 "-%08" PRIx32,
+                parent, replog_consensus(member->replog).last_index, (uint32_t)recovery->response.challenge);
+    mem_free(parent);
+    recovery->copy_bytes = wal_bytes(member->wal) + snapshot_store_current(member->snapshots)->size_bytes;
+    recovery_submit(member, recovery_copy_job, recovery_on_copied);
+}
+
+/* Takes the next step, after the command has shown that it still runs. */
+static void recovery_advance(struct member *member)
+{
+    struct quorum_recovery *recovery = &member->recovery;
+    member_set gone = 0;
+    enum recover_state state = recovery_check_self(member, &gone);
+    time_ns due = recovery->checks_since + CHECKING_TIMEOUTS * member->config->rpc_timeout;
+    if (state != RECOVER_CHECKING || member_now(member) < due) {
+        recovery_respond(member, state);
+        return;
+    }
+
+    struct presences presences;
+    struct presence_assessment assessed;
+    presence_survey(member, recovery->checks_since, &presences);
+    presence_assess(member, &presences, &assessed);
+    state = recovery_check_peers(member, gone, &presences);
+    if (state == RECOVER_CHECKING) state = recovery_check_data(member, &assessed);
     if (state != RECOVER_CHECKING) {
         recovery_respond(member, state);
-    } else if (is_due) {
-        char *parent = path_directory(member->config->raft_state_file);
-        text_format(recovery->copy_directory, sizeof recovery->copy_directory, "%s/before-recovery-%" PRIu64, parent,
-                    replog_consensus(member->replog).last_index);
-        mem_free(parent);
-        recovery->copy_bytes = wal_bytes(member->wal) + snapshot_store_current(member->snapshots)->size_bytes;
-        recovery_submit(member, RECOVERY_COPYING, recovery_copy_job, recovery_on_copied);
+    } else if (recovery->phase == RECOVERY_CHECKING) {
+        recovery_begin_copy(member);
+    } else if (state_file_idle(member->startup.state_file)) { /* or the entry would overtake the next save */
+        recovery_force_members(member, gone, &assessed);
     }
 }
 
@@ -428,56 +398,53 @@ static void recovery_continue_committing(struct member *member)
     }
 }
 
-/* ---- taking a request ---- */
+/* ---- the dialog ---- */
 
-/* Returns why the request that was just read isn't valid, or NULL. */
-static const char *recovery_request_problem(const struct member *member)
+/* Drops the current request, and takes the one that was just read, if there is one. */
+static void recovery_switch_request(struct member *member)
 {
-    const struct quorum_recovery *recovery = &member->recovery;
-    const struct recover_request *request = &recovery->request;
-    if (recovery->outcome.error != ERR_OK) return "can't be read";
-    if (request->cluster_id != member->state.cluster_id) return "is for another cluster";
-    if (request->incarnation < recovery->previous_incarnation || request->incarnation > member->state.incarnation)
-        return "is from an earlier start of this node";
-    uint64_t now_s = (uint64_t)(loop_wall_clock(member->ports.loop) / TIME_NS_PER_S);
-    return request->expires_s != 0 && now_s > request->expires_s ? "has expired" : NULL;
+    struct quorum_recovery *recovery = &member->recovery;
+    if (recovery->phase == RECOVERY_CHECKING || recovery->phase == RECOVERY_CONFIRMING)
+        logger_warn(member->ports.logger, "a request of `coracle recover` was withdrawn; nothing has changed", "");
+    recovery->response = (struct recover_message){.id = recovery->request.id};
+    recovery->silent_polls = 0;
+    recovery->phase = RECOVERY_IDLE;
+    if (recovery->request.id == 0) return;
+
+    logger_warn(member->ports.logger, "checking a request of `coracle recover`", "gone=\"%s\"", recovery->request.text);
+    recovery->phase = RECOVERY_CHECKING;
+    recovery->checks_since = member_now(member);
+    recovery_respond(member, RECOVER_CHECKING);
 }
 
-static void recovery_on_read(struct disk_job *job)
+static void recovery_on_polled(struct disk_job *job)
 {
     struct member *member = member_of_job(job);
     struct quorum_recovery *recovery = &member->recovery;
-    enum error error = recovery->outcome.error;
-    recovery->phase = RECOVERY_IDLE;
-    recovery->has_looked = true;
+    const struct recover_message *request = &recovery->request;
+    recovery->has_job = false;
     if (member->failed || member->closing) return;
-    if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_NO_PERMISSION) return;
 
-    const char *problem = recovery_request_problem(member);
-    if (problem != NULL) {
-        recovery->response = (struct recover_response){.id = recovery->request.id};
-        recovery_explain(member, "The request %s.\n", problem);
-        recovery_respond(member, RECOVER_INVALID);
-        return;
+    /* It is too late to withdraw. But a new request takes over, since a witness's data member may have failed. */
+    bool is_new = request->id != recovery->response.id;
+    if (recovery->phase == RECOVERY_COMMITTING && (!is_new || request->id == 0)) {
+        recovery_continue_committing(member);
+    } else if (is_new) {
+        recovery_switch_request(member);
+    } else if (recovery->phase != RECOVERY_IDLE) {
+        recovery->silent_polls = request->challenge == recovery->response.challenge ? 0 : recovery->silent_polls + 1;
+        if (recovery->silent_polls == 0) recovery_advance(member);
     }
-    logger_warn(member->ports.logger, "checking a request of `coracle recover`", "gone=\"%s\"", recovery->request.gone);
-    recovery->phase = RECOVERY_CHECKING;
-    recovery->checks_since = member_now(member);
 }
 
 void quorum_recovery_tick(struct member *member)
 {
     struct quorum_recovery *recovery = &member->recovery;
     time_ns now = member_now(member);
-    if (member->closing) return;
-    if (recovery->phase == RECOVERY_COMMITTING) recovery_continue_committing(member);
-    if (timer_is_running(recovery->poll, now)) return;
+    if (member->closing || recovery->has_job || timer_is_running(recovery->poll, now)) return;
 
-    timer_set(&recovery->poll, now + POLL_INTERVAL);
-    if (recovery->phase == RECOVERY_CHECKING) {
-        recovery_continue_checking(member);
-    } else if (recovery->phase == RECOVERY_IDLE &&
-               (!recovery->has_looked || member->removed || !member_has_working_leader(member))) {
-        recovery_submit(member, RECOVERY_READING, recovery_read_job, recovery_on_read);
-    }
+    bool is_busy = recovery->phase != RECOVERY_IDLE || recovery->must_respond;
+    timer_set(&recovery->poll, now + (is_busy ? RECOVER_POLL_INTERVAL_MS * TIME_NS_PER_MS : IDLE_POLL_INTERVAL));
+    if (is_busy || member->removed || !member_has_working_leader(member))
+        recovery_submit(member, recovery_poll_job, recovery_on_polled);
 }

@@ -165,7 +165,7 @@ static struct admission_decision decide_by_address(const struct admission_rules 
 
 /* ---- the decision ---- */
 
-static member_id find_removed_member(const struct configuration *committed, const struct public_key *key)
+member_id admission_find_removed(const struct configuration *committed, const struct public_key *key)
 {
     for (uint32_t i = 0; i < committed->removed_count; i++) {
         if (key_id_matches(&committed->removed_keys[i], key)) return committed->removed[i];
@@ -197,7 +197,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     entry = find_member_by_common_name(rules, evidence->common_name, claim);
     if (entry != NULL || evidence->has_node_certificate) return admitted(ADMITTED_BY_CERTIFICATE, entry);
 
-    member_id removed = rules->has_log ? find_removed_member(rules->committed, &evidence->key) : 0;
+    member_id removed = rules->has_log ? admission_find_removed(rules->committed, &evidence->key) : 0;
     if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
 
     if (!rules->stale && !token.has_expired) {

@@ -92,4 +92,7 @@ bool admission_is_voter(const struct admission_rules *rules, const struct admiss
 bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
                            member_set connected, struct member_change *out);
 
+/* Returns the ID of the removed member that had this key, or 0. */
+member_id admission_find_removed(const struct configuration *committed, const struct public_key *key);
+
 #endif

@@ -182,12 +182,18 @@ struct admission_rules membership_rules(const struct membership *membership)
 /* Returns true if the peer was removed from this cluster: this node's configuration doesn't list the peer, and is at
    least as new as the peer's own. If the peer's configuration is newer, the peer may instead have been added
    recently, unless its removal is on record: a recovery removes members that may know later configurations. */
-static bool was_removed(const struct membership *membership, const struct peer_hello *hello)
+static bool was_removed(const struct membership *membership, const struct peer_identity *peer)
 {
     const struct configuration *committed = membership_committed(membership);
-    return configuration_find(committed, hello->member) == NULL &&
-           configuration_find(replog_members(membership->replog), hello->member) == NULL &&
-           (committed->index >= hello->cluster.members_index || configuration_has_removed(committed, hello->member));
+    member_id id = peer->hello.member;
+    if (configuration_find(committed, id) != NULL || configuration_find(replog_members(membership->replog), id) != NULL)
+        return false;
+
+    /* If a newer configuration has a removed member, the peer has joined the other side of a split. */
+    for (uint32_t i = 0; peer->members != NULL && i < peer->members->count; i++) {
+        if (configuration_has_removed(committed, peer->members->items[i].id)) return true;
+    }
+    return committed->index >= peer->hello.cluster.members_index || configuration_has_removed(committed, id);
 }
 
 /* Builds the configuration entry for a joining node from its Hello. */
@@ -307,9 +313,8 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
 
     if (hello->cluster_state == PEER_IN_CLUSTER) {
         if (hello->cluster.id != membership->state->cluster_id) return reject_for(ERR_WRONG_CLUSTER, rejection);
-        if (!was_removed(membership, hello)) return HANDSHAKE_COMPARING;
+        if (!was_removed(membership, peer)) return HANDSHAKE_COMPARING;
         rejection->removed_member = hello->member;
-        rejection->members_index = membership_committed(membership)->index;
         return reject_for(ERR_REMOVED, rejection);
     }
 
@@ -371,12 +376,8 @@ static bool may_announce_removal(const struct membership *membership, const stru
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection)
 {
-    /* A peer reports that this member was removed. Ignore that if the peer's configuration is older than this member's.
-       Such a peer is on a fork of the log, for example a copy started with --force-new-cluster. */
-    if (membership_has_log(membership) && rejection->reason == ERR_REMOVED) {
-        return may_announce_removal(membership, peer) && rejection->removed_member == membership->state->member &&
-               rejection->members_index >= membership->state->members.index;
-    }
+    if (membership_has_log(membership) && rejection->reason == ERR_REMOVED)
+        return may_announce_removal(membership, peer) && rejection->removed_member == membership->state->member;
 
     /* An empty node may know no key at all. Its rejection must not hide that this member has lost its quorum. */
     bool is_member = peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;

@@ -102,7 +102,7 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
    is newer than this node's. In that case, if this node has a log, the caller must pass it to the replicated log. */
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members);
 
-/* Records that a peer rejected this node. Returns true if the rejection proves that this member was removed. */
+/* Records that a peer rejected this node. Returns true if it is a voter's notice that this member was removed. */
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection);
 

@@ -21,7 +21,16 @@ static void reject_peer(struct peer_connection *connection, const struct peer_re
                         const char *logged_detail)
 {
     peer_connection_log_rejection(connection, "rejected a peer", rejection->reason, logged_detail);
-    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = *rejection}, &connection->out);
+    struct handshake_message message = {.kind = HANDSHAKE_REJECT, .reject = *rejection};
+    if (rejection->reason == ERR_REMOVED) {
+        const struct peers *peers = connection->peers;
+        struct peer_last_seen last_seen;
+        peers->handler->last_seen(peers->user, rejection->removed_member, &last_seen);
+        message.reject.kept =
+            (struct log_position){.index = last_seen.known.last_index, .term = last_seen.known.last_term};
+        message.reject.members_index = peers->handler->members(peers->user)->index;
+    }
+    handshake_encode(&message, &connection->out);
     peer_connection_linger(connection);
 }
 
@@ -172,6 +181,7 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
     message.authenticate.is_empty = peers->assumed;
+    message.authenticate.is_split = peers->is_split;
     handshake_encode(&message, &connection->out);
 }
 
@@ -209,6 +219,7 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     const char *name = net_common_name(peers->ports->net, connection->stream);
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
     evidence->has_log = !verified->is_empty;
+    evidence->is_split = verified->is_split;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);
@@ -260,7 +271,6 @@ static bool enforce_admission(struct peer_connection *connection, struct admissi
     if (decision.error != ERR_REMOVED && !connection->outgoing) schedule_dial_backs(peers);
 
     struct peer_reject rejection = {.reason = decision.error, .removed_member = decision.member};
-    if (decision.error == ERR_REMOVED) rejection.members_index = peers->handler->members(peers->user)->index;
     reject_peer(connection, &rejection, explain_denial(connection, decision.error));
     return false;
 }

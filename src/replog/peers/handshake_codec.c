@@ -74,6 +74,7 @@ static void encode_authenticate(const struct peer_authenticate *from, struct buf
     to.version_min = from->version_min;
     to.version_max = from->version_max;
     to.is_empty = from->is_empty;
+    to.is_split = from->is_split;
     to.member_key = pack_proof(&from->proofs[PROOF_OF_MEMBER_KEY], &member_key);
     to.cluster_secret = pack_proof(&from->proofs[PROOF_OF_CLUSTER_SECRET], &cluster_secret);
     to.join_token = pack_proof(&from->proofs[PROOF_OF_JOIN_TOKEN], &join_token);
@@ -174,6 +175,9 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
     to.is_removed = from->log.is_removed;
     to.has_recover_request = from->log.has_recover_request;
     to.has_leader = from->log.has_leader;
+    to.is_split = from->log.is_split;
+    to.is_diverged = from->log.is_diverged;
+    to.lacks_state = from->log.lacks_state;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
 
@@ -183,6 +187,8 @@ static void encode_reject(const struct peer_reject *from, struct buffer *out)
     to.reason = from->reason;
     to.removed_member = from->removed_member;
     to.members_index = from->members_index;
+    to.kept_term = from->kept.term;
+    to.kept_index = from->kept.index;
     to.detail = binary_of_text(from->detail);
     APPEND_HANDSHAKE(REJECT, reject, &to, out);
 }
@@ -248,6 +254,7 @@ static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct 
     out->version_min = from->version_min;
     out->version_max = from->version_max;
     out->is_empty = from->is_empty;
+    out->is_split = from->is_split;
     return decode_peer_vouchers(from, &out->vouchers) &&
            decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
            decode_proof(from->cluster_secret, &out->proofs[PROOF_OF_CLUSTER_SECRET]) &&
@@ -327,6 +334,9 @@ static bool decode_status(const Coracle__Peer__Status *from, struct peer_status 
                                  .is_corrupt = from->is_corrupt,
                                  .is_removed = from->is_removed,
                                  .has_recover_request = from->has_recover_request,
+                                 .is_split = from->is_split,
+                                 .is_diverged = from->is_diverged,
+                                 .lacks_state = from->lacks_state,
                                  .has_leader = from->has_leader};
     out->report_bytes = (uint32_t)from->report.len;
     if (from->report.len > 0) memcpy(out->report, from->report.data, from->report.len);
@@ -338,7 +348,8 @@ static bool decode_reject(const Coracle__Peer__Reject *from, struct peer_reject 
     if (from->reason == ERR_OK || from->reason >= ERROR_COUNT || from->detail.len >= sizeof out->detail) return false;
     *out = (struct peer_reject){.reason = (enum error)from->reason,
                                 .removed_member = from->removed_member,
-                                .members_index = from->members_index};
+                                .members_index = from->members_index,
+                                .kept = {from->kept_index, from->kept_term}};
     for (size_t i = 0; i < from->detail.len; i++) {
         uint8_t c = from->detail.data[i];
         /* Replace quotes and unprintable bytes, because this text will be logged inside double quotes. */

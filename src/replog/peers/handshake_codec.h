@@ -23,6 +23,7 @@ struct peer_authenticate {
     struct proof proofs[PROOF_PURPOSE_COUNT];
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
     bool is_empty;            /* the sender has no log */
+    bool is_split;            /* it continues although it was told of its removal (host/removal_notice.c) */
 };
 
 enum peer_cluster_state {
@@ -88,6 +89,9 @@ struct peer_log {
     raft_index last_index;
     bool is_recovering;
     bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
+    bool is_diverged;
+    bool lacks_state; /* it is a witness, and has dropped entries that its snapshot doesn't cover */
+    bool is_split;
     bool has_leader; /* one that has committed an entry of its term */
     bool has_recover_request;
     bool is_removed; /* it believes that it was removed, and so doesn't vote */
@@ -103,8 +107,9 @@ struct peer_status {
 /* Says why the sender closes the connection. */
 struct peer_reject {
     enum error reason;             /* never ERR_OK */
-    member_id removed_member;      /* removed_member and members_index are set only with ERR_REMOVED */
+    member_id removed_member;      /* this field and the next two are set only with ERR_REMOVED */
     raft_index members_index;      /* the log index of the sender's committed configuration */
+    struct log_position kept;      /* the sender has the receiver's log up to here, at least; there is no chain */
     char detail[ERROR_TEXT_BYTES]; /* for an operator; may be empty */
 };
 

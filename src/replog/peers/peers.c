@@ -339,6 +339,11 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
 
 /* ---- public functions ---- */
 
+void peers_set_split(struct peers *peers, bool is_split)
+{
+    peers->is_split = is_split;
+}
+
 static void peers_close_listeners(struct peers *peers)
 {
     for (uint32_t i = 0; i < MEMBER_URLS_MAX; i++) {

@@ -97,6 +97,8 @@ void peers_free(struct peers *peers);
  * because this node isn't in a cluster yet. Don't call this from a peers_handler callback.
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
+/* Sets what later handshakes send as peer_authenticate.is_split. */
+void peers_set_split(struct peers *peers, bool is_split);
 
 /* Compares this node's settings with its address in the committed configuration. Call it before peers_start, which
    then finds out whether the node has moved, and after each change of that configuration, which may record the move. */

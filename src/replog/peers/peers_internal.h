@@ -128,6 +128,7 @@ struct peers {
     bool assumed;             /* the member ids are provisional, because this node isn't in a cluster yet */
     bool unnamed;             /* this node's name isn't in the configuration yet */
     struct vouchers vouchers; /* of the latest configuration */
+    bool is_split;
     struct own_location own;
     bool has_location_changed; /* own.state has, and the connections don't know yet */
     struct member_urls listed; /* this node's addresses in the latest configuration, which has listed_index */

@@ -6,7 +6,6 @@
 #include "replog/configuration/incarnation.h"
 #include "replog/files/disk_tools.h"
 #include "replog/recovery/forced_start.h"
-#include "replog/recovery/recover_request.h"
 #include "replog/recovery/stale_disk.h"
 
 #include <inttypes.h>
@@ -259,8 +258,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
-    if (state->removed && !config->outlives_removal &&
-        !recover_request_exists(startup->ports->disk, config->raft_state_file)) {
+    if (state->removed && !config->outlives_removal) {
         return error_format(
             text, ERR_REMOVED,
             "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "

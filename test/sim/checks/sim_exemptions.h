@@ -15,6 +15,7 @@
 /* X(NAME, "name in reports", "the first column of its row in the manual") */
 #define SIM_EXEMPTIONS(X)                                                                                              \
     X(LOST_MAJORITY, "lost-majority", "No majority of the voters has intact disks")                                    \
+    X(SPLIT, "split", "A member is recovered while the others still serve")                                            \
     X(UNKNOWN_VOTES, "unknown-votes", "A member can't tell how it has voted")                                          \
     X(HIDDEN_LOSS, "hidden-loss", "A disk loses data and leaves no evidence")                                          \
     X(UNUSABLE_DIRECTORY, "unusable-directory", "A member has lost its key, or can't read its files")                  \

@@ -48,7 +48,9 @@ static void choose_node(struct sim_join_tokens *tokens)
     for (unsigned i = 0; i < cluster->node_count && leader < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
         enum obstacle_remedy remedy = sim_node_obstacle(node).remedy;
-        if (remedy != REMEDY_MEMBER_ADD && remedy != REMEDY_MEMBER_REPLACE) continue;
+        /* Such a member can't tell the new ones from attackers. The operator sees that they serve without it. */
+        bool is_left_behind = remedy >= REMEDY_RECOVER && sim_cluster_missed_replacement(cluster, i);
+        if (remedy != REMEDY_MEMBER_ADD && remedy != REMEDY_MEMBER_REPLACE && !is_left_behind) continue;
         if (node->stay_down || must_join_unaided(cluster, i, leader)) continue;
         if (!sim_budget_reinstall(tokens->budget, i)) continue;
         node->awaits_token = true;

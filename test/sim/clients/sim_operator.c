@@ -1,7 +1,5 @@
 #include "test/sim/clients/sim_operator.h"
 
-#include "base/check.h"
-#include "replog/recovery/recover_request.h"
 #include "test/sim/faults/sim_files.h"
 
 #define POLL_INTERVAL (1 * TIME_NS_PER_S)
@@ -46,9 +44,8 @@ static bool request_recovery(struct sim_operator *op, const struct obstacle *obs
     struct sim_cluster *cluster = op->cluster;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        struct raft_state state;
-        if (node->state != SIM_NODE_UP || !sim_files_read_state(&node->disk, &state)) continue;
-        if (state.member != obstacle->runs_on) continue;
+        const struct replog *replog = sim_node_replog(node);
+        if (replog == NULL || replog_status(replog).self != obstacle->runs_on) continue;
 
         /* The advice is to stop the members in --gone that still run. */
         for (unsigned j = 0; j < cluster->node_count && strstr(obstacle->advice, "Stop them") != NULL; j++) {
@@ -61,16 +58,13 @@ static bool request_recovery(struct sim_operator *op, const struct obstacle *obs
         }
 
         /* A learner is about to vote, so the insider must be out of its connections (sim_insider.h). */
-        const struct replog *replog = sim_node_replog(node);
-        bool is_learner = replog != NULL && configuration_is_learner(replog_members(replog), state.member);
+        bool is_learner = configuration_is_learner(replog_members(replog), obstacle->runs_on);
         for (unsigned j = 0; j < cluster->node_count && is_learner; j++) {
             if (j != i) sim_net_reset(cluster->network, i, j);
         }
 
-        struct recover_request request = {.id = 1, .cluster_id = state.cluster_id, .incarnation = state.incarnation};
-        text_format(request.gone, sizeof request.gone, "%s", obstacle->names);
         sim_world_note(cluster->world, i, "the operator runs: %s", obstacle->command);
-        CHECK(recover_request_write(&node->disk.disk, SIM_STATE_FILE, &request) == ERR_OK);
+        sim_recover_start(&op->commands[i], obstacle->names);
         return true;
     }
     return false;
@@ -111,6 +105,8 @@ void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, con
 {
     static const struct loop_handler handler = {.timer = operator_timer, .iteration_end = operator_iteration_end};
     *op = (struct sim_operator){.cluster = cluster};
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        op->commands[i] = (struct sim_recover){.disk = &cluster->nodes[i].disk, .state_file = SIM_STATE_FILE};
     sim_world_random(cluster->world, "operator", 0, &op->random);
     sim_loop_init(&op->loop, cluster->world, SIM_PROCESS_OPERATOR);
     struct net *net = sim_net_host(cluster->network, SIM_PROCESS_OPERATOR, "operator");
@@ -125,6 +121,7 @@ void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, con
 void sim_operator_free(struct sim_operator *op)
 {
     sim_world_cancel(op->cluster->world, &op->poll);
+    for (unsigned i = 0; i < op->cluster->node_count; i++) sim_recover_kill(&op->commands[i]);
     sim_loop_detach(&op->loop);
     sim_rest_free(&op->rest);
 }

@@ -8,6 +8,7 @@
 #ifndef CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
 #define CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
 
+#include "test/sim/clients/sim_recover.h"
 #include "test/sim/clients/sim_rest.h"
 #include "test/sim/sim_cluster.h"
 
@@ -17,6 +18,7 @@ struct sim_operator {
     struct sim_loop loop;
     struct sim_rest rest;
     struct sim_event poll;
+    struct sim_recover commands[SIM_NODES_MAX]; /* by node */
 };
 
 /* The struct must not move until it is freed. */

@@ -78,7 +78,8 @@
     X(MOVE_ALL, "move-all", OPERATOR, "all members moved to other addresses")                                          \
     X(SWAP, "swap", OPERATOR, "two members swapped their addresses")                                                   \
     X(LIST, "list", OPERATOR, "a node restarted with a partial or outdated member list")                               \
-    X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")
+    X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")                                            \
+    X(PANIC, "panic", OPERATOR, "`coracle recover` interrupted, or run on the wrong member")
 
 #define SIM_FAULT_ENUM(name, word, group, text) SIM_FAULT_##name,
 enum sim_fault { SIM_FAULTS(SIM_FAULT_ENUM) SIM_FAULT_COUNT };

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "node_trace.h"
 #include "script.h"
+#include "test/sim/clients/sim_recover.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define WORDS_MAX 16
@@ -27,6 +28,7 @@ static struct {
     char initial_members[2 * NODE_HOST_COUNT]; /* such as "a,b,c" */
     bool has_secret;
     struct join_token token;
+    struct sim_recover recover;
 
     const char *words[WORDS_MAX + 1]; /* of the current command; NULL after the last */
 } script;
@@ -75,6 +77,11 @@ static void on_iteration_end(void *user)
     member_end_iteration(node->member);
     member_check_invariants(node->member);
     node_trace_states(&script.trace, node);
+    if (member_was_removed(node->member)) { /* the server would stop it */
+        member_close(node->member);
+        sim_loop_detach(&node->loop);
+        return;
+    }
 
     struct loop *loop = &node->loop.loop;
     loop_set_timer(loop, member_was_stepped(node->member) ? loop_now(loop) : member_deadline(node->member));
@@ -231,6 +238,13 @@ static struct configured_member issue_join_token(const struct configuration *mem
                                       .peer_urls = member_urls_of(host, PEER_PORT)};
 }
 
+static void propose(struct entry *entry)
+{
+    struct script_node *leader = find_leader();
+    member_step(leader->member, &(struct replog_event){REPLOG_PROPOSE, .request.proposal.entry = entry});
+    on_iteration_end(leader);
+}
+
 static void change_members(void)
 {
     struct script_node *leader = find_leader();
@@ -242,10 +256,7 @@ static void change_members(void)
         change.member.id = configuration_find_name(members, script.words[1])->id;
     }
     if (is("update")) change.member.peer_urls = member_urls_of(script.words[2], PEER_PORT);
-
-    member_step(leader->member,
-                &(struct replog_event){REPLOG_PROPOSE, .request.proposal.entry = member_change_entry(&change)});
-    on_iteration_end(leader);
+    propose(member_change_entry(&change));
 }
 
 static void set_resolvers(void)
@@ -286,6 +297,21 @@ static void run_words(void)
     } else if (is("point")) {
         sim_net_move(&script.network, node_at(words[1])->loop.process, "");
         sim_net_move(&script.network, node_at(words[2])->loop.process, words[1]);
+    } else if (is("cut")) {
+        for (unsigned other = 0, host = node_at(words[1])->loop.process; other < SIM_HOSTS_MAX; other++) {
+            sim_net_block(&script.network, host, other, true);
+            sim_net_block(&script.network, other, host, true);
+        }
+    } else if (is("heal")) {
+        sim_net_heal(&script.network);
+    } else if (is("write")) {
+        struct entry *entry = entry_new(ENTRY_COMMAND, ENTRY_IDENTITY_BYTES);
+        memset(entry_payload(entry), 0, ENTRY_IDENTITY_BYTES);
+        propose(entry);
+    } else if (is("recover")) {
+        script.recover.disk = &node_at(words[1])->disk;
+        script.recover.state_file = node_at(words[1])->config.raft_state_file;
+        sim_recover_start(&script.recover, words[2] != NULL ? words[2] : "");
     } else if (is("run")) {
         time_ns until = script.world.now + strtoll(words[1], NULL, 10) * TIME_NS_PER_MS;
         while (sim_world_step(&script.world, until)) continue;

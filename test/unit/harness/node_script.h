@@ -16,6 +16,9 @@
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own
+ *     cut HOST | heal           blocks the host's links, or unblocks all
+ *     write                     proposes a command at the leader
+ *     recover HOST [NAME,…]     starts `coracle recover --run --gone=NAME,…`
  *     run MS | status
  *     show KIND… [between=a,b]  restricts the trace from now on. A KIND is a message, `states` or `log`. With `between`,
  *                               it shows only connections between two of these hosts, and only their logs

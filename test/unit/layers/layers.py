@@ -51,7 +51,8 @@ FACE = {
         "replog/files/disk_tools.h",
         "replog/files/raft_state.h",
         "replog/peers/peer_query.h",
-        "replog/recovery/recover_request.h",
+        "replog/host/member.h",
+        "replog/recovery/recover_mailbox.h",
     },
 }
 
@@ -63,7 +64,7 @@ PURE = ["store", "replog", "kv", "codec", "http", "api"]
 # header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the fault budget,
 # which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker and the insider, which speak
 # it, the readers of a node's files and of backups, and the operators that create join tokens and requests for a recovery.
-SIM_CHECKER = re.compile(r"^sim_(backup|check|changes|contents|sweep|fault_budget|middle_box|attacker|insider|files|join_tokens|operator)")
+SIM_CHECKER = re.compile(r"^sim_(backup|check|changes|contents|sweep|fault_budget|middle_box|attacker|insider|files|join_tokens|recover)")
 
 # Headers from outside the repository. Pure directories may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
 # format macros, sys/param.h for MIN and MAX, and sys/queue.h, which only has macros for lists.

@@ -1,0 +1,72 @@
+/*
+ * recover_mailbox.h - the file through which `coracle recover --run` talks to a node. host/quorum_recovery.c acts on it.
+ *
+ * A node without a leader knows only outdated passwords, so write access to its files authorizes a request. The file is
+ * STATE.mailbox, beside the Raft state file. The node creates it when it starts, and both sides overwrite it in place,
+ * so it works on a full disk. Nothing in it needs to be durable.
+ *
+ * A request acts only while its command runs. Each response has a new random *challenge*, and the node takes its next
+ * step only once the request repeats that. So whatever a killed command leaves behind, or a copy of the files carries
+ * along, has no effect. Repeating the challenge of RECOVER_CONFIRMING is the point of no return.
+ *
+ * The file has a slot of RECOVER_SLOT_BYTES for the request, and then one for the response. Each is:
+ *
+ *      offset  size
+ *           0    17  u64 id, u64 challenge, u8 state
+ *          17     2  length of the text, which follows
+ *           …     4  CRC-32C of everything before it; zeros fill the slot
+ */
+#ifndef CORACLE_REPLOG_RECOVERY_RECOVER_MAILBOX_H
+#define CORACLE_REPLOG_RECOVERY_RECOVER_MAILBOX_H
+
+#include "base/bytes.h"
+#include "port/disk.h"
+
+#define RECOVER_MAILBOX_SUFFIX ".mailbox"
+#define RECOVER_SLOT_BYTES 4096u
+/* How often both sides look at the file while there is a request. */
+#define RECOVER_POLL_INTERVAL_MS 100
+
+enum recover_slot { RECOVER_REQUEST, RECOVER_RESPONSE };
+
+enum recover_state {
+    RECOVER_CHECKING,
+    RECOVER_CONFIRMING,
+    /* The other states are final. */
+    RECOVER_DONE,
+    RECOVER_INVALID,      /* the request makes no sense, or the node can't act on it now */
+    RECOVER_HAS_QUORUM,   /* there is nothing to recover */
+    RECOVER_RESPONDS,     /* a member in --gone responds with its data */
+    RECOVER_UNACCOUNTED,  /* another member's data is unknown */
+    RECOVER_NEWER_DATA,   /* another member has newer data */
+    RECOVER_ELSEWHERE,    /* another member was recovered, or is being recovered */
+    RECOVER_NEEDS_RESTORE /* this node's files can't be used as they are */
+};
+
+struct recover_message {
+    uint64_t id; /* random, and repeated by the response; 0 in an empty slot */
+    uint64_t challenge;
+    enum recover_state state; /* only in a response */
+    /* A request has the members in --gone, separated by commas: names, or IDs of 16 hex digits. A response has
+       newline-terminated lines for the operator. There are no other control characters. */
+    char text[RECOVER_SLOT_BYTES - 32];
+};
+
+/* Appends a slot without its padding. */
+void recover_message_encode(const struct recover_message *message, struct buffer *out);
+/* Accepts any bytes. Returns false, and leaves `out` unchanged, if they are malformed. */
+bool recover_message_decode(struct bytes slot, struct recover_message *out);
+
+/* The errors of these are those of the disk, described in disk->error_text. Writing creates a missing file, and empties
+   the slot if `message` is NULL. A read that overlaps a write may fail with ERR_CORRUPT_FILE. */
+enum error recover_mailbox_write(struct disk *disk, const char *raft_state_file, enum recover_slot slot,
+                                 const struct recover_message *message);
+enum error recover_mailbox_read(struct disk *disk, const char *raft_state_file, enum recover_slot slot,
+                                struct recover_message *out);
+
+/* The command's side: updates *response from the file, and writes `request` with the latest challenge. The response is
+   to this request only if their IDs are equal. */
+enum error recover_mailbox_exchange(struct disk *disk, const char *raft_state_file, struct recover_message *request,
+                                    struct recover_message *response);
+
+#endif

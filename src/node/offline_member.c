@@ -88,6 +88,7 @@ struct offline_member *offline_member_start(const struct config *config, const s
     offline->logger = os_logger_new(&(struct os_logger_options){.level = LOGGER_LEVEL_ERROR, .fd = STDERR_FILENO});
     os_disk_init(&offline->disk);
     os_disk_init(&offline->writer_disk);
+    offline->disk.ballast_directory = offline->writer_disk.ballast_directory = config->snapshot_directory;
     offline->net = os_net_new(loop, offline->logger);
     offline->tls = tls_config_load(config, TLS_PEER_PORT, false, offline->logger, text);
     offline->queue = os_disk_queue_new(loop, &offline->writer_disk);

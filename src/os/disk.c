@@ -445,8 +445,11 @@ static bool shrink_ballast(struct disk *disk, const struct disk_file *file, uint
 
     struct stat status;
     bool overwrites = fstat(file->fd, &status) == 0 && end <= (uint64_t)status.st_size;
-    bool has_ballast = overwrites && stat(path, &status) == 0 && status.st_size > 0;
-    bool has_shrunk = has_ballast && truncate(path, status.st_size - MIN(status.st_size, DISK_BALLAST_STEP_BYTES)) == 0;
+    int fd =
+        overwrites ? open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC) : -1; /* a confined process has no truncate(2) */
+    bool has_ballast = fd >= 0 && fstat(fd, &status) == 0 && status.st_size > 0;
+    bool has_shrunk = has_ballast && ftruncate(fd, status.st_size - MIN(status.st_size, DISK_BALLAST_STEP_BYTES)) == 0;
+    if (fd >= 0) close(fd);
     errno = number;
     return has_shrunk;
 }

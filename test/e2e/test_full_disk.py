@@ -166,6 +166,26 @@ class FullDiskTest(e2e.TestCase):
         self.delete_and_compact(node, count - 1)
         self.assert_recovers(cluster, 1)
 
+    def recover_on_a_full_disk(self, btrfs):
+        cluster = self.start(200, 200, 200, btrfs=btrfs)
+        survivor, *lost = cluster.nodes
+        e2e.wait_until(lambda: put(survivor, "kept").status == 200, "a write")
+        self.disks[0].fill()
+        for node in lost:
+            node.kill()
+        gone = ",".join(node.name for node in lost)
+        done = e2e.coracle("recover", "--run", f"--gone={gone}", f"--data-dir={survivor.data_dir}", prefix=survivor.prefix)
+        self.assertEqual(done.returncode, 0, done)
+        self.assertIn("no space for a copy", done.stdout)
+        e2e.wait_until(lambda: call(survivor, "kv/range", key=b64("kept"), count_only=True).json().get("count") == "1", "a read")
+
+    def test_a_recovery_needs_no_space(self):
+        self.recover_on_a_full_disk(btrfs=False)
+
+    @unittest.skipUnless(btrfs_works(), "btrfs can't be mounted")
+    def test_a_recovery_takes_the_ballast_if_overwriting_needs_space(self):
+        self.recover_on_a_full_disk(btrfs=True)
+
     def test_small_disks_of_followers_keep_their_reserve(self):
         cluster = self.start(400, 60, 80)
         count = self.put_until_rejected(cluster)

@@ -280,9 +280,12 @@ int recover_node_run(const char *state_file, const char *data_dir, const char *c
     int exit_code = CLI_USAGE;
     if (find_node(state_file, data_dir, config_file, &node->config)) {
         os_disk_init(&node->disk);
+        char *snapshots = realpath(node->config.snapshot_directory, NULL);
+        node->disk.ballast_directory = snapshots;
         node->origin = open(".", O_PATH | O_CLOEXEC);
         exit_code = open_node(node) ? request_recovery(node, gone != NULL ? gone : "", json) : CLI_FAILED;
         close(node->origin);
+        free(snapshots);
         os_disk_destroy(&node->disk);
         config_free(&node->config);
     }

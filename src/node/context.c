@@ -461,7 +461,6 @@ static void context_list_writable_paths(struct context *context, struct os_writa
 void context_confine(struct context *context)
 {
     if (config_number(context->config, SETTING_CONFINE) == 0) return;
-    os_loop_defer_signals(); /* creating the directories may take a while */
     struct os_writable_paths paths = {0};
     context_list_writable_paths(context, &paths);
 

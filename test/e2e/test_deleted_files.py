@@ -65,6 +65,19 @@ class DeletedFilesTest(e2e.TestCase):
         node.kill()
         self.assert_starts_with_all_keys(cluster)
 
+    def test_a_backup_is_possible_if_the_data_directory_itself_is_gone(self):
+        node = self.start().nodes[0]
+        self.delete(node, "member/state")
+        e2e.wait_until(lambda: "repaired corruption" in node.log(), "the disk is idle")  # any write would end the node
+        node.pause()
+        shutil.rmtree(node.data_dir)
+        node.resume()
+        advice = "the file is missing" if "running without Landlock" in node.log() else "run `coracle backup FILE` now"
+        e2e.wait_until(lambda: advice in node.log(), "the node notices")
+        done = e2e.coracle("backup", self.directory() / "last.snap", f"--endpoints={node.endpoint()}")
+        self.assertEqual(done.returncode, 0, done)
+        node.kill()
+
     def test_files_that_replace_the_directory_are_not_overwritten(self):
         node, other = self.start().nodes[0], self.start().nodes[0]
         other.stop()

@@ -26,12 +26,30 @@ static uint64_t read_log_id(struct disk *disk, const char *path)
     return raft_state_decode(bytes_of(data, got), &state, &generation, corruption) == ERR_OK ? state.log_id : 0;
 }
 
+/* A confined process can't create the data directory itself, nor can one that doesn't own its parent. */
+static bool is_creation_denied(struct disk *disk, const char *path)
+{
+    char *directory = path_directory(path), *trial = path_join(directory, "trial.tmp");
+    struct disk_file *file;
+    enum error error = disk_make_directory(disk, directory);
+    if (error == ERR_OK) error = disk_open(disk, trial, DISK_WRITE | DISK_CREATE, &file);
+    if (error == ERR_OK) {
+        disk_close(disk, file);
+        disk_remove(disk, trial);
+    }
+    mem_free(trial);
+    mem_free(directory);
+    return error == ERR_NO_PERMISSION;
+}
+
 static void file_check_run(struct disk_job *job, struct disk *disk)
 {
     struct member *member = CONTAINER_OF(job, struct member, file_check.job);
     struct file_check *check = &member->file_check;
-    for (uint32_t i = 0; i < check->count; i++)
-        check->files[i].is_missing = disk_check_exists(disk, check->files[i].path) == ERR_NO_FILE;
+    for (struct checked_file *file = check->files; file < check->files + check->count; file++) {
+        file->is_missing = disk_check_exists(disk, file->path) == ERR_NO_FILE;
+        check->is_denied |= file->is_missing && is_creation_denied(disk, file->path);
+    }
     check->lacks_lock = disk_check_exists(disk, member->config->lock_file) == ERR_NO_FILE;
 
     uint64_t identity = disk_identity(disk, member->config->raft_state_file);
@@ -64,7 +82,13 @@ static void file_check_done(struct disk_job *job)
     } else if (check->log_id != 0) {
         member_fail(member, "the data directory was replaced while the node ran; start it again to use the new files");
     }
-    for (uint32_t i = 0; i < check->count && !member->failed; i++) {
+
+    /* A repair that fails would end the process, and with it the last chance of a backup. */
+    if (check->is_denied) {
+        logger_error(member->ports.logger, "a directory of this node was deleted, and it isn't allowed to create it",
+                     "remedy=\"run `coracle backup FILE` now, before the node stops\"");
+    }
+    for (uint32_t i = 0; i < check->count && !member->failed && !check->is_denied; i++) {
         if (check->files[i].is_missing) repair_deleted_file(member, &check->files[i]);
     }
 

@@ -111,6 +111,7 @@ struct file_check {
     } * files;
     uint32_t count, capacity;
     bool lacks_lock;
+    bool is_denied;          /* a missing file can't be created again */
     uint64_t state_identity; /* disk_identity of the Raft state: first the known one, and then the one found */
     uint64_t log_id;         /* in that file, if it may be a new one; otherwise 0 */
 };

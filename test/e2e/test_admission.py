@@ -289,6 +289,13 @@ class AttackTest(AdmissionCase):
             link.receive_until()
         for node in informed:
             node.resume()
+
+        # The three could be the removed ones, so they don't outvote the attacker.
+        wait_for_obstacle(stale, "peers_disagree")
+        self.assertEqual(len(stale.cluster()["members"]), 5)
+        listener.close()
+        stale.stop()
+        stale.start()
         wait_for_members([*informed, stale])
         e2e.wait_until_writable(stale)
 
@@ -593,7 +600,7 @@ class PolicyTest(AdmissionCase):
         stop_once_it_says(away, "removed", "this member was removed from the cluster")
         wait_for_members([first, second])
 
-    def test_a_member_that_was_away_while_the_others_were_replaced_says_how_to_rejoin(self):
+    def test_a_member_that_was_away_while_the_others_were_replaced_can_be_replaced_too(self):
         *old, away = self.begin()
         away.stop()
         new = self.machines.nodes[3:6]
@@ -606,7 +613,8 @@ class PolicyTest(AdmissionCase):
             stop_once_it_says(node, "removed")
 
         away.start()
-        self.assertEqual(wait_for_obstacle(away, "unknown_peers"), f"coracle member replace {away.name}")
+        wait_for_obstacle(away, "no_quorum")  # it can't tell the new members from attackers
+        self.assertIn(b"Check that the cluster doesn't serve without this node", away.request("GET", "/readyz").body)
         away.stop()
         away.wipe()
         token = self.command(new[0], "member", "replace", away.name, "--detach").split()[-1]

@@ -186,7 +186,9 @@ static void explain_losses(struct recover_run *recovery)
     EXPLAIN(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
             survivor_is_newer(&survey->newest.data, &source->data) ? " that can be used" : "", source->data.last_index,
             source->data.last_term);
-    if (recovery->steps.assessment.loses_nothing) {
+    /* A running node reports its latest members, and the others may have served without an uncommitted change. */
+    bool are_members_certain = !source->responded || source->commit_index == source->data.last_index;
+    if (recovery->steps.assessment.loses_nothing && are_members_certain) {
         EXPLAIN(recovery, "No acknowledged write is lost: each one reached at least one surviving member.\n");
         return;
     }

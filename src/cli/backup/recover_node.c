@@ -172,19 +172,24 @@ static void dialog_poll(void *user)
     const char *name = node->state.node_id;
     if (node->response.state >= RECOVER_DONE) return;
 
-    bool has_confirmed = node->response.state == RECOVER_CONFIRMING;
     struct recover_message latest = {0};
     enum error error = recover_mailbox_exchange(&node->disk.port, node->state_file, &node->request, &latest);
     bool is_taken = latest.id == node->request.id;
     if (is_taken) node->response = latest;
     if (is_taken && !node->was_taken)
-        fprintf(stderr, "%s is checking the other members, and copying its files.\n", name);
+        fprintf(stderr,
+                "%s is checking the other members, and copying its files.\nWrites that no survivor has will be lost. "
+                "Ctrl-C withdraws the request.\n",
+                name);
     node->was_taken |= is_taken;
     node->untaken_polls = is_taken ? 0 : node->untaken_polls + 1;
 
     if (node->response.state >= RECOVER_DONE) {
         loop_stop(os_loop_port(node->loop));
-    } else if (error != ERR_OK && !has_confirmed) {
+    } else if (error != ERR_OK && node->response.state == RECOVER_CONFIRMING) {
+        conclude(node, RECOVER_INVALID, "%s.\nThe node's log says whether it has recovered.\n",
+                 node->disk.port.error_text);
+    } else if (error != ERR_OK) {
         conclude(node, RECOVER_INVALID, "Nothing was changed: %s.\n", node->disk.port.error_text);
     } else if (node->untaken_polls > TAKE_TIMEOUT_S * POLLS_PER_S && node->was_taken) {
         conclude(node, RECOVER_INVALID, "%s has restarted. Its log says whether it has recovered.\n", name);

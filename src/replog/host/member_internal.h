@@ -66,6 +66,7 @@ struct quorum_recovery {
     enum recovery_phase { RECOVERY_IDLE, RECOVERY_CHECKING, RECOVERY_CONFIRMING, RECOVERY_COMMITTING } phase;
     struct timer poll;
     time_ns checks_since;
+    time_ns forced_at;      /* when this process first forced a configuration; 0 if never */
     raft_index entry_index; /* of the new configuration, in RECOVERY_COMMITTING */
     bool has_job;
 
@@ -79,13 +80,18 @@ struct quorum_recovery {
     bool has_copy;
 };
 
+#define MEMBER_REMOVED_ADVICE                                                                                          \
+    "If a recovery has removed it, its files may have writes that the cluster lacks; `coracle backup --data-dir` "     \
+    "saves them."
+
 /* What voters have recently said about this member's removal (removal_notice.c). */
 struct removal_notice {
     struct timer lifetime; /* the other fields count while it runs */
     time_ns since;
     bool has_lasted;
     struct admission_evidence sender;
-    bool was_connected;
+    bool is_from_fork;    /* the sender has been through a recovery that this member has missed */
+    time_ns recovered_at; /* 0 if that is unknown */
     raft_index members_index;
     struct log_position kept;
 };
@@ -129,6 +135,7 @@ struct member {
     struct last_seen_exchange last_seen;
     struct startup_verification verification;
     struct removal_notice removal_notice;
+    time_ns served_at;    /* when this process was last part of a serving quorum; 0 if never */
     struct buffer report; /* for the Status message that is being sent */
     struct wal *wal;
     struct snapshot_store *snapshots;
@@ -169,7 +176,6 @@ struct member {
         struct timer check_files; /* until deleted_files_check runs */
         struct timer forced_wait; /* until a pending force_new_cluster takes effect */
         struct timer own_entry;   /* until member_correct_own_entry runs; stopped once the entry is up to date */
-        struct timer served;      /* runs after this member has served as part of a quorum */
         struct timer rival;       /* runs after a removed member has said that it continues */
         /* While one of these runs, the member doesn't repeat that proposal or warning. */
         struct timer add_node, update_admission, record_addresses, warn_slow;
@@ -211,6 +217,8 @@ void member_set_names(const struct configuration *members, member_set set, char 
 
 /* ---- removal_notice.c; all need a log ---- */
 
+/* peers_handler.removal; `user` is the member. */
+void removal_notice_describe(void *user, struct peer_reject *rejection);
 void removal_notice_tick(struct member *member);
 void removal_notice_receive(struct member *member, const struct peer_identity *peer,
                             const struct peer_reject *rejection);

@@ -290,10 +290,10 @@ static void advise_choosing_side(const struct member *member, struct obstacle *o
     member_set reached = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
     if (member->state.is_split) obstacle_set_members(out, members, ~reached);
     ADVISE(out,
-           "A recovery has removed members that kept serving. This node is on the %s side. Back up both sides, and "
-           "stop the nodes of one. To keep the original side, run `coracle member replace NAME` there for each stopped "
-           "node. To keep the recovered side, run `coracle member add HOST:PORT` there. Then move their data aside, "
-           "and start them with the printed flags.",
+           "A recovery has removed members that kept serving. This node is on the %s side. Back up both sides. Stop "
+           "the nodes of one, and move their data aside. To keep the original side, run `coracle member replace NAME "
+           "--detach` there for each stopped node; to keep the recovered side, `coracle member add HOST:PORT`. Add "
+           "--witness for a witness. Start each node with the printed flags.",
            member->state.is_split ? "original" : "recovered");
     obstacle_set(out, OBSTACLE_SPLIT, REMEDY_CHOOSE_SIDE);
 }
@@ -307,7 +307,7 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     } else if (member->replog == NULL) {
         find_obstacle_without_log(member, out);
     } else if (member->removed) {
-        ADVISE(out, "To add it again as a new member, run this command, and " REJOIN_ADVICE);
+        ADVISE(out, MEMBER_REMOVED_ADVICE " To add it again as a new member, run this command, and " REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_REMOVED, REMEDY_MEMBER_ADD);
     } else if (replog_current(member->replog)->diverged) {
         ADVISE(out, "Keep a copy of its files, and read 'A node has diverged' in docs/guides/troubleshooting.md. To "

@@ -129,8 +129,8 @@ static void member_mark_removed(struct member *member)
     if (member->removed) return;
     PROBE(MEMBER_REMOVED);
     member->removed = true;
-    logger_warn(member->ports.logger, "this member was removed from the cluster; it serves no more requests", "node=%s",
-                member->config->node_id);
+    logger_warn(member->ports.logger, "this member was removed from the cluster; it serves no more requests",
+                "node=%s advice=\"" MEMBER_REMOVED_ADVICE "\"", member->config->node_id);
 }
 
 void member_undo_removal(struct member *member)
@@ -524,6 +524,7 @@ const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
                                                    .members = member_get_members,
                                                    .last_seen = member_get_last_seen,
                                                    .status = member_get_status,
+                                                   .removal = removal_notice_describe,
                                                    .evaluate = member_evaluate_peer,
                                                    .rejected = member_on_rejected,
                                                    .connected = member_on_peer_connected,

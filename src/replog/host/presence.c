@@ -124,6 +124,7 @@ struct peer_log member_own_log(const struct member *member)
         .is_diverged = replog_current(member->replog)->diverged,
         .lacks_state = member->is_witness && status.first_index > snapshot_store_current(member->snapshots)->index + 1,
         .is_split = member->state.is_split,
+        .has_served = member->served_at != 0,
         .has_recover_request = member->recovery.phase != RECOVERY_IDLE};
 }
 
@@ -177,6 +178,8 @@ void presence_assess(const struct member *member, const struct presences *presen
     }
     out->self = configuration_set_of(members, self);
     out->result = survivors_assess(members, survivors, out->self);
+    /* If the last change was never committed, the others may have served with another quorum. */
+    out->result.loses_nothing &= members->index == replog_status(member->replog).members->index;
 }
 
 bool member_has_working_leader(const struct member *member)

@@ -296,9 +296,11 @@ static void recovery_explain_result(struct member *member, member_set gone, cons
                              "An archiver stops until it is started with the --new-timeline that it names.\n");
 
     member_set others = ~gone & ~configuration_set_of(members, member->state.member) & ((1u << members->count) - 1);
+    recovery_objects(member, result->voters & others, "The cluster serves once this member has caught up",
+                     "Keep it running.");
     recovery_objects(member, gone, "Removed",
                      "Never start them with their old data. `coracle member add` adds new ones.");
-    recovery_objects(member, others, "Still members",
+    recovery_objects(member, others & ~result->voters, "Still members",
                      "They catch up by themselves. A node that needs a join token for that says so in its log.");
     if (recovery->has_copy) {
         recovery_explain(member, "The old files are kept in %s. Delete it once all is well.\n",
@@ -332,6 +334,7 @@ static void recovery_force_members(struct member *member, member_set gone, struc
     /* The committed configuration's index may have been lowered. That must be saved before the entry is written. */
     member_sync_membership(member);
 
+    if (member->recovery.forced_at == 0) member->recovery.forced_at = member_now(member);
     member->recovery.phase = RECOVERY_COMMITTING;
     member->recovery.entry_index = replog_members(member->replog)->index;
 }
@@ -386,14 +389,16 @@ static void recovery_advance(struct member *member)
     }
 }
 
+/* A witness can't commit alone, so it doesn't wait for that. */
 static void recovery_continue_committing(struct member *member)
 {
     raft_index index = member->recovery.entry_index;
+    struct raft_status status = replog_consensus(member->replog);
     if (replog_members(member->replog)->index < index) {
         member->recovery.response.text[0] = 0;
         recovery_explain(member, "A leader has appeared, so there is nothing to recover.\n");
         recovery_respond(member, RECOVER_HAS_QUORUM);
-    } else if (replog_current(member->replog)->applied >= index) {
+    } else if ((member->is_witness ? status.durable_index : status.applied) >= index) {
         recovery_respond(member, RECOVER_DONE);
     }
 }
@@ -425,11 +430,9 @@ static void recovery_on_polled(struct disk_job *job)
     recovery->has_job = false;
     if (member->failed || member->closing) return;
 
-    /* It is too late to withdraw. But a new request takes over, since a witness's data member may have failed. */
-    bool is_new = request->id != recovery->response.id;
-    if (recovery->phase == RECOVERY_COMMITTING && (!is_new || request->id == 0)) {
+    if (recovery->phase == RECOVERY_COMMITTING) { /* it is too late to withdraw */
         recovery_continue_committing(member);
-    } else if (is_new) {
+    } else if (request->id != recovery->response.id) {
         recovery_switch_request(member);
     } else if (recovery->phase != RECOVERY_IDLE) {
         recovery->silent_polls = request->challenge == recovery->response.challenge ? 0 : recovery->silent_polls + 1;

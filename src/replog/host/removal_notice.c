@@ -5,14 +5,13 @@
  * may also come from a member that was only cut off, and was recovered by mistake. If the others have served meanwhile,
  * there are two histories, and only a person may choose. That is a *split*. The first row that applies decides:
  *
- *      if                                                              this member
- *      the sender was connected until now, so it wasn't recovered      yields
- *      this member, or a connected voter, has recorded a split         records it, and stays
- *      nobody on this side has served lately                           yields
- *      it leads, and the sender has all writes of clients              yields; the row above then applies to the others
- *      it keeps serving, and has a write that the sender lacks         records a split
- *      otherwise                                                       waits
+ *      if                                                                  this member
+ *      it, or a connected voter, has recorded a split                      records it, and stays
+ *      it doesn't serve, and hasn't served since the sender's recovery     yields
+ *      it has a client's write that the sender lacks                       records a split
+ *      otherwise                                                           yields, after the leader
  *
+ * A member that has just started first waits for the connected voters that have served, since they know more.
  * A member never yields to a configuration that is older than its own.
  *
  * The record is durable, and ends once all voters are connected again: the operator has removed or replaced the other
@@ -24,14 +23,10 @@
 #include "base/probe.h"
 #include "replog/host/member_internal.h"
 
-/* These two are multiples of the election timeout, or of rpc_timeout if that is longer. The first is longer than an
-   election, and the second longer than a removed member can believe that it has a leader. */
-#define SERVED_LATELY_TIMEOUTS 5
-#define KEEPS_SERVING_TIMEOUTS 3
-
-static time_ns notice_timeout(const struct member *member)
+/* Returns a time that is longer than an election, and longer than a removed member can believe in its leader. */
+static time_ns settling_time(const struct member *member)
 {
-    return MAX(member->config->election_timeout, member->config->rpc_timeout);
+    return 3 * MAX(member->config->election_timeout, member->config->rpc_timeout);
 }
 
 static bool member_serves(const struct member *member)
@@ -57,13 +52,29 @@ static void member_set_split(struct member *member, bool is_split)
 void removal_notice_tick(struct member *member)
 {
     if (!member_serves(member)) return;
-    timer_set(&member->timers.served, member_now(member) + SERVED_LATELY_TIMEOUTS * notice_timeout(member));
+    member->served_at = member_now(member);
 
     if (!member->state.is_split || timer_is_running(member->removal_notice.lifetime, member_now(member))) return;
     const struct configuration *members = replog_members(member->replog);
     member_set missing =
         ~peers_connected(member->peers, members) & ~configuration_set_of(members, member->state.member);
     if (configuration_count_voters(members, missing) == 0) member_set_split(member, false);
+}
+
+void removal_notice_describe(void *user, struct peer_reject *rejection)
+{
+    const struct member *member = user;
+    const struct configuration *committed = membership_committed(&member->membership);
+    rejection->members_index = committed->index;
+    rejection->fork_id = committed->fork_id;
+    for (uint32_t i = 0; i < member->state.other_count; i++) {
+        const struct peer_incarnation *other = &member->state.others[i];
+        if (other->member != rejection->removed_member || other->record.incarnation != 0) continue;
+        rejection->kept = (struct log_position){.index = other->record.last_index, .term = other->record.last_term};
+        if (member->recovery.forced_at != 0)
+            rejection->recovered_ms_ago =
+                (uint64_t)((member_now(member) - member->recovery.forced_at) / TIME_NS_PER_MS);
+    }
 }
 
 void removal_notice_receive(struct member *member, const struct peer_identity *peer,
@@ -74,40 +85,50 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
     if (!timer_is_running(notice->lifetime, now)) *notice = (struct removal_notice){.since = now};
     timer_set(&notice->lifetime, now + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout));
 
-    notice->has_lasted = now >= notice->since + KEEPS_SERVING_TIMEOUTS * notice_timeout(member);
+    notice->has_lasted = now >= notice->since + settling_time(member);
     notice->sender = *peer->evidence;
-    notice->was_connected = peer->log.is_known;
     notice->members_index = rejection->members_index;
-    /* Only the member that was recovered knows exactly how much of this log it had. The others know less. */
-    const struct log_position *kept = &rejection->kept;
-    if (incarnation_log_is_newer(kept->term, kept->index, notice->kept.term, notice->kept.index)) notice->kept = *kept;
+    notice->is_from_fork |= rejection->kept.index != 0 || rejection->fork_id != replog_members(member->replog)->fork_id;
+
+    /* Only the member that was recovered knows these. Without them, any service and any write may have come later. */
+    if (rejection->kept.index != 0) notice->kept = rejection->kept;
+    if (rejection->recovered_ms_ago != 0 && rejection->recovered_ms_ago < (uint64_t)(now / TIME_NS_PER_MS))
+        notice->recovered_at = now - (time_ns)rejection->recovered_ms_ago * TIME_NS_PER_MS;
+}
+
+/* Adopts a split that a connected voter has recorded. Returns true if one of them may yet record one. */
+static bool consult_voters(struct member *member)
+{
+    const struct configuration *members = replog_members(member->replog);
+    struct presences presences;
+    presence_survey(member, member_now(member), &presences);
+    bool may_record = presences.sets[PRESENCE_CONNECTING] != 0 && !member->removal_notice.has_lasted;
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->items[i].role != MEMBER_VOTER) continue;
+        if (presences.logs[i].is_split) member_set_split(member, true);
+        may_record |= presences.logs[i].has_served;
+    }
+    return may_record;
 }
 
 bool removal_notice_decide(struct member *member)
 {
     const struct removal_notice *notice = &member->removal_notice;
-    const struct configuration *members = replog_members(member->replog);
+    bool awaits_voters = notice->is_from_fork && consult_voters(member) && member->served_at == 0;
+    if (member->state.is_split || awaits_voters) return false;
+
     bool may_yield = notice->members_index >= member->state.members.index;
-    if (notice->was_connected) return may_yield;
+    bool has_served_since = notice->is_from_fork && member->served_at > notice->recovered_at;
+    if (!has_served_since && !member_serves(member)) return may_yield;
 
-    struct presences presences;
-    presence_survey(member, member_now(member), &presences);
-    bool side_serves = timer_is_running(member->timers.served, member_now(member));
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (members->items[i].role != MEMBER_VOTER || members->items[i].id == member->state.member) continue;
-        if (presences.logs[i].is_split) member_set_split(member, true);
-        side_serves |= presences.logs[i].has_leader;
-    }
-    if (member->state.is_split) return false;
-
-    /* A member that has just started hears from its own side a moment later. */
-    bool awaits_reports = presences.sets[PRESENCE_CONNECTING] != 0 && !notice->has_lasted;
-    if (!member_serves(member)) return may_yield && !side_serves && !awaits_reports;
-
-    struct raft_status status = replog_consensus(member->replog);
     struct log_position written = replog_current(member->replog)->last_write;
-    bool sender_has_all = written.term <= notice->kept.term && written.index <= notice->kept.index;
-    if (sender_has_all && may_yield) return status.role == RAFT_LEADER && status.applied == status.last_index;
-    member_set_split(member, notice->has_lasted);
-    return false;
+    if (written.term > notice->kept.term || written.index > notice->kept.index || !may_yield) {
+        member_set_split(member, notice->has_lasted);
+        return false;
+    }
+
+    /* A follower may lack the last write, so it gives the others time to record a split. */
+    struct raft_status status = replog_consensus(member->replog);
+    if (status.role == RAFT_LEADER) return status.applied == status.last_index;
+    return member_now(member) > MAX(member->served_at, notice->since) + 2 * settling_time(member);
 }

@@ -22,14 +22,7 @@ static void reject_peer(struct peer_connection *connection, const struct peer_re
 {
     peer_connection_log_rejection(connection, "rejected a peer", rejection->reason, logged_detail);
     struct handshake_message message = {.kind = HANDSHAKE_REJECT, .reject = *rejection};
-    if (rejection->reason == ERR_REMOVED) {
-        const struct peers *peers = connection->peers;
-        struct peer_last_seen last_seen;
-        peers->handler->last_seen(peers->user, rejection->removed_member, &last_seen);
-        message.reject.kept =
-            (struct log_position){.index = last_seen.known.last_index, .term = last_seen.known.last_term};
-        message.reject.members_index = peers->handler->members(peers->user)->index;
-    }
+    if (rejection->reason == ERR_REMOVED) connection->peers->handler->removal(connection->peers->user, &message.reject);
     handshake_encode(&message, &connection->out);
     peer_connection_linger(connection);
 }

@@ -176,6 +176,7 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
     to.has_recover_request = from->log.has_recover_request;
     to.has_leader = from->log.has_leader;
     to.is_split = from->log.is_split;
+    to.has_served = from->log.has_served;
     to.is_diverged = from->log.is_diverged;
     to.lacks_state = from->log.lacks_state;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
@@ -187,6 +188,8 @@ static void encode_reject(const struct peer_reject *from, struct buffer *out)
     to.reason = from->reason;
     to.removed_member = from->removed_member;
     to.members_index = from->members_index;
+    to.fork_id = from->fork_id;
+    to.recovered_ms_ago = from->recovered_ms_ago;
     to.kept_term = from->kept.term;
     to.kept_index = from->kept.index;
     to.detail = binary_of_text(from->detail);
@@ -335,6 +338,7 @@ static bool decode_status(const Coracle__Peer__Status *from, struct peer_status 
                                  .is_removed = from->is_removed,
                                  .has_recover_request = from->has_recover_request,
                                  .is_split = from->is_split,
+                                 .has_served = from->has_served,
                                  .is_diverged = from->is_diverged,
                                  .lacks_state = from->lacks_state,
                                  .has_leader = from->has_leader};
@@ -349,6 +353,8 @@ static bool decode_reject(const Coracle__Peer__Reject *from, struct peer_reject 
     *out = (struct peer_reject){.reason = (enum error)from->reason,
                                 .removed_member = from->removed_member,
                                 .members_index = from->members_index,
+                                .fork_id = from->fork_id,
+                                .recovered_ms_ago = from->recovered_ms_ago,
                                 .kept = {from->kept_index, from->kept_term}};
     for (size_t i = 0; i < from->detail.len; i++) {
         uint8_t c = from->detail.data[i];

@@ -92,6 +92,7 @@ struct peer_log {
     bool is_diverged;
     bool lacks_state; /* it is a witness, and has dropped entries that its snapshot doesn't cover */
     bool is_split;
+    bool has_served; /* as part of a quorum, since it started */
     bool has_leader; /* one that has committed an entry of its term */
     bool has_recover_request;
     bool is_removed; /* it believes that it was removed, and so doesn't vote */
@@ -107,10 +108,14 @@ struct peer_status {
 /* Says why the sender closes the connection. */
 struct peer_reject {
     enum error reason;             /* never ERR_OK */
-    member_id removed_member;      /* this field and the next two are set only with ERR_REMOVED */
-    raft_index members_index;      /* the log index of the sender's committed configuration */
-    struct log_position kept;      /* the sender has the receiver's log up to here, at least; there is no chain */
     char detail[ERROR_TEXT_BYTES]; /* for an operator; may be empty */
+
+    /* Only with ERR_REMOVED (host/removal_notice.c): */
+    member_id removed_member;
+    raft_index members_index;  /* of the sender's committed configuration */
+    uint32_t fork_id;          /* likewise */
+    struct log_position kept;  /* if the sender's own recovery has removed the member: its last entry before that */
+    uint64_t recovered_ms_ago; /* and how long ago that was; 0 if the sender has restarted since */
 };
 
 enum handshake_kind {

@@ -68,6 +68,8 @@ struct peers_handler {
     const struct configuration *(*members)(void *user);
     void (*last_seen)(void *user, member_id receiver, struct peer_last_seen *out);
     void (*status)(void *user, struct peer_status *out);
+    /* Completes a rejection that has ERR_REMOVED and removed_member. */
+    void (*removal)(void *user, struct peer_reject *rejection);
 
     /* Returns the connection's new state: HANDSHAKE_WAITING or a later one. To reject the peer, fills in the
        zero-initialized `rejection` and returns HANDSHAKE_CLOSED. Until peer->is_located, it must do nothing else; a peer

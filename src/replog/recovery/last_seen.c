@@ -55,14 +55,10 @@ struct peer_last_seen last_seen_build(struct last_seen_exchange *exchange, membe
                                       const struct replog *replog)
 {
     const struct raft_state *state = state_file_saved(exchange->state_file);
-    uint64_t compared = 0;
-    for (uint32_t i = 0; i < exchange->compared_count; i++) {
-        if (exchange->compared[i].peer == receiver) compared = exchange->compared[i].incarnation;
-    }
     return (struct peer_last_seen){.term = state->term,
                                    .known =
                                        merge_peer_progress(recorded_incarnation(state, receiver), receiver, replog),
-                                   .compared = compared};
+                                   .compared = *compared_incarnation_slot(exchange, receiver)};
 }
 
 /* ---- the peers' records of this member ---- */

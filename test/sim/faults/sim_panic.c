@@ -104,8 +104,11 @@ static void recover_wrong_side(struct panic *panic)
     panic_request(panic, node, others);
     panic_require(panic, panic_await_commands(panic, alone) == 1, "a member that is cut off can't be recovered");
 
-    /* A member that starts as the network heals hears of the recovery before it serves. */
-    if (__builtin_popcount(others) > 3) sim_cluster_crash(panic->cluster, panic_pick(panic, others), true, 0);
+    /* A member that restarts as the network heals hears of the recovery before it serves, and may take the quorum. */
+    panic_wait(panic, 2 * TIME_NS_PER_S);
+    if (random_chance(&panic->random, 700))
+        sim_cluster_crash(panic->cluster, panic_pick(panic, others), true,
+                          sim_up_to(&panic->random, 5 * TIME_NS_PER_S));
     panic_isolate(panic, alone, false);
     require_split(panic, alone);
     FOR_EACH_NODE (i, panic->members) {

@@ -273,6 +273,16 @@ static void set_resolvers(void)
         script.network.hosts[node_at(*word)->loop.process].resolver = resolver;
 }
 
+static void cut_links(void)
+{
+    for (const struct script_node *from = script.nodes; from < script.nodes + NODE_HOST_COUNT; from++) {
+        for (const struct script_node *to = script.nodes; to < script.nodes + NODE_HOST_COUNT; to++) {
+            bool is_cut = (option(from->host) != NULL) != (option(to->host) != NULL);
+            sim_net_block(&script.network, from->loop.process, to->loop.process, is_cut);
+        }
+    }
+}
+
 static void run_words(void)
 {
     const char **words = script.words;
@@ -298,10 +308,7 @@ static void run_words(void)
         sim_net_move(&script.network, node_at(words[1])->loop.process, "");
         sim_net_move(&script.network, node_at(words[2])->loop.process, words[1]);
     } else if (is("cut")) {
-        for (unsigned other = 0, host = node_at(words[1])->loop.process; other < SIM_HOSTS_MAX; other++) {
-            sim_net_block(&script.network, host, other, true);
-            sim_net_block(&script.network, other, host, true);
-        }
+        cut_links();
     } else if (is("heal")) {
         sim_net_heal(&script.network);
     } else if (is("write")) {

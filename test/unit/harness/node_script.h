@@ -16,7 +16,7 @@
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own
- *     cut HOST | heal           blocks the host's links, or unblocks all
+ *     cut HOST… | heal          blocks the links between these hosts and the others, or unblocks all
  *     write                     proposes a command at the leader
  *     recover HOST [NAME,…]     starts `coracle recover --run --gone=NAME,…`
  *     run MS | status

@@ -63,6 +63,11 @@ static const struct configuration *on_members(void *user)
     return &((struct peer_fixture *)user)->members;
 }
 
+static void on_removal(void *user, struct peer_reject *rejection)
+{
+    rejection->members_index = on_members(user)->index;
+}
+
 static void on_last_seen(void *user, member_id receiver, struct peer_last_seen *out)
 {
     (void)user, (void)receiver;
@@ -121,6 +126,7 @@ static const struct peers_handler handler = {.admit = on_admit,
                                              .members = on_members,
                                              .last_seen = on_last_seen,
                                              .status = on_status,
+                                             .removal = on_removal,
                                              .evaluate = on_validate_peer,
                                              .rejected = on_rejected,
                                              .connected = on_connected,

@@ -70,6 +70,7 @@ static void send_located_if_new(struct peer_connection *connection)
     bool is_new = !connection->sent.has_located || !member_url_is_same_address(&connection->sent.located, found_at);
     if (!is_new) return;
     struct peer_located located = {.url = *found_at, .is_in_settings = connection->is_in_settings};
+    located.is_cached = dial_records_find(&connection->peers->dialed, found_at)->name != NAME_RESOLVES;
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = located}, &connection->out);
     connection->sent.has_located = true;
     connection->sent.located = *found_at;
@@ -627,7 +628,7 @@ static void receive_located(struct peer_connection *connection, const struct pee
 {
     connection->has_received_located = true;
     connection->identity.has_us_in_settings = located->is_in_settings;
-    location_found_self(connection->peers, &located->url);
+    if (!located->is_cached) location_found_self(connection->peers, &located->url);
     continue_locating(connection);
 }
 

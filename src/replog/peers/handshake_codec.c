@@ -160,6 +160,7 @@ static void encode_located(const struct peer_located *from, struct buffer *out)
     Coracle__Peer__Url url;
     if (from->url.host[0] != 0) to.url = pack_url(&from->url, &url);
     to.is_in_settings = from->is_in_settings;
+    to.is_cached = from->is_cached;
     APPEND_HANDSHAKE(LOCATED, located, &to, out);
 }
 
@@ -382,7 +383,8 @@ static bool decode_handshake(const Coracle__Peer__Handshake *from, struct handsh
         return true;
     case CORACLE__PEER__HANDSHAKE__KIND_LOCATED:
         out->kind = HANDSHAKE_LOCATED;
-        out->located = (struct peer_located){.is_in_settings = from->located->is_in_settings};
+        out->located = (struct peer_located){.is_in_settings = from->located->is_in_settings,
+                                             .is_cached = from->located->is_cached};
         return from->located->url == NULL || decode_peer_url(from->located->url, &out->located.url);
     case CORACLE__PEER__HANDSHAKE__KIND_STATUS:
         out->kind = HANDSHAKE_STATUS;

@@ -80,6 +80,7 @@ struct peer_last_seen {
 struct peer_located {
     struct member_url url; /* where */
     bool is_in_settings;   /* the sender's settings give the receiver's address */
+    bool is_cached;        /* the name didn't resolve, so it may no longer lead there (address_cache.h) */
 };
 
 /* The end of the sender's log, from which a cluster without a leader finds its newest data (host/presence.c). */

@@ -48,7 +48,8 @@ static bool request_recovery(struct sim_operator *op, const struct obstacle *obs
         if (replog == NULL || replog_status(replog).self != obstacle->runs_on) continue;
 
         /* The advice is to stop the members in --gone that still run. */
-        for (unsigned j = 0; j < cluster->node_count && strstr(obstacle->advice, "Stop them") != NULL; j++) {
+        bool stops = strstr(obstacle->advice, "Stop them") != NULL || strstr(obstacle->advice, "stop it, and") != NULL;
+        for (unsigned j = 0; j < cluster->node_count && stops; j++) {
             for (uint32_t k = 0; k < obstacle->member_count; k++) {
                 if (cluster->nodes[j].state != SIM_NODE_UP || cluster->checker.nodes[j].self != obstacle->members[k])
                     continue;

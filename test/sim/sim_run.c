@@ -781,6 +781,8 @@ static void check_panic(struct run *run, struct sim_run_report *report)
     sim_attacker_free(&run->attacker);
     sim_insider_free(&run->insider);
     sim_watchers_end(&run->watchers);
+    sim_members_free(&run->members); /* it would switch off the nodes that a recovery removes */
+    run->members.cluster = NULL;
     sim_cluster_kill_clones(&run->cluster);
     run->cluster.checker.only_observes = run->cluster.operators_wait = true;
     run->cluster.changes = NULL;

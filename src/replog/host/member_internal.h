@@ -89,6 +89,7 @@ struct removal_notice {
     struct timer lifetime; /* the other fields count while it runs */
     time_ns since;
     bool has_lasted;
+    struct timer abstention; /* while it runs, the member takes no part in Raft */
     struct admission_evidence sender;
     bool is_from_fork;    /* the sender has been through a recovery that this member has missed */
     time_ns recovered_at; /* 0 if that is unknown */

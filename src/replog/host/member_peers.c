@@ -508,6 +508,7 @@ static void member_on_peer_message(void *user, const struct peer_message *messag
 {
     struct member *member = user;
     if (member->replog == NULL || member->failed || member->started_removed) return;
+    if (timer_is_running(member->removal_notice.abstention, member_now(member))) return;
     struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
     member->effects.snapshot_chunk = false;
     member_step(member, &event);

@@ -11,7 +11,9 @@
  *      it has a client's write that the sender lacks                       records a split
  *      otherwise                                                           yields, after the leader
  *
- * A member that has just started first waits for the connected voters that have served, since they know more.
+ * A member that has just started may be all that its side needs to serve again. So if it has entries that the sender
+ * lacks, it waits for a voter that has served. It abstains meanwhile, so that members which all return elect nobody.
+ *
  * A member never yields to a configuration that is older than its own.
  *
  * The record is durable, and ends once all voters are connected again: the operator has removed or replaced the other
@@ -22,6 +24,9 @@
 
 #include "base/probe.h"
 #include "replog/host/member_internal.h"
+
+/* Longer than a running voter takes to connect, even if it is still dialing this machine from before its restart. */
+#define ABSTENTION_TIME (6 * TIME_NS_PER_S)
 
 /* Returns a time that is longer than an election, and longer than a removed member can believe in its leader. */
 static time_ns settling_time(const struct member *member)
@@ -96,39 +101,53 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
         notice->recovered_at = now - (time_ns)rejection->recovered_ms_ago * TIME_NS_PER_MS;
 }
 
-/* Adopts a split that a connected voter has recorded. Returns true if one of them may yet record one. */
+/* Adopts a split that a connected voter has recorded. Returns true if one of them, or this member, has served. */
 static bool consult_voters(struct member *member)
 {
     const struct configuration *members = replog_members(member->replog);
     struct presences presences;
     presence_survey(member, member_now(member), &presences);
-    bool may_record = presences.sets[PRESENCE_CONNECTING] != 0 && !member->removal_notice.has_lasted;
+    bool has_served = member->served_at != 0;
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].role != MEMBER_VOTER) continue;
         if (presences.logs[i].is_split) member_set_split(member, true);
-        may_record |= presences.logs[i].has_served;
+        has_served |= presences.logs[i].has_served;
     }
-    return may_record;
+    return has_served;
+}
+
+static bool sender_lacks(const struct removal_notice *notice, raft_term term, raft_index index)
+{
+    return term > notice->kept.term || index > notice->kept.index;
 }
 
 bool removal_notice_decide(struct member *member)
 {
-    const struct removal_notice *notice = &member->removal_notice;
-    bool awaits_voters = notice->is_from_fork && consult_voters(member) && member->served_at == 0;
-    if (member->state.is_split || awaits_voters) return false;
+    struct removal_notice *notice = &member->removal_notice;
+    struct raft_status status = replog_consensus(member->replog);
+    bool side_has_served = notice->is_from_fork && consult_voters(member);
+    timer_stop(&notice->abstention);
+    if (member->state.is_split) return false;
 
     bool may_yield = notice->members_index >= member->state.members.index;
+    if (notice->is_from_fork && member->served_at == 0) {
+        if (side_has_served) return false;
+        if (sender_lacks(notice, status.last_term, status.last_index))
+            timer_set(&notice->abstention, notice->since + ABSTENTION_TIME);
+        return may_yield && !timer_is_running(notice->abstention, member_now(member));
+    }
+
     bool has_served_since = notice->is_from_fork && member->served_at > notice->recovered_at;
     if (!has_served_since && !member_serves(member)) return may_yield;
 
     struct log_position written = replog_current(member->replog)->last_write;
-    if (written.term > notice->kept.term || written.index > notice->kept.index || !may_yield) {
-        member_set_split(member, notice->has_lasted);
+    if (sender_lacks(notice, written.term, written.index) || !may_yield) {
+        /* Unless the recovered member has spoken, this may be an ordinary removal, or it may have the write. */
+        member_set_split(member, notice->kept.index != 0 || notice->has_lasted);
         return false;
     }
 
     /* A follower may lack the last write, so it gives the others time to record a split. */
-    struct raft_status status = replog_consensus(member->replog);
     if (status.role == RAFT_LEADER) return status.applied == status.last_index;
     return member_now(member) > MAX(member->served_at, notice->since) + 2 * settling_time(member);
 }

@@ -614,7 +614,7 @@ class PolicyTest(AdmissionCase):
 
         away.start()
         wait_for_obstacle(away, "no_quorum")  # it can't tell the new members from attackers
-        self.assertIn(b"Check that the cluster doesn't serve without this node", away.request("GET", "/readyz").body)
+        self.assertIn(b"or run `coracle member replace` there", away.request("GET", "/readyz").body)
         away.stop()
         away.wipe()
         token = self.command(new[0], "member", "replace", away.name, "--detach").split()[-1]

@@ -92,7 +92,7 @@ struct removal_notice {
     struct timer abstention; /* while it runs, the member takes no part in Raft */
     struct admission_evidence sender;
     bool is_from_fork;    /* the sender has been through a recovery that this member has missed */
-    time_ns recovered_at; /* 0 if that is unknown */
+    time_ns recovered_at; /* a guess, until the recovered member has spoken */
     raft_index members_index;
     struct log_position kept;
 };
@@ -223,6 +223,8 @@ void removal_notice_describe(void *user, struct peer_reject *rejection);
 void removal_notice_tick(struct member *member);
 void removal_notice_receive(struct member *member, const struct peer_identity *peer,
                             const struct peer_reject *rejection);
+/* Returns true if a peer's configuration is from a recovery that counted on this member, which has served elsewhere. */
+bool removal_notice_is_other_side(const struct member *member, const struct peer_identity *peer);
 /* Returns true if the member must yield. Call it in each loop iteration while a verified voter's notice counts. */
 bool removal_notice_decide(struct member *member);
 

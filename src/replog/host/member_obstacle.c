@@ -201,8 +201,9 @@ static void find_lost_quorum(const struct member *member, const struct presences
     const char *first = "No member is missing, so";
     if (missing != 0) first = "Start the missing members if they have their data, which may be the newest. Otherwise";
     if (may_return)
-        first = "Start the missing members with their data, and nothing is lost. Check that the cluster doesn't serve "
-                "without this node. Only if they are gone for good,";
+        first =
+            "Start the missing members with their data, and nothing is lost. If the cluster serves without this node, "
+            "repair its links, or run `coracle member replace` there. Only if they are gone for good,";
     if (kept_out != 0)
         first = "A missing member runs, but can't connect; its log says why. If that can't be fixed, stop it, and";
     if (result->ahead != 0) {

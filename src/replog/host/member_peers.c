@@ -419,6 +419,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
         member->replog == NULL && peer->hello.cluster_state == PEER_IN_CLUSTER && peer->found_at.host[0] != 0;
     if (is_contact && rejection->reason == ERR_OLD_MEMBERS) member_fail(member, rejection->detail);
     if (state == HANDSHAKE_CLOSED || member->failed || !peer->is_located) return state;
+    if (member->replog != NULL && removal_notice_is_other_side(member, peer)) return HANDSHAKE_WAITING;
     if (member_peer_is_unverified(member, peer)) return HANDSHAKE_WAITING;
     if (member_learn_members(member, peer)) state = membership_evaluate_peer(&member->membership, peer, rejection);
     if (state == HANDSHAKE_CLOSED) return state;

@@ -11,8 +11,8 @@
  *      it has a client's write that the sender lacks                       records a split
  *      otherwise                                                           yields, after the leader
  *
- * A member that has just started may be all that its side needs to serve again. So if it has entries that the sender
- * lacks, it waits for a voter that has served. It abstains meanwhile, so that members which all return elect nobody.
+ * A member that was away may be all that its side needs to serve again. So if anything is at stake, it first waits for
+ * news of a split. It abstains meanwhile, so that members which all return elect nobody.
  *
  * A member never yields to a configuration that is older than its own.
  *
@@ -54,16 +54,44 @@ static void member_set_split(struct member *member, bool is_split)
     member_request_save(member);
 }
 
+/* Adopts a split that a connected voter has recorded. Returns true if one of them has served since it started. */
+static bool consult_voters(struct member *member)
+{
+    struct peer_survey survey = peers_survey(member->peers);
+    bool has_served = false;
+    for (const struct surveyed_peer *peer = survey.items; peer < survey.items + survey.count; peer++) {
+        if (peer->identity == NULL || !configuration_is_voter(replog_members(member->replog), peer->id)) continue;
+        if (peer->identity->log.is_split) member_set_split(member, true);
+        has_served |= peer->identity->log.has_served;
+    }
+    return has_served;
+}
+
 void removal_notice_tick(struct member *member)
 {
     if (!member_serves(member)) return;
     member->served_at = member_now(member);
 
-    if (!member->state.is_split || timer_is_running(member->removal_notice.lifetime, member_now(member))) return;
     const struct configuration *members = replog_members(member->replog);
     member_set missing =
         ~peers_connected(member->peers, members) & ~configuration_set_of(members, member->state.member);
-    if (configuration_count_voters(members, missing) == 0) member_set_split(member, false);
+    if (configuration_count_voters(members, missing) > 0) {
+        consult_voters(member);
+    } else if (!timer_is_running(member->removal_notice.lifetime, member_now(member))) {
+        member_set_split(member, false);
+    }
+}
+
+bool removal_notice_is_other_side(const struct member *member, const struct peer_identity *peer)
+{
+    const struct configuration *reported = peer->members;
+    if (reported == NULL || peer->log.is_known) return false; /* on an established connection, nothing was missed */
+
+    /* Only a recovery turns a voter into a joining member. */
+    const struct configuration *members = replog_members(member->replog);
+    const struct configured_member *own = configuration_find(reported, member->state.member);
+    if (own == NULL || own->role != MEMBER_JOINING || reported->index <= members->index) return false;
+    return configuration_is_voter(members, own->id) && (member->state.is_split || member_serves(member));
 }
 
 void removal_notice_describe(void *user, struct peer_reject *rejection)
@@ -87,7 +115,8 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
 {
     struct removal_notice *notice = &member->removal_notice;
     time_ns now = member_now(member);
-    if (!timer_is_running(notice->lifetime, now)) *notice = (struct removal_notice){.since = now};
+    if (!timer_is_running(notice->lifetime, now))
+        *notice = (struct removal_notice){.since = now, .recovered_at = MAX(now - ABSTENTION_TIME, 0)};
     timer_set(&notice->lifetime, now + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout));
 
     notice->has_lasted = now >= notice->since + settling_time(member);
@@ -95,25 +124,10 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
     notice->members_index = rejection->members_index;
     notice->is_from_fork |= rejection->kept.index != 0 || rejection->fork_id != replog_members(member->replog)->fork_id;
 
-    /* Only the member that was recovered knows these. Without them, any service and any write may have come later. */
+    /* Only the member that was recovered knows these. Without them, recent service and any write may have come later. */
     if (rejection->kept.index != 0) notice->kept = rejection->kept;
     if (rejection->recovered_ms_ago != 0 && rejection->recovered_ms_ago < (uint64_t)(now / TIME_NS_PER_MS))
         notice->recovered_at = now - (time_ns)rejection->recovered_ms_ago * TIME_NS_PER_MS;
-}
-
-/* Adopts a split that a connected voter has recorded. Returns true if one of them, or this member, has served. */
-static bool consult_voters(struct member *member)
-{
-    const struct configuration *members = replog_members(member->replog);
-    struct presences presences;
-    presence_survey(member, member_now(member), &presences);
-    bool has_served = member->served_at != 0;
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (members->items[i].role != MEMBER_VOTER) continue;
-        if (presences.logs[i].is_split) member_set_split(member, true);
-        has_served |= presences.logs[i].has_served;
-    }
-    return has_served;
 }
 
 static bool sender_lacks(const struct removal_notice *notice, raft_term term, raft_index index)
@@ -130,15 +144,13 @@ bool removal_notice_decide(struct member *member)
     if (member->state.is_split) return false;
 
     bool may_yield = notice->members_index >= member->state.members.index;
-    if (notice->is_from_fork && member->served_at == 0) {
-        if (side_has_served) return false;
-        if (sender_lacks(notice, status.last_term, status.last_index))
-            timer_set(&notice->abstention, notice->since + ABSTENTION_TIME);
+    bool has_served_since = notice->is_from_fork && member->served_at > notice->recovered_at;
+    if (!has_served_since && !member_serves(member)) {
+        if (side_has_served && member->served_at == 0) return false; /* that voter decides */
+        bool has_more = notice->is_from_fork && sender_lacks(notice, status.last_term, status.last_index);
+        if (side_has_served || has_more) timer_set(&notice->abstention, notice->since + ABSTENTION_TIME);
         return may_yield && !timer_is_running(notice->abstention, member_now(member));
     }
-
-    bool has_served_since = notice->is_from_fork && member->served_at > notice->recovered_at;
-    if (!has_served_since && !member_serves(member)) return may_yield;
 
     struct log_position written = replog_current(member->replog)->last_write;
     if (sender_lacks(notice, written.term, written.index) || !may_yield) {

@@ -23,7 +23,7 @@
 #define POLLS_PER_S (1000 / RECOVER_POLL_INTERVAL_MS)
 /* How long a running node has to take the request. It looks twice a second. */
 #define TAKE_TIMEOUT_S 15
-/* A node counts as stopped once its lock has been free for this long. One that starts over releases it for a moment. */
+/* A node counts as stopped once its lock has been free for this long. One that starts over releases it briefly. */
 #define STOPPED_AFTER_S 2
 
 /* The node whose files were found, and the dialog with it. */

@@ -84,13 +84,13 @@ void removal_notice_tick(struct member *member)
 
 bool removal_notice_is_other_side(const struct member *member, const struct peer_identity *peer)
 {
-    const struct configuration *reported = peer->members;
-    if (reported == NULL || peer->log.is_known) return false; /* on an established connection, nothing was missed */
+    /* If the recovery came after the Hello, this member hasn't missed it. */
+    const struct configuration *members = replog_members(member->replog);
+    if (peer->members == NULL || peer->hello.cluster.members_index <= members->index) return false;
 
     /* Only a recovery turns a voter into a joining member. */
-    const struct configuration *members = replog_members(member->replog);
-    const struct configured_member *own = configuration_find(reported, member->state.member);
-    if (own == NULL || own->role != MEMBER_JOINING || reported->index <= members->index) return false;
+    const struct configured_member *own = configuration_find(peer->members, member->state.member);
+    if (own == NULL || own->role != MEMBER_JOINING) return false;
     return configuration_is_voter(members, own->id) && (member->state.is_split || member_serves(member));
 }
 

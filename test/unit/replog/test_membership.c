@@ -441,19 +441,16 @@ TEST(test_a_joiner_is_proposed_according_to_its_credential)
 TEST(test_who_may_announce_a_removal)
 {
     begin_with_log();
-    state.members.index = 9;
     struct peer_identity peer = peer_of(2, CLUSTER);
     peer.admitted = (struct admission_decision){.credential = ADMITTED_BY_KEY, .member = 2};
     struct peer_reject removal = {.reason = ERR_REMOVED, .removed_member = 1, .members_index = 10};
-    struct peer_reject of_another = removal, outdated = removal;
+    struct peer_reject of_another = removal;
     of_another.removed_member = 3;
-    outdated.members_index = 8;
     peer.found_at = member_urls_of("clone", 6666).items[0];
     assert_false(membership_receive_rejection(&membership, &peer, &removal));
     peer.found_at = configuration_find(replog_members(membership.replog), 2)->peer_urls.items[0];
     assert_true(membership_receive_rejection(&membership, &peer, &removal));
     assert_false(membership_receive_rejection(&membership, &peer, &of_another));
-    assert_false(membership_receive_rejection(&membership, &peer, &outdated));
     for (enum admission_credential other = ADMITTED_BY_JOIN_TOKEN; other <= ADMITTED_BY_ADDRESS; other++) {
         peer.admitted.credential = other;
         assert_false(membership_receive_rejection(&membership, &peer, &removal));

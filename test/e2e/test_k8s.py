@@ -624,7 +624,7 @@ class ReleaseTest(e2e.TestCase):
 
         for command in ("put", "a", "1", "--timeout=1000"), ("etcdctl", "--command-timeout=1s", "put", "a", "1"), ("quota", "set", "a", "--keys=1"):
             other = f"other/{ID}" if command[0] == "put" else f"{NAMESPACE}/cora"
-            self.assertIn("isn't a pod of CORACLE_STATEFULSET", put(other, *command).stderr)
+            e2e.wait_until(lambda: "isn't a pod of CORACLE_STATEFULSET" in put(other, *command).stderr, "the command reaches the node in time")
         self.assertEqual(release.status(0, "/v1/data/a"), 404)
 
         own = f"{NAMESPACE}/{ID}"

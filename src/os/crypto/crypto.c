@@ -129,8 +129,12 @@ static bool ed25519_verify(const struct public_key *key, struct bytes text,
 
 /* All that follows the serial number. The template has the constant parts. */
 static const struct voucher_tail {
-    __attribute__((nonstring)) char before_issuer[20], issuer[2 * KEY_BYTES], validity[34], before_member[13],
-        member[HEX_NUMBER_DIGITS], before_key[12], key[KEY_BYTES], before_signature[10];
+#if __has_attribute(nonstring)
+    __attribute__((nonstring))
+#endif
+    char before_issuer[20],
+        issuer[2 * KEY_BYTES], validity[34], before_member[13], member[HEX_NUMBER_DIGITS], before_key[12],
+        key[KEY_BYTES], before_signature[10];
     uint8_t signature[KEY_SIGNATURE_BYTES];
 } voucher_template = {
     .before_issuer = DER_ED25519 "\x30\x4b\x31\x49\x30\x47" DER_COMMON_NAME "\x40",

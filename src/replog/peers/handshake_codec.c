@@ -356,7 +356,7 @@ static bool decode_reject(const Coracle__Peer__Reject *from, struct peer_reject 
                                 .members_index = from->members_index,
                                 .fork_id = from->fork_id,
                                 .recovered_ms_ago = from->recovered_ms_ago,
-                                .kept = {from->kept_index, from->kept_term}};
+                                .kept = {.index = from->kept_index, .term = from->kept_term}};
     for (size_t i = 0; i < from->detail.len; i++) {
         uint8_t c = from->detail.data[i];
         /* Replace quotes and unprintable bytes, because this text will be logged inside double quotes. */

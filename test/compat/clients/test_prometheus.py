@@ -196,6 +196,25 @@ class AlertsTest(e2e.TestCase):
             recording, "CoracleMemberDown", "CoraclePeerUnreachable", "CoracleMajorityLost", "CoracleNoLeader"
         )
 
+    def test_a_split(self):
+        cluster = self.started(3)
+        recovered, *others = cluster.nodes
+        e2e.wait_until(lambda: all(node.request("GET", "/readyz").status == 200 for node in cluster.nodes), "all vote")
+        for node in others:
+            node.kill()
+        done = e2e.coracle("recover", "--run", f"--gone={others[0].name},{others[1].name}", f"--data-dir={recovered.data_dir}")
+        self.assertEqual(done.returncode, 0, done)
+        recovered.kill()
+        for node in others:
+            node.start()
+        e2e.wait_until(lambda: self.put(others[0], "only-here") == 0, "the others serve")
+        recovered.start()
+        e2e.wait_until(lambda: all((metrics_of(node) or {}).get("coracle_split") for node in cluster.nodes), "both sides know")
+        recording = Recording(cluster.nodes)
+        recording.minute()
+        recovered.kill()
+        self.assert_fire(recording, "CoracleSplit")
+
     def test_dashboard(self):
         """Each query of the dashboard must return something, and may only use existing metrics."""
         queries = [target["expr"] for panel in json.loads(DASHBOARD)["panels"] for target in panel["targets"]]

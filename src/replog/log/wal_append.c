@@ -112,6 +112,13 @@ static void wal_append_done(struct disk_job *job)
     mem_free(write->path);
     write->path = NULL;
     if (wal->failed) return;
+    /* Somebody has deleted the segment before this first append could open it. Use the next one. */
+    if (write->target.outcome.error == ERR_NO_FILE && write->target.file == NULL && !write->begins_segment) {
+        wal_mark_missing(wal, write->file_number);
+        wal->roll = true;
+        wal_submit_batch(wal);
+        return;
+    }
     if (write->target.outcome.error != ERR_OK) {
         wal_fail(wal, write->target.outcome.text);
         return;

@@ -635,6 +635,21 @@ TEST(test_uncertainty_is_cleared_during_a_write)
     }
 }
 
+TEST(test_a_segment_deleted_before_the_first_append)
+{
+    start(64 * KIB);
+    wal_fixture_append(&fixture, 3, 100);
+    restart(WAL_CLEAN);
+    disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(1));
+
+    wal_fixture_append(&fixture, 2, 100);
+    raft_index until;
+    assert_int_equal(wal_corrupt_segments(fixture.manager, &until), 1);
+    assert_int_equal(until, 3);
+    assert_int_equal(wal_fixture_read(&fixture, 4, 5, UINT64_MAX), 2);
+    wal_fixture_free(&fixture);
+}
+
 TEST(test_a_missing_segment)
 {
     for (uint64_t missing = 1; missing <= 5; missing++) {

@@ -197,6 +197,8 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
         if (peer == NULL) continue;
         const struct peer_hello *hello = &peer->hello;
         if (is_listed_at(members, hello->member, &peer->found_at)) {
+            /* It may have moved with this node, and would be locked out once the others are recorded. */
+            if (peer->is_found_by_cache && own->state == LOCATION_MOVED) return false;
             located |= 1u << i;
             has_voter_stayed |= !hello->has_moved && members->items[i].role == MEMBER_VOTER;
         } else if (hello->has_moved && member_url_is_same_address(&peer->found_at, &hello->peer_url)) {

@@ -70,7 +70,7 @@ static void send_located_if_new(struct peer_connection *connection)
     bool is_new = !connection->sent.has_located || !member_url_is_same_address(&connection->sent.located, found_at);
     if (!is_new) return;
     struct peer_located located = {.url = *found_at, .is_in_settings = connection->is_in_settings};
-    located.is_cached = dial_records_find(&connection->peers->dialed, found_at)->name != NAME_RESOLVES;
+    located.is_cached = connection->identity.is_found_by_cache;
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = located}, &connection->out);
     connection->sent.has_located = true;
     connection->sent.located = *found_at;

@@ -149,6 +149,7 @@ bool location_find_peer(struct peer_connection *connection)
     for (uint32_t i = 0; i < expected.count; i++) {
         if (!was_found_at(peers, peer, &expected.items[i])) continue;
         peer->found_at = expected.items[i];
+        peer->is_found_by_cache = dial_records_find(&peers->dialed, &peer->found_at)->name != NAME_RESOLVES;
         return true;
     }
 

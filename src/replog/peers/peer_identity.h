@@ -35,6 +35,7 @@ struct peer_identity {
        configurations that other peers report. */
     const struct admission_evidence *evidence;
     struct member_url found_at; /* where this node has dialed the peer and found it; all zero if it hasn't */
+    bool is_found_by_cache;     /* that name didn't resolve, so its last address was dialed */
     bool has_us_in_settings;    /* from the last Located: the peer's settings give this node's address */
     bool is_located;            /* both sides have accepted each other's address */
 };

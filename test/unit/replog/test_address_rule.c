@@ -294,6 +294,14 @@ TEST_WITH(a_member_that_has_stayed_shows_that_these_are_no_clones, begin, NULL)
     assert_string_equal(recorded(), "new-a b c");
 }
 
+TEST_WITH(a_cached_address_does_not_show_that_a_member_has_stayed, begin, NULL)
+{
+    move_self();
+    connect_from(B, "new-b", true);
+    connect_from(C, "c", false)->is_found_by_cache = true;
+    assert_string_equal(recorded(), "nothing");
+}
+
 /* An empty node can't tell whether it has moved. Its listed address may lead to an original. */
 TEST_WITH(an_empty_clone_is_no_member_that_has_stayed, begin, NULL)
 {

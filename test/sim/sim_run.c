@@ -1028,7 +1028,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     begin_holders_and_watchers(run, endpoints, node_count);
     sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
     sim_liveness_init(&run->liveness, &run->nemesis);
-    sim_operator_init(&run->op, &run->cluster, endpoints, node_count);
+    sim_operator_init(&run->op, &run->nemesis.budget, endpoints, node_count);
     unsigned last = SIM_CLIENTS_END - 1;
     bool has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     if (extra_nodes > 0 && has_process) {

@@ -10,6 +10,14 @@ static void operator_on_response(void *user, const struct sim_rest_response *res
     struct sim_operator *op = user;
     op->cluster->updates_address = false;
     sim_world_note(op->cluster->world, op->loop.process, "the operator's command: %s", error_code(response->error));
+
+    /* The updated member is now like one that has stayed, so those that moved with it need the command, too. One whose
+       address was forgotten doesn't. */
+    for (unsigned i = 0; i < op->cluster->node_count && response->error == ERR_OK; i++) {
+        const struct configured_member *entry = sim_cluster_entry(op->cluster, i);
+        if (entry != NULL && configured_member_has_address(entry) && !sim_cluster_lists_address(op->cluster, i))
+            sim_budget_moved_alone(op->budget, i);
+    }
 }
 
 static void update_address(struct sim_operator *op, unsigned node)
@@ -101,11 +109,12 @@ static void operator_iteration_end(void *user)
     loop_set_timer(&op->loop.loop, sim_rest_process(&op->rest));
 }
 
-void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, const struct client_endpoint *endpoints,
-                       uint32_t endpoint_count)
+void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
+                       const struct client_endpoint *endpoints, uint32_t endpoint_count)
 {
     static const struct loop_handler handler = {.timer = operator_timer, .iteration_end = operator_iteration_end};
-    *op = (struct sim_operator){.cluster = cluster};
+    struct sim_cluster *cluster = budget->cluster;
+    *op = (struct sim_operator){.cluster = cluster, .budget = budget};
     for (unsigned i = 0; i < cluster->node_count; i++)
         op->commands[i] = (struct sim_recover){.disk = &cluster->nodes[i].disk, .state_file = SIM_STATE_FILE};
     sim_world_random(cluster->world, "operator", 0, &op->random);

@@ -10,10 +10,11 @@
 
 #include "test/sim/clients/sim_recover.h"
 #include "test/sim/clients/sim_rest.h"
-#include "test/sim/sim_cluster.h"
+#include "test/sim/faults/sim_fault_budget.h"
 
 struct sim_operator {
     struct sim_cluster *cluster;
+    struct sim_fault_budget *budget;
     struct random random;
     struct sim_loop loop;
     struct sim_rest rest;
@@ -22,8 +23,8 @@ struct sim_operator {
 };
 
 /* The struct must not move until it is freed. */
-void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, const struct client_endpoint *endpoints,
-                       uint32_t endpoint_count);
+void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
+                       const struct client_endpoint *endpoints, uint32_t endpoint_count);
 void sim_operator_free(struct sim_operator *op);
 
 enum sim_way_out {

@@ -1,6 +1,6 @@
 /*
  * thread.h - starts helper threads. Thread creation can fail, for example at a container's pids limit, so a node starts
- * all its threads before it begins serving.
+ * all threads that it depends on before it begins serving.
  */
 #ifndef CORACLE_OS_THREAD_H
 #define CORACLE_OS_THREAD_H
@@ -20,7 +20,7 @@
 bool os_thread_start(const char *name, void *(*run)(void *user), void *user, pthread_t *out);
 
 /*
- * Starts libuv's thread pool, which resolves names and runs TLS handshakes, unless it is already running. Call it
+ * Starts libuv's thread pool, which runs TLS handshakes, unless it is already running. Call it
  * before the pool's first use: libuv aborts the process if it can't create a thread, whereas this function returns
  * false.
  */

@@ -19,7 +19,11 @@ class OutageTest(e2e.TestCase):
             hosts.with_name("nsswitch.conf").write_text("hosts: files\n" if i == DENIES else "hosts: files dns\n")
             hosts.with_name("resolv.conf").write_text(f"nameserver {silent if i == HANGS else '127.0.0.1'}\noptions timeout:30 attempts:5\n")
         pods.publish(0, 1, 2)
-        pods.start()
+        # A pod also looks for pods that don't exist. Those lookups hang, and must not block its later ones.
+        pods.nodes[HANGS].start()
+        e2e.wait_until(lambda: "waiting_for_bootstrap" in pods.nodes[HANGS].log(), "the first pod has looked for the others")
+        for node in pods.nodes[:HANGS]:
+            node.start()
         pods.wait_until_writable()
 
         def has_saved(i):

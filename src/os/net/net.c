@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/net/resolver.h"
 #include "os/net/tls_handshakes.h"
 #include "os/thread.h"
 
@@ -35,7 +36,7 @@ enum stream_state { CONNECTING, OPEN, ENDED, GONE };
 
 /* The state that a stream needs only until it is connected. */
 struct connect_attempt {
-    uv_getaddrinfo_t request;
+    struct name_query query;
     enum net_lookup_state lookup;
     char *host;
     uint16_t port;
@@ -99,6 +100,7 @@ struct os_net {
     struct os_loop *loop;
     struct logger *logger;
     LIST_HEAD(, net_stream) streams;
+    struct resolver resolver;
     struct listeners *sockets;
     LIST_HEAD(, net_listener) listeners;
     size_t stream_count;
@@ -150,7 +152,7 @@ static void attempt_free(struct connect_attempt *connect_attempt)
 
 static void free_stream_if_unused(struct net_stream *stream)
 {
-    if (stream->state != GONE || stream->poll_exists || stream->task.queued || stream->resolving) return;
+    if (stream->state != GONE || stream->poll_exists || stream->task.queued) return;
     attempt_free(stream->connect_attempt);
     net_unref(stream->net);
     mem_free(stream);
@@ -194,13 +196,13 @@ static void stream_teardown(struct net_stream *stream)
     stream->net->stream_count--;
     buffer_free(&stream->queue);
     stream->queue_sent = 0;
-    if (stream->resolving) uv_cancel((uv_req_t *)&stream->connect_attempt->request);
+    if (stream->resolving) resolver_cancel(&stream->connect_attempt->query);
     if (stream->connect_attempt != NULL && stream->connect_attempt->handshake != NULL)
         handshake_cancel(stream->connect_attempt->handshake);
     close_socket(stream);
     /* Closing the poll handle normally frees the stream. If there is no poll handle, as during a TLS handshake, a
        deferred task frees it. */
-    if (!stream->poll_exists && !stream->resolving) os_loop_defer(stream->net->loop, &stream->task);
+    if (!stream->poll_exists) os_loop_defer(stream->net->loop, &stream->task);
 }
 
 /* Like stream_teardown, but sends a TCP reset. */
@@ -591,21 +593,15 @@ static void try_next_address(struct net_stream *stream)
     os_loop_defer(stream->net->loop, &stream->task);
 }
 
-static void host_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
+static void host_resolved(void *user, int status, const struct addrinfo *found)
 {
-    struct net_stream *stream = request->data;
+    struct net_stream *stream = user;
     stream->resolving = false;
-    if (stream->state == GONE) {
-        uv_freeaddrinfo(found);
-        free_stream_if_unused(stream);
-        return;
-    }
     os_loop_note_event(stream->net->loop);
     if (status == 0) os_addresses_resolved(found, stream->connect_attempt->port, &stream->connect_attempt->addresses);
-    bool has_no_record = status == UV_EAI_NONAME || status == UV_EAI_NODATA;
+    bool has_no_record = status == EAI_NONAME || status == EAI_NODATA;
     stream->connect_attempt->lookup = has_no_record ? NET_LOOKUP_NO_RECORD : NET_LOOKUP_FAILED;
     if (stream->connect_attempt->addresses.count > 0) stream->connect_attempt->lookup = NET_LOOKUP_FOUND;
-    uv_freeaddrinfo(found);
     try_next_address(stream);
 }
 
@@ -632,7 +628,6 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, c
     connect_attempt->host = mem_copy_string(host);
     connect_attempt->port = tcp_port;
     connect_attempt->failure = NET_NO_ADDRESS;
-    connect_attempt->request.data = stream;
     if (own->partitioned) {
         partition_stream(stream);
         return stream;
@@ -648,12 +643,9 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, c
         try_next_address(stream);
         return stream;
     }
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    if (uv_getaddrinfo(os_loop_uv(net->loop), &connect_attempt->request, host_resolved, host, NULL, &hints) == 0) {
-        stream->resolving = true;
-    } else {
-        os_loop_defer(net->loop, &stream->task);
-    }
+    stream->resolving = true;
+    connect_attempt->query = (struct name_query){.done = host_resolved, .user = stream};
+    resolver_submit(&net->resolver, os_loop_uv(net->loop), host, &connect_attempt->query);
     return stream;
 }
 
@@ -967,6 +959,7 @@ void os_net_free(struct os_net *net)
         handshakes_free(port->dialed);
         handshakes_free(port->accepted);
     }
+    resolver_free(&net->resolver);
     uv_close((uv_handle_t *)&net->deadline_timer, net_timer_closed);
     net_unref(net);
 }

@@ -91,6 +91,7 @@ struct net_listener_handler {
 struct net {
     const struct net_operations *operations;
     bool secured;                      /* all streams are encrypted */
+    uint32_t stream_bytes; /* the memory that encryption adds to an idle stream */
     char error_text[ERROR_TEXT_BYTES]; /* describes the last failed listen, host check or TLS handshake */
 };
 

@@ -18,6 +18,7 @@
 #define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
 #define READS_TO_END 256             /* maximum reads when draining a broken stream; enough for any socket buffer */
 #define QUEUE_KEPT_BYTES (64 * 1024) /* a send queue larger than this is freed once it is empty */
+#define TLS_STREAM_BYTES (20 * 1024) /* measured with OpenSSL 3.0 and a client certificate, and rounded up */
 
 /*
  * The states of a stream:
@@ -907,6 +908,7 @@ struct net *os_net_secured_port(struct os_net *net, struct connection_security *
     struct os_port *port = mem_alloc(sizeof *port);
     *port = (struct os_port){.port.operations = &operations,
                              .port.secured = true,
+.port.stream_bytes = TLS_STREAM_BYTES,
                              .net = net,
                              .dialed = handshakes_new(net->loop, net->logger, security, HANDSHAKES_DIALED),
                              .accepted = handshakes_new(net->loop, net->logger, security, HANDSHAKES_ACCEPTED)};

@@ -6,6 +6,18 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 
+#define MEMORY_REMEDY                                                                                                  \
+    "add memory, raise --connection-memory-bytes if it is set, or spread the clients over more members"
+const struct api_budget_text api_budgets[] = {
+    [API_BUDGET_CONNECTIONS] = {"connections", "raise the open files limit, and --max-connections if it is set"},
+    [API_BUDGET_MEMORY] = {"memory", MEMORY_REMEDY},
+    [API_BUDGET_REQUESTS] = {"requests", "send fewer or smaller requests at once"},
+    [API_BUDGET_WATCHES] = {"watches", MEMORY_REMEDY},
+    [API_BUDGET_LEASES] = {"leases", "revoke unused leases, add memory, or raise --quota-bytes if it is set"},
+    [API_BUDGET_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost"},
+    [API_BUDGET_QUOTA] = {"quota", "delete keys and compact, or raise --quota-bytes"},
+};
+
 /* Headroom for the JSON syntax around the key and value. */
 #define BODY_BYTES_AROUND 4096u
 

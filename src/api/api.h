@@ -9,6 +9,7 @@
 #ifndef CORACLE_API_API_H
 #define CORACLE_API_API_H
 
+#include "api/client_memory.h"
 #include "api/status/backup_status.h"
 #include "base/duration_histogram.h"
 #include "base/shares.h"
@@ -50,6 +51,10 @@ enum api_budget {
     API_BUDGET_QUOTA,
     API_BUDGET_COUNT
 };
+extern const struct api_budget_text {
+    const char *name;   /* the label of coracle_over_budget_total */
+    const char *remedy; /* what an operator can do if honest clients exceed it */
+} api_budgets[API_BUDGET_COUNT];
 
 /* What runs the node. Diagnostics suggest commands that fit it. */
 struct platform {
@@ -114,10 +119,9 @@ struct api_host {
     struct api_method_calls calls[API_METHODS_MAX]; /* per-method gRPC counters, indexed by etcd_method_number */
     /* The time between progress notifications, for watchers that request them; 0 means never. */
     time_ns watch_progress_interval;
-    uint64_t watch_memory_max; /* limits the estimated memory of all watchers together; 0 means no limit */
-    uint64_t watch_streams;    /* the number of open Watch streams */
-    uint64_t watch_events;     /* watch events sent; an event sent to n watchers counts n times */
-    uint64_t watch_ticks;      /* seeds the jitter of progress notifications */
+    uint64_t watch_streams; /* the number of open Watch streams */
+    uint64_t watch_events;  /* watch events sent; an event sent to n watchers counts n times */
+    uint64_t watch_ticks;   /* seeds the jitter of progress notifications */
 };
 
 /*
@@ -174,7 +178,7 @@ struct api {
     bool (*issue_auth_token)(void *user, uint64_t number, struct buffer *out);
     /* The scan for the largest key prefixes, for /metrics (usage_report.h); NULL disables it. */
     struct largest_prefixes *largest_prefixes;
-    struct shares watch_shares;               /* the memory of watchers, accounted per client (etcd/watch_service.h) */
+    struct client_memory memory;
     struct etcd_watch_message *watch_message; /* the watch response that is being encoded; may be NULL */
 };
 

@@ -2,6 +2,7 @@ api_sources = files(
     'api.c',
     'audit/audit.c',
     'audit/audit_fields.c',
+    'client_memory.c',
     'credentials.c',
     'etcd/auth_service.c',
     'etcd/cluster_service.c',

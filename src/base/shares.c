@@ -47,7 +47,7 @@ bool shares_allow(const struct shares *shares, uint64_t owner, uint64_t amount, 
 {
     uint64_t own = shares_of(shares, owner), all = shares->taken + amount;
     if (owner == 0) return all <= max;
-    return own == 0 || (all <= max && own + amount <= max - all);
+    return own == 0 || (all <= max && (own + amount + 6) / 7 <= max - all);
 }
 
 void shares_charge(struct shares *shares, uint64_t owner, uint64_t amount)

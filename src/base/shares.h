@@ -1,9 +1,8 @@
 /*
  * shares.h - fair sharing of a budget, so that one owner can't starve the others.
  *
- * A request is allowed if the owner's usage afterward doesn't exceed the remaining free budget. A single greedy owner
- * thus gets half of the budget, two get a third each, and something is always left for the next one. An owner with no
- * usage is always allowed one request, however large.
+ * One owner may be a whole fleet, so it may take 7/8 of what the others leave free. The rest is kept for the next one. An
+ * owner with no usage is always allowed one request, however large.
  *
  * Owners are identified by arbitrary numbers. Owner 0 means "no owner", and may use all of the free budget.
  */

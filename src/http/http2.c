@@ -412,7 +412,7 @@ static void send_frames(struct http2 *http2)
     }
 }
 
-static bool wants_out(const struct http2 *http2)
+bool http2_wants_out(const struct http2 *http2)
 {
     if (http2->state == HTTP2_CLOSED) return false;
     return (!TAILQ_EMPTY(&http2->drained) && !http2->full) || nghttp2_session_want_write(http2->session);
@@ -433,7 +433,7 @@ bool http2_out(struct http2 *http2, struct buffer *out, size_t bytes_max, time_n
         again = out->size < bytes_max && (out->size > before || (drained && !drained_before));
     }
     http2->out = NULL;
-    return wants_out(http2);
+    return http2_wants_out(http2);
 }
 
 /* ---- the connection ---- */
@@ -476,7 +476,7 @@ bool http2_wants_in(const struct http2 *http2)
 
 bool http2_done(const struct http2 *http2)
 {
-    return !http2_wants_in(http2) && !wants_out(http2);
+    return !http2_wants_in(http2) && !http2_wants_out(http2);
 }
 
 void http2_abort(struct http2 *http2, uint32_t error, const char *reason)

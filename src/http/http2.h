@@ -123,8 +123,9 @@ void http2_ping(struct http2 *http2);
 bool http2_awaits_ping(const struct http2 *http2);
 /* Call when the socket is closed. Frees all send buffers, and discards any later output. */
 void http2_abandon(struct http2 *http2);
-/* Enforces the timeouts, and frees pooled memory. Takes O(streams): call it about once a second. */
-void http2_sweep(struct http2 *http2, time_ns now);
+/* Enforces the timeouts, and frees pooled memory. Takes O(streams): call it about once a second. Returns true if
+   http2_out must be called. */
+bool http2_sweep(struct http2 *http2, time_ns now);
 
 uint32_t http2_stream_count(const struct http2 *http2);
 /* Returns the size of all incomplete request bodies. */

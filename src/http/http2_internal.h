@@ -127,6 +127,7 @@ struct http2 *http2_new(bool is_server, void (*configure)(nghttp2_session_callba
                         const struct http2_limits *limits, const struct http2_handler *handler, void *user);
 /* Ends the connection with a GOAWAY whose debug data is `reason`. */
 void http2_abort(struct http2 *http2, uint32_t error, const char *reason);
+bool http2_wants_out(const struct http2 *http2);
 void http2_report_rejected(const struct http2 *http2, enum error error);
 
 /* The connection's allocator, which counts into memory_bytes. Never returns NULL. */

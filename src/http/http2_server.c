@@ -575,7 +575,7 @@ bool http2_awaits_ping(const struct http2 *http2)
     return http2->awaited_ping_count > 0;
 }
 
-void http2_sweep(struct http2 *http2, time_ns now)
+bool http2_sweep(struct http2 *http2, time_ns now)
 {
     const struct http2_limits *limits = &http2->limits;
     http2->now = now;
@@ -591,4 +591,5 @@ void http2_sweep(struct http2 *http2, time_ns now)
     }
     http2_deliver_closed(http2);
     http2_trim_pool(http2);
+    return http2_wants_out(http2) || !http2_wants_in(http2);
 }

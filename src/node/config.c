@@ -188,14 +188,13 @@ const struct setting settings_table[SETTING_COUNT] = {
         "is compacted automatically only once it is large, and the last ten minutes are retained."},
     [SETTING_MAX_CONNECTIONS] = {
         "max_connections", "max-connections", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, 1000000, NULL,
-        "Maximum number of client connections. At the limit, unauthenticated connections are closed first, "
-        "then those of the user or host that has the most. The default is lowered to 16 for each MiB of memory."},
+        "Maximum number of client connections. By default, only memory and the open files limit bound them. At the "
+        "limit, unauthenticated, silent and greedy connections are closed first."},
     [SETTING_CONNECTION_MEMORY] = {
         "connection_memory_bytes", "connection-memory-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 4 * MIB,
         1024 * GIB, NULL,
-        "Memory limit for all client connections together. At the limit, the largest unauthenticated "
-        "connection is closed first, then the largest one of the user or host that uses the most. Unless set, "
-        "capped at a sixteenth of the process's memory limit."},
+        "Upper bound for the memory of all clients' connections and watches, and again for their buffers. By "
+        "default, clients may use three quarters of the memory limit, minus the store."},
     [SETTING_IDLE_TIMEOUT] = {
         "idle_timeout_in_millis", "idle-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 100, 24 * HOUR_MS, NULL,
         "Close a client connection that has been idle for this long."},

@@ -12,9 +12,6 @@
 #define KIB 1024u
 #define MIB (1024u * KIB)
 
-/* Each connection takes up to a third of this in TLS, and some more in the kernel, where it can't overflow. */
-#define LIMIT_BYTES_PER_CONNECTION (64u * KIB)
-#define CLIENTS_SHARE 16u
 #define UNAPPLIED_SHARE 32u
 #define INFLIGHT_SHARE 128u
 #define CACHE_SHARE 64u
@@ -58,14 +55,6 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
                     is_configured ? "raise --memory-limit-bytes" : "give the machine or container more memory");
     }
 
-    if (!is_setting_given(config, SETTING_MAX_CONNECTIONS))
-        server->connections_max = (uint32_t)MIN(server->connections_max, limit_bytes / LIMIT_BYTES_PER_CONNECTION);
-
-    /* Keep the budget high enough for one request of the maximum size. That takes up to four times the size, since the
-       value may arrive base64-encoded, in a buffer that grows by doubling. */
-    uint64_t minimum = 4 * server->value_bytes_max;
-    if (!is_setting_given(config, SETTING_CONNECTION_MEMORY))
-        server->connection_memory_max = MAX(MIN(server->connection_memory_max, limit_bytes / CLIENTS_SHARE), minimum);
     struct member_config *member = &server->member;
     member->unapplied_bytes_max =
         MIN(member->unapplied_bytes_max, MAX(limit_bytes / UNAPPLIED_SHARE, 2 * server->value_bytes_max));

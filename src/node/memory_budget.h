@@ -2,13 +2,13 @@
  * memory_budget.h - how the process's memory limit (os/limits.h) is divided:
  *
  *      the store          three quarters, with its history (kv/memory_policy.h)
- *      clients            at most a sixteenth, unless configured; their watchers get the same again
+ *      clients            what the store leaves of that (api/client_memory.h)
  *      unapplied entries  at most a thirty-second
  *      entries in flight  at most 1/128 for each follower
  *      the log cache      at most a sixty-fourth, unless configured
  *      the rest           compacted versions that a snapshot retains, and allocator overhead
  *
- * These budgets are set at startup. If the limit falls later, or if they are exceeded, the excess overflows to the disk
+ * The log's budgets are set at startup. If the limit falls later, or if they are exceeded, the excess overflows to the disk
  * (os/overflow.h).
  *
  * A witness has neither a store nor clients. It always gets small limits, regardless of the available memory.

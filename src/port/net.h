@@ -14,9 +14,6 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
-/* The `drained` callback is guaranteed only if more than this many bytes were queued on the stream. */
-#define NET_DRAINED_BYTES_MIN (16u * 1024)
-
 #define NET_EXPORTER_BYTES 32u
 #define NET_IP_TEXT_BYTES 80u
 
@@ -61,7 +58,7 @@ struct net_stream_handler {
     void (*connected)(void *user);
     /* Bytes were received. `bytes` is valid until the callback returns. */
     void (*received)(void *user, struct bytes bytes);
-    /* All queued bytes were passed to the operating system. See NET_DRAINED_BYTES_MIN. */
+    /* All queued bytes were passed to the operating system. */
     void (*drained)(void *user);
     /* The peer half-closed the stream, and may still be reading. The stream stays open until its owner closes it. If
        this callback is NULL, closed(NET_CLOSED_BY_PEER) is called instead. The simulator has no half-close, so it
@@ -91,7 +88,7 @@ struct net_listener_handler {
 struct net {
     const struct net_operations *operations;
     bool secured;                      /* all streams are encrypted */
-    uint32_t stream_bytes; /* the memory that encryption adds to an idle stream */
+    uint32_t stream_bytes;             /* the memory that encryption adds to an idle stream */
     char error_text[ERROR_TEXT_BYTES]; /* describes the last failed listen, host check or TLS handshake */
 };
 

@@ -24,10 +24,6 @@
 #include "server/failover_check.h"
 #include "server/server_config.h"
 
-/* Reading from a connection pauses while more than this many bytes are queued for it. */
-#define CLIENT_QUEUE_BYTES_MAX (256u * 1024)
-_Static_assert(CLIENT_QUEUE_BYTES_MAX > NET_DRAINED_BYTES_MIN, "a paused connection gets a drained event");
-
 struct client_connection;
 struct http_call;
 
@@ -102,8 +98,8 @@ struct client_connection {
     struct buffer held;    /* HTTP/2 input that is buffered until the work budget allows processing it */
     struct connections *clients;
     LIST_ENTRY(client_connection) in_all;
-    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or clients->owned, until the socket is closed */
-    uint64_t owner; /* the user or host under which clients->owners counts this connection; a copy of flow.owner */
+    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or ->established, until the socket is closed */
+    uint64_t owner;                          /* 0 for a guest; otherwise a copy of flow.owner */
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
@@ -119,8 +115,8 @@ struct client_connection {
     bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
-    bool ended;          /* the client has half-closed the connection, but might still read */
-    size_t memory_bytes; /* this connection's part of clients->memory_bytes */
+    bool ended;                          /* the client has half-closed the connection, but might still read */
+    size_t reserved_bytes, buffer_bytes; /* its part of api->memory */
     /* For detecting a stalled client. written_bytes counts all bytes passed to net_write. taken_bytes counts those that
        the kernel had accepted at time taken_at. */
     uint64_t written_bytes, taken_bytes;
@@ -128,6 +124,7 @@ struct client_connection {
     uint64_t quantum_end;   /* yield to other connections when scheduler_work() reaches this */
     uint64_t iteration;     /* the last loop iteration that sent data to the client */
     size_t iteration_bytes; /* bytes sent in that iteration */
+    time_ns used_at;        /* of connection_touch */
     time_ns active;         /* when the last request started or finished */
     bool receiving;         /* a request is partially received */
 };
@@ -157,15 +154,16 @@ struct connections {
     struct awaited_requests awaited_requests;
     struct client_listener listeners[2 * MEMBER_URLS_MAX]; /* the addresses in config->listen come first */
     LIST_HEAD(, client_connection) all;                    /* the newest first */
-    /* `guests` has the connections that aren't authenticated yet, and `owned` has all others. Both are LRU queues. A
-       connection counts as used when it is accepted, and at each request. */
-    struct client_queue guests, owned;
-    struct shares owners; /* the number of connections of each user or client host */
+    /* LRU queues. A connection counts as used when it is accepted, and at each request. */
+    struct client_queue guests, established;
+    struct shares owners;   /* the number of established connections of each owner */
+    uint64_t largest_owner; /* in `owners`; may be out of date until the next sweep */
     struct client_connection **dirty;
     uint32_t dirty_count, dirty_capacity;
     uint32_t open_count;
-    size_t memory_bytes;
-    size_t flushed_bytes; /* memory_bytes after the last flush */
+    size_t guest_bytes;   /* the guests' part of api->memory.buffer_bytes */
+    size_t flushed_bytes; /* api->memory.buffer_bytes after the last flush */
+    size_t peak_bytes;    /* the most that clients have used since memory was last returned to the system */
     uint64_t iteration;
     uint64_t flush_left; /* what is left of FLUSH_WORK_MAX in this iteration */
     time_ns leader_seen;
@@ -176,11 +174,11 @@ struct connections {
     struct ticket *tickets;
     uint32_t ticket_count, ticket_capacity;
     struct staying_clients staying;
-    struct timer staying_log; /* set while this member sheds */
-    struct timer sweep;       /* set while connections are open */
-    struct timer idle_grace;  /* during shutdown: idle connections are closed once it expires */
+    struct timer staying_log;          /* set while this member sheds */
+    struct timer sweep;                /* set while connections are open */
+    struct client_connection *unswept; /* in `all`, where the sweep in progress continues; NULL if there is none */
+    struct timer idle_grace;           /* during shutdown: idle connections are closed once it expires */
     bool stopped;
-    bool full_logged;
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     /* `scratch` and the following fields are used only by connection_http2.c. */
     struct buffer scratch;
@@ -194,6 +192,12 @@ struct connections {
 static inline time_ns connection_now(const struct client_connection *client)
 {
     return loop_now(client->clients->ports->loop);
+}
+
+/* Reading from a connection pauses while more than this many bytes are queued for it. */
+static inline size_t connection_window_bytes(const struct client_connection *client)
+{
+    return client_memory_window_bytes(&client->clients->api->memory);
 }
 
 /* Returns the common name of the client's certificate, or NULL if there is none or certificates don't identify
@@ -264,9 +268,10 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
 void connection_mark_dirty(struct client_connection *client);
 /* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Call this when client->flow.owner, the user or host that the connection is charged to, might have changed. If there
-   are now too many authenticated connections, evicts one, possibly this one. */
+/* Establishes a guest if that is possible now, and follows a change of client->flow.owner. */
 void connection_update_owner(struct client_connection *client);
+/* Adapts the connection's reservation to its number of streams. Call it at each sweep. */
+void connection_update_reservation(struct client_connection *client);
 /* Marks the connection as dead after its socket was closed. The next flush frees the struct, because functions further
    up the call stack might still use it. */
 void connection_mark_dead(struct client_connection *client);
@@ -281,6 +286,8 @@ void connection_notify_output(struct client_connection *client);
 /* Evicts a connection to free a slot for a new one from the host `origin`. Returns false if the new connection must be
    rejected instead. */
 bool connections_evict_one(struct connections *clients, uint64_t origin);
+/* Adapts the clients' budget to the memory limit and the store. Call it before each sweep. */
+void connections_update_budget(struct connections *clients);
 
 /* Stops or resumes reading from the client. */
 void connection_pause(struct client_connection *client, bool paused);

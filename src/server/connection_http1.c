@@ -209,7 +209,7 @@ static void close_if_input_ended(struct client_connection *client)
     if (!client->ended || client->dead || client->closing || client->paused) return;
     if (connection_http1_is_waiting(client) || client->resume.number != 0) return;
     /* Buffered requests might remain; they run after the flush. */
-    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return;
+    if (client->out.size > connection_window_bytes(client)) return;
     client->closing = true;
     connection_mark_dirty(client);
 }
@@ -219,7 +219,7 @@ void connection_http1_process(struct client_connection *client)
     struct client_http1 *http1 = client->http1;
     while (!client->dead && !client->closing && !connection_http1_is_waiting(client) && !client->paused) {
         /* Too much output; parse further requests after the flush. */
-        if (client->out.size > CLIENT_QUEUE_BYTES_MAX) break;
+        if (client->out.size > connection_window_bytes(client)) break;
         if (!http1_parser_idle(http1->parser) && connection_budget(client) == 0) break;
         struct http1_request request;
         enum error error = http1_parser_next(http1->parser, &request);

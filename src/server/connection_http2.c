@@ -911,7 +911,7 @@ void connection_http2_flush(struct client_connection *client)
     bool is_over = !http2_wants_in(http2_of(client));
     if (!http2->preface_sent && !is_over && (client->clients->api->kv == NULL || http2->parked.is_set)) return;
     http2->preface_sent = true;
-    bool more = http2_out(http2_of(client), &client->out, CLIENT_QUEUE_BYTES_MAX, connection_now(client));
+    bool more = http2_out(http2_of(client), &client->out, connection_window_bytes(client), connection_now(client));
     if (client->dead) return;
     if (more) connection_mark_dirty(client);
     if (http2_done(http2_of(client))) client->closing = true;
@@ -980,8 +980,7 @@ void connection_http2_sweep(struct client_connection *client, time_ns now)
 
     struct http2_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) sweep_call(call, now);
-    http2_sweep(http2_of(client), now);
-    notify_output(client);
+    if (http2_sweep(http2_of(client), now)) notify_output(client);
 }
 
 void connection_http2_resume_held(struct client_connection *client)

@@ -1,5 +1,7 @@
 /* connection_limits.c - enforces the limits on the number and memory of client connections by evicting connections
    (connections.h has the policy), and gives each connection its work budget (scheduler.h). */
+#include <sys/param.h>
+
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -11,16 +13,28 @@
 /* Buffered input above this size counts as large. Parsing this much JSON costs about FLOW_LIGHT_WORK_MAX. */
 #define LARGE_INPUT_BYTES (32u * 1024)
 
-/* 1/GUESTS_SHARE of the connections and of their memory is reserved for guests (connections that aren't authenticated
-   yet), so that a new client can always authenticate. */
+/* 1/GUESTS_SHARE of the slots and of the buffers is kept for guests, so that a new client can always authenticate. */
 #define GUESTS_SHARE 16u
+/* A crowd that logs in needs less than this for each guest. Beyond that, guests get only client_memory.floor_bytes. */
+#define GUEST_BYTES (128u * 1024)
 
+/* What an idle connection takes: in the kernel, for its protocol, and for each HTTP/2 stream. */
+#define SOCKET_BYTES (4u * 1024)
+#define HTTP1_BYTES (6u * 1024)
+#define HTTP2_BYTES (32u * 1024)
+#define STREAM_BYTES (2u * 1024)
+
+/* Memory returns to the system once clients have freed half of theirs, and at least this much. */
+#define RELEASE_BYTES_MIN (16u * 1024 * 1024)
+
+/* An established connection that has had no request for this long may lose its slot to a newcomer. */
+#define SILENCE_TIME (60 * TIME_NS_PER_S)
 /* The maximum number of connections that are inspected to find one to evict. */
 #define EVICTION_SCAN_MAX 1000u
 
 static struct client_queue *queue_of(struct client_connection *client)
 {
-    return client->owner != 0 ? &client->clients->owned : &client->clients->guests;
+    return client->owner != 0 ? &client->clients->established : &client->clients->guests;
 }
 
 void connection_mark_dirty(struct client_connection *client)
@@ -34,8 +48,38 @@ void connection_mark_dirty(struct client_connection *client)
 
 void connection_touch(struct client_connection *client)
 {
+    client->used_at = connection_now(client);
     TAILQ_REMOVE(queue_of(client), client, in_queue);
     TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
+}
+
+static void set_buffer_bytes(struct client_connection *client, size_t bytes)
+{
+    client->clients->api->memory.buffer_bytes += bytes - client->buffer_bytes;
+    if (client->owner == 0) client->clients->guest_bytes += bytes - client->buffer_bytes;
+    client->buffer_bytes = bytes;
+}
+
+/* Moves the connection to another owner, or to the guests, and changes its reservation. */
+static void assign_connection(struct client_connection *client, uint64_t owner, size_t reserved_bytes)
+{
+    struct connections *clients = client->clients;
+    size_t bytes = client->reserved_bytes + client->buffer_bytes;
+    set_buffer_bytes(client, 0);
+    client_memory_reserve(&clients->api->memory, client->owner, client->reserved_bytes, 0);
+    if (owner != client->owner) {
+        TAILQ_REMOVE(queue_of(client), client, in_queue);
+        if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
+        client->owner = owner;
+        if (owner != 0) shares_charge(&clients->owners, owner, 1);
+        TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
+    }
+    if (shares_of(&clients->owners, owner) > shares_of(&clients->owners, clients->largest_owner))
+        clients->largest_owner = owner;
+
+    client->reserved_bytes = reserved_bytes;
+    client_memory_reserve(&clients->api->memory, owner, 0, reserved_bytes);
+    set_buffer_bytes(client, bytes - MIN(reserved_bytes, bytes));
 }
 
 void connection_mark_dead(struct client_connection *client)
@@ -44,11 +88,11 @@ void connection_mark_dead(struct client_connection *client)
     if (client->dead) return;
     client->dead = true;
     client->stream = NULL;
-    TAILQ_REMOVE(queue_of(client), client, in_queue);
-    if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
-    CHECK(clients->open_count > 0 && clients->memory_bytes >= client->memory_bytes);
+    assign_connection(client, 0, 0);
+    set_buffer_bytes(client, 0);
+    TAILQ_REMOVE(&clients->guests, client, in_queue);
+    CHECK(clients->open_count > 0);
     clients->open_count--;
-    clients->memory_bytes -= client->memory_bytes;
     if (client->http2 != NULL) http2_abandon(client->http2->grpc);
     buffer_free(&client->out);
     connection_mark_dirty(client);
@@ -61,54 +105,115 @@ void connection_drop(struct client_connection *client)
     connection_mark_dead(client);
 }
 
-/* ---- memory ---- */
+/* ---- reservations ---- */
 
-/* Returns the owner (user or client host) whose connections use the most memory. Returns 0, which stands for the
-   unauthenticated connections, if those exceed their share of the memory. */
-static uint64_t greediest_by_memory(const struct connections *clients)
+void connections_update_budget(struct connections *clients)
 {
-    struct shares shares = {.taken = 0};
-    size_t guests_bytes = 0;
-    const struct client_connection *client;
-    LIST_FOREACH (client, &clients->all, in_all) {
-        if (client->dead) continue;
-        if (client->flow.owner == 0) guests_bytes += client->memory_bytes;
-        shares_charge(&shares, client->flow.owner, client->memory_bytes);
-    }
-    bool is_guests = guests_bytes > clients->config->connection_memory_max / GUESTS_SHARE;
-    uint64_t greediest = is_guests ? 0 : shares_largest_owner(&shares);
-    shares_free(&shares);
-    return greediest;
+    struct api *api = clients->api;
+    struct kv_status status = api->kv != NULL ? kv_status(api->kv) : (struct kv_status){0};
+    if (status.memory_limit_bytes == 0) status.memory_limit_bytes = clients->config->memory_limit_bytes;
+    client_memory_set_limit(&api->memory,
+                            (struct client_memory_limit){.process_bytes = status.memory_limit_bytes,
+                                                         .store_bytes = status.memory_used_bytes,
+                                                         .configured_bytes = clients->config->connection_memory_max,
+                                                         .request_bytes = clients->config->value_bytes_max});
+    const struct user *root = api->kv != NULL ? users_find(kv_users(api->kv), bytes_of_string(USERS_ROOT)) : NULL;
+    api->memory.root = root != NULL ? root->id : 0;
+    clients->largest_owner = shares_largest_owner(&clients->owners);
+
+    /* Otherwise the store would overflow to the disk long after a crowd has left. */
+    size_t used_bytes = api->memory.reserved.taken + api->memory.buffer_bytes;
+    if (clients->peak_bytes < used_bytes + MAX(used_bytes, RELEASE_BYTES_MIN)) return;
+    clients->peak_bytes = used_bytes;
+    if (clients->ports->memory.release != NULL) clients->ports->memory.release(clients->ports->memory.user);
 }
 
-/* Finds the owner (user or client host) that uses the most memory, and resets its largest connection, so that a greedy
-   client doesn't affect others. */
-static void drop_largest(struct connections *clients)
+static size_t transport_bytes(const struct client_connection *client)
 {
-    uint64_t owner = greediest_by_memory(clients);
-    struct client_connection *largest = NULL;
-    struct client_connection *client;
-    LIST_FOREACH (client, &clients->all, in_all) {
-        if (client->dead || client->flow.owner != owner) continue;
-        if (largest == NULL || client->memory_bytes > largest->memory_bytes) largest = client;
+    return SOCKET_BYTES + client->listener->net->stream_bytes;
+}
+
+static size_t idle_bytes(const struct client_connection *client)
+{
+    if (client->http2 == NULL) return transport_bytes(client) + HTTP1_BYTES;
+    return transport_bytes(client) + HTTP2_BYTES + (size_t)http2_stream_count(client->http2->grpc) * STREAM_BYTES;
+}
+
+/* Connections stop short of the budget, so that the established ones can still create watches. */
+static bool may_reserve(const struct client_connection *client, size_t bytes)
+{
+    const struct client_memory *memory = &client->clients->api->memory;
+    return client_memory_allows(memory, client->flow.owner, bytes + memory->floor_bytes / 8);
+}
+
+void connection_update_owner(struct client_connection *client)
+{
+    const struct connections *clients = client->clients;
+    uint64_t owner = client->flow.owner;
+    if (client->dead || client->owner == owner) return;
+
+    uint32_t max = clients->config->connections_max;
+    if (client->owner != 0) {
+        assign_connection(client, owner, owner != 0 ? client->reserved_bytes : 0);
+    } else if (clients->owners.taken < max - max / GUESTS_SHARE && may_reserve(client, idle_bytes(client))) {
+        assign_connection(client, owner, idle_bytes(client));
     }
-    CHECK(largest != NULL);
-    if (!clients->full_logged) {
-        logger_warn(clients->ports->logger, "client connections exceed connection_memory_max; closing the largest",
-                    "bytes=%zu its_bytes=%zu", clients->memory_bytes, largest->memory_bytes);
+}
+
+void connection_update_reservation(struct client_connection *client)
+{
+    size_t bytes = idle_bytes(client);
+    if (client->owner == 0 || bytes == client->reserved_bytes) return;
+    if (bytes < client->reserved_bytes || may_reserve(client, bytes - client->reserved_bytes))
+        assign_connection(client, client->owner, bytes);
+}
+
+/* ---- buffers ---- */
+
+static bool buffers_are_full(const struct connections *clients, size_t margin_bytes)
+{
+    const struct client_memory *memory = &clients->api->memory;
+    size_t guest_count = clients->open_count - clients->owners.taken;
+    return memory->buffer_bytes + margin_bytes > client_memory_buffer_bytes_max(memory) ||
+           clients->guest_bytes + margin_bytes > memory->floor_bytes + guest_count * GUEST_BYTES;
+}
+
+/* Resets the largest connections of the greediest owners, and at least one. Among those of about the same size, the
+   least recently used go first. It takes O(connections), so it frees a little more than necessary. */
+static void drop_greediest(struct connections *clients)
+{
+    const struct client_memory *memory = &clients->api->memory;
+    bool is_guests =
+        clients->guest_bytes > MIN(client_memory_buffer_bytes_max(memory) / GUESTS_SHARE, memory->floor_bytes);
+    struct client_queue *queue = is_guests ? &clients->guests : &clients->established;
+    struct shares buffers = {.taken = 0};
+    struct client_connection *client, *next;
+    TAILQ_FOREACH (client, queue, in_queue) shares_charge(&buffers, client->owner, client->buffer_bytes);
+
+    size_t greedy_bytes = shares_of(&buffers, shares_largest_owner(&buffers)) / 4 * 3, large_bytes = 0;
+    TAILQ_FOREACH (client, queue, in_queue) {
+        if (shares_of(&buffers, client->owner) >= greedy_bytes)
+            large_bytes = MAX(large_bytes, client->buffer_bytes / 4 * 3);
     }
-    clients->full_logged = true;
-    clients->api->host->over_budget[API_BUDGET_MEMORY]++;
-    connection_drop(largest);
+    for (client = TAILQ_FIRST(queue); client != NULL && buffers_are_full(clients, memory->floor_bytes / 32);
+         client = next) {
+        next = TAILQ_NEXT(client, in_queue);
+        if (shares_of(&buffers, client->owner) < greedy_bytes || client->buffer_bytes < large_bytes) continue;
+        clients->api->host->over_budget[API_BUDGET_MEMORY]++;
+        connection_drop(client);
+    }
+    shares_free(&buffers);
 }
 
 void connection_count_memory(struct client_connection *client)
 {
     struct connections *clients = client->clients;
     if (client->dead) return;
+    connection_update_owner(client);
+
     const struct client_http1 *http1 = client->http1;
     const struct client_http2 *http2 = client->http2;
-    size_t bytes = sizeof *client + client->out.capacity + client->held.capacity;
+    size_t bytes = transport_bytes(client) + sizeof *client + client->out.capacity + client->held.capacity;
     bytes += net_queued_bytes(clients->ports->net, client->stream);
     if (http1 != NULL) {
         bytes += sizeof *http1 + http1_parser_memory_bytes(http1->parser) + api_call_memory_bytes(&http1->call.api);
@@ -118,9 +223,11 @@ void connection_count_memory(struct client_connection *client)
         bytes += sizeof *http2 + http2_memory_bytes(http2->grpc);
         bytes += http2->calls_bytes + http2->waiting_bytes + http2->kept_bytes;
     }
-    clients->memory_bytes += bytes - client->memory_bytes;
-    client->memory_bytes = bytes;
-    while (clients->memory_bytes > clients->config->connection_memory_max) drop_largest(clients);
+    set_buffer_bytes(client, bytes - MIN(client->reserved_bytes, bytes));
+
+    const struct client_memory *memory = &clients->api->memory;
+    clients->peak_bytes = MAX(clients->peak_bytes, memory->reserved.taken + memory->buffer_bytes);
+    while (buffers_are_full(clients, 0)) drop_greediest(clients);
 }
 
 void connection_notify_output(struct client_connection *client)
@@ -148,74 +255,53 @@ static bool awaits_response(const struct client_connection *client)
     return client->http1 != NULL && client->http1->pending.number != 0;
 }
 
-static void evict_connection(struct client_connection *client)
-{
-    struct connections *clients = client->clients;
-    if (!clients->full_logged) {
-        logger_warn(clients->ports->logger, "connections_max reached; closing old connections to accept new ones",
-                    "max=%u", clients->config->connections_max);
-    }
-    clients->full_logged = true;
-    clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
-    if (client->owner != 0 && is_idle(client)) {
-        /* Close without a reset, because the last response might still be in transit. */
-        net_close(clients->ports->net, client->stream);
-        connection_mark_dead(client);
-    } else {
-        connection_drop(client);
-    }
-}
-
-/* Evicts the least recently used guest (unauthenticated connection). Skips up to EVICTION_SCAN_MAX guests that await a
-   response. */
-static void evict_guest(struct connections *clients)
+/* Returns the least recently used guest, but skips up to EVICTION_SCAN_MAX that await a response. NULL if there is none. */
+static struct client_connection *find_oldest_guest(const struct connections *clients)
 {
     struct client_connection *client = TAILQ_FIRST(&clients->guests);
     for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL && awaits_response(client); i++) {
         client = TAILQ_NEXT(client, in_queue);
     }
-    evict_connection(client != NULL ? client : TAILQ_FIRST(&clients->guests));
+    return client != NULL ? client : TAILQ_FIRST(&clients->guests);
 }
 
-/* Evicts a connection of the owner (user or client host) that has the most connections. Prefers one that is idle and
-   wasn't used recently. A busy connection is evicted only if that owner has at least two connections more than
-   `new_owner`; the least recently used one is then chosen. Returns false if nothing was evicted. */
-static bool evict_owned(struct connections *clients, uint64_t new_owner)
+/* Returns an established connection that must give way to one of `owner`, or NULL. That is a silent one, or one of an
+   owner that has far more: preferably idle, and not used recently. */
+static struct client_connection *find_silent_or_greedy(const struct connections *clients, uint64_t owner)
 {
-    uint64_t greediest = shares_largest_owner(&clients->owners);
-    struct client_connection *oldest = NULL, *client;
+    bool has_greedy =
+        shares_of(&clients->owners, clients->largest_owner) > 2 * (shares_of(&clients->owners, owner) + 1);
+    struct client_connection *greedy = NULL, *client;
     uint32_t scanned = 0;
-    TAILQ_FOREACH (client, &clients->owned, in_queue) {
-        if (oldest != NULL && scanned++ == EVICTION_SCAN_MAX) client = NULL;
-        if (client == NULL) break;
-        if (client->owner != greediest) continue;
-        if (oldest == NULL) oldest = client;
-        if (is_idle(client)) break;
+    TAILQ_FOREACH (client, &clients->established, in_queue) {
+        bool is_greedy = has_greedy && client->owner == clients->largest_owner;
+        if (is_idle(client) && (is_greedy || connection_now(client) >= client->used_at + SILENCE_TIME)) return client;
+        if (is_greedy && greedy == NULL) greedy = client;
+        if (++scanned >= EVICTION_SCAN_MAX && (greedy != NULL || !has_greedy)) break;
     }
-    bool has_more = shares_of(&clients->owners, greediest) > shares_of(&clients->owners, new_owner) + 1;
-    if (client == NULL && has_more) client = oldest;
-    if (client != NULL) evict_connection(client);
-    return client != NULL;
-}
-
-void connection_update_owner(struct client_connection *client)
-{
-    struct connections *clients = client->clients;
-    if (client->dead || client->owner == client->flow.owner) return;
-    TAILQ_REMOVE(queue_of(client), client, in_queue);
-    if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
-    client->owner = client->flow.owner;
-    if (client->owner != 0) shares_charge(&clients->owners, client->owner, 1);
-    TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
-    uint32_t max = clients->config->connections_max;
-    if (clients->owners.taken > max - max / GUESTS_SHARE && !evict_owned(clients, client->owner))
-        evict_connection(client);
+    return greedy;
 }
 
 bool connections_evict_one(struct connections *clients, uint64_t origin)
 {
-    if (TAILQ_EMPTY(&clients->guests)) return evict_owned(clients, origin);
-    evict_guest(clients);
+    clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
+    struct client_connection *guest = find_oldest_guest(clients), *victim = NULL;
+    if (guest == NULL) {
+        victim = find_silent_or_greedy(clients, origin);
+    } else if (guest->flow.owner != 0 && may_reserve(guest, idle_bytes(guest))) {
+        victim = find_silent_or_greedy(clients, guest->flow.owner);
+    }
+    if (victim == NULL) victim = guest;
+    if (victim == NULL) return false;
+
+    if (victim->flow.owner != 0 && is_idle(victim)) {
+        /* Close without a reset, because the last response might still be in transit. */
+        net_close(clients->ports->net, victim->stream);
+        connection_mark_dead(victim);
+    } else {
+        connection_drop(victim);
+    }
+    if (guest != NULL) connection_update_owner(guest);
     return true;
 }
 

@@ -16,6 +16,8 @@
 #define QUANTUM_WORK (WORK_STEP_MAX / 2)
 /* Buffered responses are flushed before the end of the iteration once they exceed this size. */
 #define GATHERED_BYTES_MAX (4u * 1024 * 1024)
+/* The network layer sends at most this much after a connection was closed, since no budget counts it. */
+#define CLOSING_BYTES_MAX (16u * 1024)
 /* A connection is reset if its nonempty send queue makes no progress for this long. */
 #define STALL_TIME_MAX (60 * TIME_NS_PER_S)
 /* The time limit for receiving a request, measured from its first byte. The limit grows by one second for every
@@ -35,7 +37,8 @@ struct connections *connections_new(const struct server_config *config, const st
     clients->authenticator = authenticator;
     awaited_requests_init(&clients->awaited_requests, api, submit, user);
     TAILQ_INIT(&clients->guests);
-    TAILQ_INIT(&clients->owned);
+    TAILQ_INIT(&clients->established);
+    connections_update_budget(clients);
     clients->flush_left = FLUSH_WORK_MAX;
     return clients;
 }
@@ -44,6 +47,7 @@ struct connections *connections_new(const struct server_config *config, const st
 static void free_connection(struct client_connection *client)
 {
     struct connections *clients = client->clients;
+    if (clients->unswept == client) clients->unswept = LIST_NEXT(client, in_all);
     LIST_REMOVE(client, in_all);
     awaited_requests_cancel(&clients->awaited_requests, &client->resume);
     connection_http1_free(client);
@@ -59,8 +63,9 @@ static void free_connection(struct client_connection *client)
    pointer to any connection. */
 static void flush_if_over_threshold(struct connections *clients)
 {
-    if (clients->memory_bytes < clients->flushed_bytes) clients->flushed_bytes = clients->memory_bytes;
-    if (clients->memory_bytes - clients->flushed_bytes > GATHERED_BYTES_MAX) connections_flush(clients);
+    size_t bytes = clients->api->memory.buffer_bytes;
+    if (bytes < clients->flushed_bytes) clients->flushed_bytes = bytes;
+    if (bytes - clients->flushed_bytes > GATHERED_BYTES_MAX) connections_flush(clients);
 }
 
 /* ---- received bytes ---- */
@@ -139,7 +144,7 @@ static void resume_if_possible(struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
     if (!client->paused || client->dead || client->held.size > 0 || client->resume.number != 0) return;
-    if (net_queued_bytes(client->clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) return;
+    if (net_queued_bytes(client->clients->ports->net, client->stream) > connection_window_bytes(client)) return;
     if (http1 != NULL && connection_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
     connection_pause(client, false);
     if (client->http2 != NULL) connection_mark_dirty(client);
@@ -226,13 +231,6 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     struct connections *clients = listener->clients;
     uint64_t origin = address_origin(address) | CALLER_ORIGIN_BIT;
     if (clients->open_count >= clients->config->connections_max && !connections_evict_one(clients, origin)) {
-        if (!clients->full_logged) {
-            logger_warn(clients->ports->logger,
-                        "connections_max reached and all connections are busy; rejecting new ones", "max=%u",
-                        clients->config->connections_max);
-        }
-        clients->full_logged = true;
-        clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
         net_abort(clients->ports->net, stream);
         return;
     }
@@ -249,13 +247,15 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     client->only_checks = listener->only_checks;
     TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);
     LIST_INSERT_HEAD(&clients->all, client, in_all);
-    client->active = client->taken_at = loop_now(clients->ports->loop);
+    client->active = client->used_at = client->taken_at = loop_now(clients->ports->loop);
     clients->open_count++;
     if (!clients->sweep.is_set) {
         timer_set(&clients->sweep, client->active + sweep_interval(clients));
         clients->leader_seen = client->active;
+        connections_update_budget(clients);
     }
     net_attach(clients->ports->net, stream, &stream_handler, client);
+    connection_count_memory(client);
 }
 
 /* ---- listeners ---- */
@@ -316,7 +316,7 @@ static void connection_listeners_close(struct connections *clients)
 static void close_when_sent(struct client_connection *client)
 {
     struct connections *clients = client->clients;
-    size_t may_wait = clients->stopped ? 0 : NET_DRAINED_BYTES_MIN;
+    size_t may_wait = clients->stopped ? 0 : CLOSING_BYTES_MAX;
     if (net_queued_bytes(clients->ports->net, client->stream) > may_wait) {
         connection_pause(client, true);
         connection_count_memory(client);
@@ -350,11 +350,9 @@ static void flush_client(struct client_connection *client)
     if (http1 != NULL) connection_http1_flush(client);
     if (client->dead) return;
     size_t queued = net_queued_bytes(clients->ports->net, client->stream);
-    if (client->http2 != NULL && queued <= CLIENT_QUEUE_BYTES_MAX) connection_http2_flush(client);
+    if (client->http2 != NULL && queued <= connection_window_bytes(client)) connection_http2_flush(client);
     if (client->dead) return;
     send_responses(client);
-    connection_update_owner(client);
-    if (client->dead) return;
     if (client->closing && (http1 == NULL || !connection_http1_is_waiting(client))) {
         close_when_sent(client);
         return;
@@ -362,7 +360,8 @@ static void flush_client(struct client_connection *client)
     /* If the kernel accepted all bytes immediately, the network layer sends no `drained` event. A streamed response
        might be waiting for that event, so mark the connection dirty to resume the response in this flush. */
     if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
-    if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
+    if (net_queued_bytes(clients->ports->net, client->stream) > connection_window_bytes(client))
+        connection_pause(client, true);
     resume_if_possible(client);
     connection_count_memory(client);
     /* Process the buffered requests that had to wait because the output buffer was too large. */
@@ -401,7 +400,7 @@ void connections_flush(struct connections *clients)
             clients->dirty[clients->dirty_count++] = client;
         }
     }
-    clients->flushed_bytes = clients->memory_bytes;
+    clients->flushed_bytes = clients->api->memory.buffer_bytes;
 }
 
 /* ---- functions for the server ---- */
@@ -477,7 +476,7 @@ void connections_free(struct connections *clients)
     connection_listeners_close(clients);
     while (!LIST_EMPTY(&clients->all)) {
         struct client_connection *client = LIST_FIRST(&clients->all);
-        if (!client->dead) net_abort(clients->ports->net, client->stream);
+        connection_drop(client);
         free_connection(client);
     }
     awaited_requests_free(&clients->awaited_requests);
@@ -535,15 +534,12 @@ static void sweep_client(struct client_connection *client, time_ns now)
        on, such a connection must count as unauthenticated again. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
-    connection_update_owner(client);
-    if (client->dead) return;
+    connection_update_reservation(client);
     if (is_stalled(client, now)) {
         connection_drop(client);
         return;
     }
-    /* Recount the memory of a paused connection, because the network layer might have read more bytes despite the
-       pause. */
-    if (client->paused) connection_count_memory(client);
+    connection_count_memory(client);
     if (client->dead) return;
     if (client->http1 != NULL) {
         connection_http1_sweep(client, now);
@@ -571,11 +567,22 @@ void connections_tick(struct connections *clients, time_ns now)
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);
     if (!timer_has_expired(clients->sweep, now) && clients->is_impaired == was_impaired) return;
-    update_leader_absence(clients, now);
-    struct client_connection *client;
-    LIST_FOREACH (client, &clients->all, in_all) sweep_client(client, now);
+    if (clients->unswept == NULL) {
+        update_leader_absence(clients, now);
+        connections_update_budget(clients);
+        clients->unswept = LIST_FIRST(&clients->all);
+    }
+
+    for (uint64_t end = work_done() + 2 * WORK_STEP_MAX; clients->unswept != NULL && work_done() < end;) {
+        struct client_connection *client = clients->unswept;
+        clients->unswept = LIST_NEXT(client, in_all);
+        work_add(WORK_REQUEST);
+        sweep_client(client, now);
+    }
+    timer_set(&clients->sweep, now);
+    if (clients->unswept != NULL) return;
+
     connections_count_staying(clients, now);
-    clients->full_logged = false;
     connection_http2_trim(clients);
     timer_stop(&clients->sweep);
     if (clients->open_count > 0) timer_set(&clients->sweep, now + sweep_interval(clients));
@@ -631,7 +638,7 @@ static void connection_check_invariants(const struct client_connection *client)
 
 void connections_check_invariants(const struct connections *clients)
 {
-    size_t dirty_count = 0, open_count = 0, owned_count = 0, memory_bytes = 0;
+    size_t dirty_count = 0, open_count = 0, owned_count = 0, buffer_bytes = 0, guest_bytes = 0, reserved_bytes = 0;
     const struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         connection_check_invariants(client);
@@ -639,10 +646,15 @@ void connections_check_invariants(const struct connections *clients)
         if (client->dead) continue;
         open_count++;
         owned_count += client->owner != 0;
-        memory_bytes += client->memory_bytes;
+        CHECK((client->owner != 0) == (client->reserved_bytes > 0));
+        reserved_bytes += client->reserved_bytes;
+        buffer_bytes += client->buffer_bytes;
+        if (client->owner == 0) guest_bytes += client->buffer_bytes;
     }
     CHECK(dirty_count == clients->dirty_count && owned_count == clients->owners.taken);
     CHECK(open_count == clients->open_count && open_count <= clients->config->connections_max);
-    CHECK(memory_bytes == clients->memory_bytes && memory_bytes <= clients->config->connection_memory_max);
+    const struct client_memory *memory = &clients->api->memory;
+    CHECK(buffer_bytes == memory->buffer_bytes && buffer_bytes <= clients->config->connection_memory_max);
+    CHECK(guest_bytes == clients->guest_bytes && reserved_bytes <= memory->reserved.taken);
     CHECK(open_count == 0 || clients->sweep.is_set); /* or no timeout would fire */
 }

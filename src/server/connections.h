@@ -7,20 +7,20 @@
  * Timeouts. Reading from a client pauses while it is slow to read its responses. A request that arrives too slowly gets
  * status 408. An idle connection is closed. A connection is reset if its send queue makes no progress.
  *
- * Memory. A connection's memory is recomputed at each flush, and whenever it may have grown significantly. It is
- * bounded by the protocol's limits and by CLIENT_QUEUE_BYTES_MAX, which a single response may exceed.
+ * Memory. A connection's memory is recomputed at each flush, and whenever it may have grown significantly.
+ * api/client_memory.h has the budget.
  *
- * Fairness. All connections together are limited by connections_max and connection_memory_max. At either limit one
- * connection is evicted, chosen so that a greedy client can't harm others. For this, each connection has an owner: the
- * authenticated user, or the client's host if authentication is off. A connection has no owner, and is called a guest,
- * until the headers of its first request with valid credentials arrive. Health checks don't count. A connection
- * that a proxy shares among its clients belongs to the owner of its latest request.
+ * Fairness. A connection's owner is the authenticated user, or the client's host if authentication is off. Health checks
+ * have none. A connection that a proxy shares among its clients belongs to the owner of its latest request.
  *
- *      count    A new connection evicts the least recently used guest. Owned connections may use 15/16 of
- *               the limit. Above that, the owner with the most connections loses one, preferably an idle one.
- *               If the new connection belongs to that owner and all others are busy, the new one is reset.
- *      memory   If guests use more than 1/16 of the limit, the largest guest is reset. Otherwise the largest
- *               connection of the owner with the highest usage is reset.
+ * A new connection is a *guest*. It becomes *established* once it has an owner, memory is reserved for it, and it gets
+ * one of 15/16 of the slots (connections_max). Guests are served too, so probes and `doctor` reach a full node. But they
+ * give way first:
+ *
+ *      no slot is free     A new connection evicts the least recently used guest. If that one has an owner, it rather
+ *                          takes the slot of a connection that has long been silent, or whose owner has far more.
+ *      buffers are full    If guests have more than 1/16 of them, the largest guests are reset. Otherwise the largest
+ *                          connections of the owners with the most buffers are.
  */
 #ifndef CORACLE_SERVER_CONNECTIONS_H
 #define CORACLE_SERVER_CONNECTIONS_H

@@ -88,6 +88,8 @@ struct server {
     struct timer refresh_pause; /* the operating system's stats aren't read again while it runs */
     struct timer denial_log_pause;
     uint64_t logins_logged; /* host.logins_rejected when rejections were last logged */
+    struct timer budget_log_pause;
+    uint64_t over_budget_logged[API_BUDGET_COUNT]; /* host.over_budget when it was last logged */
     struct api api;
     struct snapshot_downloads downloads;
     struct api_host host;
@@ -521,6 +523,20 @@ static void log_rejections(struct server *server)
     timer_set(&server->denial_log_pause, now_of(server) + REJECTIONS_LOG_INTERVAL);
 }
 
+static void log_exceeded_budgets(struct server *server)
+{
+    if (timer_is_running(server->budget_log_pause, now_of(server))) return;
+    for (enum api_budget budget = 0; budget < API_BUDGET_COUNT; budget++) {
+        uint64_t count = server->host.over_budget[budget] - server->over_budget_logged[budget];
+        if (count == 0) continue;
+        logger_warn(server->ports.logger, "clients were rejected or disconnected at a limit",
+                    "budget=%s count=%" PRIu64 " remedy=\"%s\"", api_budgets[budget].name, count,
+                    api_budgets[budget].remedy);
+        server->over_budget_logged[budget] += count;
+        timer_set(&server->budget_log_pause, now_of(server) + 10 * REJECTIONS_LOG_INTERVAL);
+    }
+}
+
 /* Executes the replog's effects (WAL writes and peer messages), and sends responses. Sending a response may unblock a
    pipelined request, which causes new effects, so the function repeats for several rounds. */
 static void server_run_effects(struct server *server)
@@ -572,6 +588,7 @@ static void server_on_iteration_end(void *user)
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);
+    log_exceeded_budgets(server);
     bool is_due =
         server->api.audit != NULL && audit_iteration_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
@@ -673,7 +690,6 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .quota_bytes = config->quota_bytes,
                                      .lease_ttl_min_s = lessor_ttl_min_s(config->member.election_timeout),
                                      .watch_progress_interval = config->watch_progress_interval,
-                                     .watch_memory_max = config->connection_memory_max,
                                      .wall_clock_start = loop_wall_clock(ports->loop)};
     server->host.requires_auth = config->root_password != NULL && !server->host.is_witness;
     CHECK(!server->host.requires_auth || ports->passwords != NULL);

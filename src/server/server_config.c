@@ -6,9 +6,9 @@
 #include "kv/kv.h"
 #include "server/authenticator.h"
 
-/* The default quota and history budget. Both count uncompressed bytes, so no fixed share of memory would be right. They
-   are so high that real memory is the limit (kv/memory_policy.h). */
-#define STORE_BYTES_DEFAULT (1024ull * 1024 * 1024 * 1024)
+/* The default for the quota, the history and clients: so high that real memory is the limit (kv/memory_policy.h,
+   api/client_memory.h). */
+#define UNLIMITED_BYTES (1024ull * 1024 * 1024 * 1024)
 
 void server_config_defaults(struct server_config *config)
 {
@@ -18,11 +18,11 @@ void server_config_defaults(struct server_config *config)
         .value_bytes_max = API_VALUE_BYTES_MAX_DEFAULT,
         .txn_ops_max = ETCD_TXN_OPS_MAX_DEFAULT,
         .streams_max = HTTP2_STREAMS_MAX_DEFAULT,
-        .quota_bytes = STORE_BYTES_DEFAULT,
+        .quota_bytes = UNLIMITED_BYTES,
         .content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT,
         .snapshot_step_bytes = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
-        .connections_max = 20000,
-        .connection_memory_max = 1024ull * 1024 * 1024, /* an idle HTTP/2 connection takes 32 KiB */
+        .connections_max = 1000000,
+        .connection_memory_max = UNLIMITED_BYTES,
         .idle_timeout = 600 * TIME_NS_PER_S,
         .watch_progress_interval = ETCD_WATCH_PROGRESS_INTERVAL_DEFAULT,
         .slow_call = 300 * TIME_NS_PER_MS, /* as in etcd */
@@ -30,7 +30,7 @@ void server_config_defaults(struct server_config *config)
     };
     member_config_defaults(&config->member);
     config->member.apply_work_max = KV_APPLY_VISITS_MAX;
-    config->member.memory_budget = STORE_BYTES_DEFAULT;
+    config->member.memory_budget = UNLIMITED_BYTES;
 }
 
 bool server_config_is_shared(const struct member_urls *urls, const struct member_url *url)

@@ -39,7 +39,7 @@ struct server_config {
     struct content_scrub_limits content_scrub;
     uint64_t snapshot_step_bytes; /* bytes of a snapshot that are written per loop iteration */
     uint32_t connections_max;
-    uint64_t connection_memory_max; /* limit for all clients' buffers together */
+    uint64_t connection_memory_max; /* an upper bound for the budget of api/client_memory.h */
     time_ns idle_timeout;           /* how long a client connection may stay open without a request */
     time_ns watch_progress_interval;
     struct platform platform;

@@ -82,8 +82,7 @@ static void health_on_tick(struct etcd_stream *stream, time_ns now)
     (void)now;
     struct health_watch *watch = CONTAINER_OF(stream, struct health_watch, stream);
     if (watch->last_sent == 0 || watch->last_sent == SERVICE_UNKNOWN) return;
-    if (etcd_stream_waiting_bytes(stream) <= ETCD_STREAM_WAITING_BYTES_MAX)
-        send_health_status(watch, status_now(stream->api));
+    if (!etcd_stream_is_full(stream)) send_health_status(watch, status_now(stream->api));
 }
 
 static const struct etcd_stream_kind etcd_health_watch = {

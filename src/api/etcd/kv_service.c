@@ -85,7 +85,7 @@ static void respond_to_range(struct etcd_call *call, const struct range_request 
     struct txn_response response = txn_response_of_range(request, &found);
     struct etcd_header header = etcd_header_now(api);
     size_t bytes_max = found.record_count > 1 ? ETCD_INLINE_BYTES_MAX : SIZE_MAX;
-    if (call->small_only) bytes_max = ETCD_SMALL_BYTES_MAX;
+    if (call->small_only || client_memory_is_short(&api->memory)) bytes_max = ETCD_SMALL_BYTES_MAX;
     call->too_large = !etcd_append_small_response(call->out, &header, &response, bytes_max);
     range_result_free(&found);
 }

@@ -211,7 +211,7 @@ static void send_renewal(struct etcd_stream *stream, const struct renewal *renew
     etcd_append_header(out, &header);
     protobuf_pack(&response.base, out);
     etcd_stream_sent(stream);
-    if (etcd_stream_waiting_bytes(stream) > ETCD_STREAM_WAITING_BYTES_MAX) etcd_stream_full(stream);
+    if (etcd_stream_is_full(stream)) etcd_stream_full(stream);
 }
 
 static void keep_alive_on_full(struct etcd_stream *stream)
@@ -219,7 +219,7 @@ static void keep_alive_on_full(struct etcd_stream *stream)
     struct keep_alive *keep_alive = CONTAINER_OF(stream, struct keep_alive, stream);
     if (keep_alive->full) return;
     keep_alive->full = true;
-    etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    etcd_stream_await_drain(stream);
     keep_alive_hold_or_release(keep_alive);
 }
 

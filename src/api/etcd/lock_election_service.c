@@ -472,7 +472,7 @@ static void observe_on_full(struct etcd_stream *stream)
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
     if (observation->owner.registry.paused) return;
     watch_owner_pause(&observation->owner.registry);
-    etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    etcd_stream_await_drain(stream);
 }
 
 static void send_leader(struct observation *observation, const struct store_record *record, store_revision revision)
@@ -485,7 +485,7 @@ static void send_leader(struct observation *observation, const struct store_reco
     etcd_append_header(out, &header);
     etcd_append_kv(out, 2, record);
     etcd_stream_sent(&observation->stream);
-    if (etcd_stream_waiting_bytes(&observation->stream) > ETCD_STREAM_WAITING_BYTES_MAX) {
+    if (etcd_stream_is_full(&observation->stream)) {
         etcd_stream_full(&observation->stream);
     }
 }

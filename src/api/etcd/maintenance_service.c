@@ -436,7 +436,7 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
     if (chunk.data.size == 0) {
         snapshot_on_drained(stream);
     } else if (!chunk.is_digest) {
-        etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+        etcd_stream_await_drain(stream);
     } else {
         snapshot_on_close(stream);
         if (!call->client_reports && !call->is_stale) record_backup(stream);

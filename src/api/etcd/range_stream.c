@@ -21,9 +21,6 @@
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* A large response is sent in parts of about this size. The size is half of the limit for a stream's queued output, so
-   that the next part can be built while the client reads the previous one. */
-#define PART_BYTES (ETCD_STREAM_WAITING_BYTES_MAX / 2)
 #define BATCH_RECORDS 256u
 /* The maximum number of record batches per step: while measuring the response, and while writing it. */
 #define MEASURED_BATCHES_PER_STEP 64u
@@ -173,8 +170,8 @@ static size_t select_next_records(struct range_call *call, const struct store *s
         call->at = 0;
     }
     *first = call->at;
-    size_t bytes = 0;
-    while (call->at < call->record_count && bytes < PART_BYTES) {
+    size_t bytes = 0, part_bytes = etcd_stream_part_bytes(&call->stream);
+    while (call->at < call->record_count && bytes < part_bytes) {
         bytes += record_size(call, call->records[call->at++]);
     }
     work_add_key_visits(call->at - *first);
@@ -261,12 +258,12 @@ static void send_part(struct range_call *call, uint32_t first, size_t bytes, boo
     etcd_stream_sent(&call->stream);
 }
 
-/* Runs one step, which writes up to about PART_BYTES. Then waits for the output to drain, or yields if it found nothing
+/* Runs one step, which writes about one part. Then waits for the output to drain, or yields if it found nothing
    to write. */
 static void range_call_write(struct range_call *call, const struct store *store)
 {
     size_t written = 0;
-    for (uint32_t i = 0; i < BATCHES_PER_STEP && written < PART_BYTES; i++) {
+    for (uint32_t i = 0; i < BATCHES_PER_STEP && written < etcd_stream_part_bytes(&call->stream); i++) {
         uint32_t first;
         size_t bytes = select_next_records(call, store, &first);
         written += bytes;
@@ -285,7 +282,7 @@ static void range_call_write(struct range_call *call, const struct store *store)
         }
     }
     if (written > 0) {
-        etcd_stream_await_drain(&call->stream, PART_BYTES);
+        etcd_stream_await_drain(&call->stream);
     } else {
         etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_YIELD, .tag = TAG_YIELD});
     }
@@ -304,7 +301,7 @@ static void range_call_begin_writing(struct range_call *call)
         etcd_stream_sent(&call->stream);
         range_scan_rewind(&call->scan);
     }
-    etcd_stream_await_drain(&call->stream, PART_BYTES);
+    etcd_stream_await_drain(&call->stream);
 }
 
 static void reject_size(struct range_call *call)

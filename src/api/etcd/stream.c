@@ -202,9 +202,19 @@ size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream)
     return stream->carrier->waiting_bytes(stream->carrier_user);
 }
 
-void etcd_stream_await_drain(struct etcd_stream *stream, size_t bytes)
+bool etcd_stream_is_full(const struct etcd_stream *stream)
 {
-    stream->carrier->await_drain(stream->carrier_user, bytes);
+    return etcd_stream_waiting_bytes(stream) > client_memory_window_bytes(&stream->api->memory);
+}
+
+size_t etcd_stream_part_bytes(const struct etcd_stream *stream)
+{
+    return client_memory_window_bytes(&stream->api->memory) / 2;
+}
+
+void etcd_stream_await_drain(struct etcd_stream *stream)
+{
+    stream->carrier->await_drain(stream->carrier_user, etcd_stream_part_bytes(stream));
 }
 
 void etcd_stream_hold(struct etcd_stream *stream, bool held)

@@ -9,7 +9,7 @@
  *             ── etcd_stream_drained ────────────────▶ │ method │
  *      replog ── etcd_stream_result ─────────────────▶ └────────┘ ──▶ etcd_stream_submit ─────────────────▶ replog
  *
- * Each method must apply backpressure. It stops sending once ETCD_STREAM_WAITING_BYTES_MAX are queued for the client,
+ * Each method must apply backpressure. It stops sending once its window is full (etcd_stream_is_full),
  * and resumes on the `drained` event (etcd_stream_await_drain). If requests arrive faster than the method responds, it
  * pauses their delivery (etcd_stream_hold). A method also waits for a `drained` event before it starts expensive work,
  * because the connection delivers that event to one call at a time, and only while the connection isn't full.
@@ -18,9 +18,6 @@
 #define CORACLE_API_ETCD_STREAM_H
 
 #include "api/etcd/etcd.h"
-
-/* The limit for a stream's queued output. A single message may exceed it. */
-#define ETCD_STREAM_WAITING_BYTES_MAX (256u * 1024)
 
 struct etcd_stream;
 
@@ -116,9 +113,13 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
 void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command);
 /* Returns the number of bytes queued for the client. */
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);
-/* Requests one `drained` event, to be delivered when at most `bytes` are queued for the client. The event is always
+/* Returns true if more than the stream's window is queued (client_memory_window_bytes). */
+bool etcd_stream_is_full(const struct etcd_stream *stream);
+/* Returns half of the window. If a large response is sent in such parts, the next is built while the client reads. */
+size_t etcd_stream_part_bytes(const struct etcd_stream *stream);
+/* Requests one `drained` event, to be delivered when at most one part is queued for the client. The event is always
    asynchronous, even if the queue is already that short. */
-void etcd_stream_await_drain(struct etcd_stream *stream, size_t bytes);
+void etcd_stream_await_drain(struct etcd_stream *stream);
 /* Pauses or resumes the delivery of the client's messages. During a pause, flow control stops the client from sending
    more. On resuming, buffered messages are delivered before this function returns. */
 void etcd_stream_hold(struct etcd_stream *stream, bool held);

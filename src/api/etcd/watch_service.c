@@ -22,8 +22,8 @@
 /* The most events in one message, in bytes. With its header, the message stays below CLIENT_MESSAGE_BYTES_MAX. Only
    fragments can carry a larger revision. */
 #define MESSAGE_EVENTS_BYTES_MAX (1000u * 1024 * 1024)
-/* A large response is sent in parts of this size, so that the next one is built while the client reads. */
-#define PART_BYTES (ETCD_STREAM_WAITING_BYTES_MAX / 2)
+/* A new watcher waits for memory during this many ticks. */
+#define MEMORY_WAIT_TICKS 5u
 
 /* A client's watcher. */
 struct stream_watch {
@@ -31,7 +31,7 @@ struct stream_watch {
     struct watcher *watcher;
     int64_t id;
     store_revision start_revision;
-    uint32_t share_bytes; /* the memory charged to the client in api->watch_shares */
+    uint32_t share_bytes; /* its reservation in api->memory */
     bool fragments;       /* large responses may be split into fragments */
     bool notifies;        /* the client requested periodic progress notifications */
     bool sent_since_tick; /* the watch got events since the last periodic progress notification was due */
@@ -62,9 +62,10 @@ struct watch_stream {
     bool full;                    /* too much output is queued for the client */
     bool held;
     bool is_current; /* the request being handled has already waited for a read barrier */
-    /* A denied create request, to be authorized again after a read barrier; empty if there is none. */
+    /* A create request that waits for memory, or to be authorized again after a read barrier; empty if there is none. */
     struct buffer late;
-    bool late_is_due; /* that barrier passed during a large response */
+    bool late_is_due;      /* it waits for no barrier, and is retried at the next tick or `drained` event */
+    uint32_t memory_ticks; /* for how long new watchers have waited for memory in vain */
     struct large_response large;
 };
 
@@ -114,9 +115,7 @@ static void watch_stream_remove(struct watch_stream *stream, struct stream_watch
     stream->notifies_count -= watch->notifies;
     if (watch->start_revision == stream->start_revision_max) stream->start_is_unsure = true;
     watch_remove(watch_stream_hub_of(stream), watch->watcher);
-    struct shares *shares = &stream->stream.api->watch_shares;
-    shares_release(shares, caller_owner(&stream->stream.caller), watch->share_bytes);
-    if (shares->taken == 0) shares_free(shares);
+    client_memory_reserve(&stream->stream.api->memory, caller_owner(&stream->stream.caller), watch->share_bytes, 0);
     mem_free(watch);
 }
 
@@ -130,21 +129,20 @@ static void watch_stream_hold_or_release(struct watch_stream *stream)
     etcd_stream_hold(&stream->stream, held); /* resuming may deliver buffered requests before it returns */
 }
 
-/* Pauses a stream whose client reads too slowly, until its queued output is down to half of
-   ETCD_STREAM_WAITING_BYTES_MAX. */
+/* Pauses a stream whose client reads too slowly, until its queued output has drained. */
 static void watch_on_full(struct etcd_stream *base)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     if (stream->full) return;
     stream->full = true;
     watch_owner_pause(&stream->owner.registry);
-    etcd_stream_await_drain(base, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    etcd_stream_await_drain(base);
     watch_stream_hold_or_release(stream);
 }
 
 static void stop_if_full(struct watch_stream *stream)
 {
-    if (etcd_stream_waiting_bytes(&stream->stream) > ETCD_STREAM_WAITING_BYTES_MAX) etcd_stream_full(&stream->stream);
+    if (etcd_stream_is_full(&stream->stream)) etcd_stream_full(&stream->stream);
 }
 
 struct watch_reply {
@@ -178,6 +176,7 @@ static void watch_stream_respond(struct watch_stream *stream, const struct watch
     etcd_append_header(out, &header);
     protobuf_pack(&message.base, out);
     etcd_stream_sent(&stream->stream);
+    work_add(DELIVERY_WORK);
     track_sent_revision(stream, header.revision);
     stop_if_full(stream);
 }
@@ -248,6 +247,7 @@ static void reauthorize_watches(struct watch_stream *stream)
     uint64_t state = auth_state_of(kv_users(stream->stream.api->kv));
     if (state == stream->checked_users) return;
     stream->checked_users = state;
+    work_add(stream->watches.count * (uint64_t)DELIVERY_WORK);
     struct hash_cursor cursor = {0};
     for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
         enum error rejected = reauthorize_watch(stream, watch);
@@ -271,8 +271,7 @@ static uint32_t share_bytes(size_t key_bytes)
 
 bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes)
 {
-    uint64_t max = api->host->watch_memory_max;
-    if (max == 0 || shares_allow(&api->watch_shares, caller_owner(caller), share_bytes(key_bytes), max)) return true;
+    if (client_memory_allows(&api->memory, caller_owner(caller), share_bytes(key_bytes))) return true;
     api->host->over_budget[API_BUDGET_WATCHES]++;
     return false;
 }
@@ -285,7 +284,12 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
     struct api *api = stream->stream.api;
     const struct caller *caller = &stream->stream.caller;
     size_t key_bytes = request->key.len + request->range_end.len;
-    if (!etcd_watch_is_allowed(api, caller, key_bytes)) return etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS);
+    if (!etcd_watch_is_allowed(api, caller, key_bytes)) {
+        if (stream->watches.count == 0) etcd_stream_fail(&stream->stream, ETCD_ERROR_ELSEWHERE);
+        return etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS);
+    }
+    stream->memory_ticks = 0;
+
     struct stream_watch *watch = mem_alloc_zero(sizeof *watch);
     struct watch_options options = {
         .key = proto_bytes(request->key),
@@ -310,7 +314,7 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
     watch->share_bytes = share_bytes(key_bytes);
-    shares_charge(&api->watch_shares, caller_owner(caller), watch->share_bytes);
+    client_memory_reserve(&api->memory, caller_owner(caller), 0, watch->share_bytes);
     watch->start_revision = request->start_revision;
     watch->fragments = request->fragment;
     watch->notifies = request->progress_notify;
@@ -321,6 +325,13 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
     return NULL;
 }
 
+static void watch_stream_defer_request(struct watch_stream *stream)
+{
+    buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
+    etcd_stream_report_memory(&stream->stream, stream->late.capacity);
+    watch_stream_hold_or_release(stream);
+}
+
 static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request)
 {
     enum error rejected =
@@ -328,12 +339,18 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
     /* This node's copy of the users and roles may be stale. So if the caller was denied, wait for a read barrier and
        check again. */
     if (rejected == ERR_DENIED && !stream->is_current) {
-        buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
-        etcd_stream_report_memory(&stream->stream, stream->late.capacity);
-        watch_stream_hold_or_release(stream);
+        watch_stream_defer_request(stream);
         etcd_stream_submit(&stream->stream, &(struct awaited_request){.wait = API_READ});
         return;
     }
+    bool fits = client_memory_allows(&stream->stream.api->memory, caller_owner(&stream->stream.caller),
+                                     share_bytes(request->key.len + request->range_end.len));
+    if (rejected == ERR_OK && !fits && stream->memory_ticks < MEMORY_WAIT_TICKS) {
+        watch_stream_defer_request(stream);
+        stream->late_is_due = true;
+        return;
+    }
+
     audit_watch(stream->stream.caller.audit, proto_bytes(request->key), proto_bytes(request->range_end), rejected);
     if (rejected != ERR_OK && request->start_revision >= 0) {
         watch_stream_reject(stream, ID_NONE, true, rejected);
@@ -547,10 +564,11 @@ static void watch_events_encode(const struct watch_events *events, uint32_t firs
 
 /* Returns the size above which a response is sent in parts. That is where etcd begins to fragment, unless the memory of
    all connections is too small for it: the conversion to JSON can triple the size. */
-static uint64_t small_events_bytes_max(const struct api_host *host)
+static uint64_t small_events_bytes_max(const struct api *api)
 {
-    return host->watch_memory_max > 0 ? min_u64(host->value_bytes_max, host->watch_memory_max / 4)
-                                      : host->value_bytes_max;
+    const struct client_memory *memory = &api->memory;
+    return min_u64(api->host->value_bytes_max,
+                   client_memory_is_short(memory) ? client_memory_window_bytes(memory) : memory->floor_bytes / 4);
 }
 
 static void large_response_free(struct large_response *large)
@@ -577,7 +595,8 @@ static void large_response_send_part(struct watch_stream *stream)
     struct large_response *large = &stream->large;
     const struct stream_watch *watch = large->watch;
     bool fragments_like_etcd = watch->fragments && !stream->stream.fragments_only_revisions;
-    uint64_t bytes_max = fragments_like_etcd ? small_events_bytes_max(stream->stream.api->host) : PART_BYTES;
+    uint64_t bytes_max =
+        fragments_like_etcd ? small_events_bytes_max(stream->stream.api) : etcd_stream_part_bytes(&stream->stream);
     uint32_t first = large->sent_count, end = watch_events_part_end(large->events, first, bytes_max);
     bool is_last = end == watch_events_count(large->events);
 
@@ -626,7 +645,7 @@ static void large_response_continue(struct watch_stream *stream)
         return;
     }
     large_response_send_part(stream);
-    etcd_stream_await_drain(&stream->stream, PART_BYTES);
+    etcd_stream_await_drain(&stream->stream);
 }
 
 static void watch_on_drained(struct etcd_stream *base)
@@ -676,6 +695,10 @@ static void watch_on_tick(struct etcd_stream *base, time_ns now)
         return;
     }
     reauthorize_watches(stream);
+    if (stream->late_is_due) {
+        stream->memory_ticks++;
+        watch_stream_retry_late(stream);
+    }
     if (now < stream->notify_at || host->watch_progress_interval == 0) return;
     if (stream->notify_at != 0 && stream->notifies_count > 0) notify_all(stream);
     /* Adds up to 10% of jitter, so that streams opened together don't all notify in the same iteration. */
@@ -723,7 +746,7 @@ static bool encode_small_delivery(const struct api *api, const struct watch_regi
                                   const struct watch_delivery *delivery, struct buffer *out)
 {
     bool wants_previous = watcher_classes(delivery->watcher) & WATCH_PREVIOUS;
-    uint64_t bytes_max = small_events_bytes_max(api->host);
+    uint64_t bytes_max = small_events_bytes_max(api);
     for (uint32_t i = 0; i < delivery->event_count; i++) {
         const struct watch_event *event = watch_event(registry, delivery->events[i]);
         etcd_append_event(out, event->record, wants_previous ? event->previous : NULL);

@@ -7,8 +7,8 @@
  *
  *      the iteration's changes ──▶ kv_watch_registry ──▶ etcd_watch_pump ──▶ etcd_stream_begin, _sent ──▶ client
  *
- * Events for several watchers of the same key or range are encoded once; only the watch ID differs. While more than
- * ETCD_STREAM_WAITING_BYTES_MAX are queued for a client, its stream gets no events, and its requests wait. No events
+ * Events for several watchers of the same key or range are encoded once; only the watch ID differs. While a
+ * stream is full (etcd_stream_is_full), it gets no events, and its requests wait. No events
  * are buffered for such a stream, because the registry tracks each watcher's position in the history.
  *
  * A response above --max-request-bytes isn't encoded at once. Its stream is paused, keeps references to the events
@@ -20,8 +20,8 @@
  * each watcher before its client is sent to another member.
  *
  * A watcher of a short key uses less than 300 bytes, including its memory in the registry, however far it lags.
- * watch_memory_max is divided among the clients (base/shares.h). If a client has used up its share, its new watchers
- * are rejected.
+ * That memory is reserved (api/client_memory.h). If there is none, a new watcher waits for a few seconds. Then a stream
+ * without watchers ends with an error that clients retry. On any other stream, only the new watcher is canceled.
  */
 #ifndef CORACLE_API_ETCD_WATCH_SERVICE_H
 #define CORACLE_API_ETCD_WATCH_SERVICE_H

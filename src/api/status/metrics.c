@@ -207,6 +207,10 @@ static void write_watches(struct buffer *out, const struct api *api)
                  watch_behind_count(registry));
     metric_counter(out, "etcd_debugging_mvcc_events_total",
                    "Events sent to watchers. An event counts once for each watcher.", api->host->watch_events);
+    metric_gauge(out, "coracle_client_memory_bytes", "Memory of clients: connections, watches and buffers.",
+                 api->memory.reserved.taken + api->memory.buffer_bytes);
+    metric_gauge(out, "coracle_client_memory_budget_bytes", "Memory that the store leaves for clients.",
+                 api->memory.budget_bytes);
     metric_gauge(out, "coracle_watch_bytes", "Estimated memory used by watchers, in bytes.",
                  etcd_watch_memory_bytes(api));
 }
@@ -419,12 +423,10 @@ static uint64_t started_count(const struct api_host *host, const char *path)
 static void write_budgets(struct buffer *out, const struct api_host *host)
 {
     static const char name[] = "coracle_over_budget_total";
-    static const char *const budgets[] = {"connections", "memory", "requests", "watches", "leases", "logins", "quota"};
-    _Static_assert(ARRAY_COUNT(budgets) == API_BUDGET_COUNT, "each budget has a name");
     metric_header(out, name, "counter",
                   "Requests rejected and connections closed because a client exceeded its share of a budget.");
     for (unsigned i = 0; i < API_BUDGET_COUNT; i++) {
-        buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, budgets[i], host->over_budget[i]);
+        buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, api_budgets[i].name, host->over_budget[i]);
     }
 }
 

@@ -19,7 +19,6 @@
 
 /* The size of a fragment of bulk data. At most three are ahead of an urgent message in this host. */
 #define PEER_FRAGMENT_BYTES (32u * 1024)
-_Static_assert(PEER_FRAGMENT_BYTES > NET_DRAINED_BYTES_MIN, "bulk data continues on `drained`");
 
 struct peer;
 

@@ -177,6 +177,7 @@ void fixture_open(struct fixture *fixture)
         .refresh_log = refresh_log,
         .user = fixture,
     };
+    client_memory_set_limit(&fixture->api.memory, (struct client_memory_limit){.configured_bytes = 1u << 30});
     fixture->parser = http1_parser_new(api_body_bytes_max(API_VALUE_BYTES_MAX_DEFAULT));
 }
 

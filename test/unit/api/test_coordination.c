@@ -556,7 +556,7 @@ TEST_WITH(test_a_slow_observer, open_fixture, close_fixture)
         fixture_put(&fixture, bytes_of_string("throne/1"), bytes_of_string(value));
         settle();
     }
-    assert_true(etcd_stream_waiting_bytes(observer->stream) < ETCD_STREAM_WAITING_BYTES_MAX + 2 * sizeof value);
+    assert_true(etcd_stream_waiting_bytes(observer->stream) < CLIENT_WINDOW_BYTES_MAX + 2 * sizeof value);
 
     for (char fill = 'a'; fill <= 'z'; fill++) {
         memset(value, fill, sizeof value - 1);

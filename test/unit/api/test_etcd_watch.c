@@ -153,7 +153,7 @@ TEST_WITH(test_slow_client, open_calls, close_calls)
         while (take(&second) != NULL) continue;
     }
     /* One response exceeds the limit, and no further one is built. */
-    assert_in_range(first.message_count, ETCD_STREAM_WAITING_BYTES_MAX / sizeof value, 7);
+    assert_in_range(first.message_count, CLIENT_WINDOW_BYTES_MAX / sizeof value, 7);
     assert_true(first.held);
     assert_int_equal(watch_behind_count(kv_watch_registry(fixture.kv)), 1);
     assert_false(watch_has_work(kv_watch_registry(fixture.kv))); /* the watcher has no work until its client reads */
@@ -296,7 +296,7 @@ TEST_WITH(test_progress_notifications, open_calls, close_calls)
 
 TEST_WITH(test_compacted, open_calls, close_calls)
 {
-    static char value[ETCD_STREAM_WAITING_BYTES_MAX];
+    static char value[CLIENT_WINDOW_BYTES_MAX];
     memset(value, 'v', sizeof value - 1);
     create(&first, (struct create_options){.key = "a", .id = 7});
     put("a", value);
@@ -412,13 +412,18 @@ TEST_WITH(test_many_events, open_calls, close_calls)
     assert_int_equal(fixture.host.watch_events, 2 * KEYS);
 }
 
+static void set_client_memory(uint64_t bytes)
+{
+    client_memory_set_limit(&fixture.api.memory, (struct client_memory_limit){.configured_bytes = bytes});
+}
+
 enum { LARGE_KEYS = 40, LARGE_VALUE_BYTES = 70000 };
 
 /* Writes one revision that needs several times the memory that all clients together may have. */
 static void put_large_revision(void)
 {
     static const uint8_t value[LARGE_VALUE_BYTES];
-    fixture.host.watch_memory_max = 400000;
+    set_client_memory(400000);
     struct store *store = fixture_store(&fixture);
     store_begin(store);
     for (unsigned i = 0; i < LARGE_KEYS; i++) {
@@ -433,7 +438,7 @@ static const Etcdserverpb__WatchResponse *take_in_parts(struct fake_carrier *car
 {
     for (unsigned reads = 0; carrier->first_message == carrier->message_count; reads++) {
         assert_true(reads < 1000 && !carrier->finished);
-        assert_true(carrier->sent_bytes - carrier->read_bytes <= ETCD_STREAM_WAITING_BYTES_MAX);
+        assert_true(carrier->sent_bytes - carrier->read_bytes <= CLIENT_WINDOW_BYTES_MAX);
         fake_carrier_read(carrier);
     }
     return take(carrier);
@@ -574,32 +579,61 @@ TEST_WITH(test_authentication_is_switched_on, open_calls, close_calls)
     assert_string_equal(next(&first), "nothing");
 }
 
+/* Creates watches until one has to wait. Returns how many were created. */
+static unsigned create_all(struct fake_carrier *carrier)
+{
+    for (unsigned made = 0;; made++) {
+        create(carrier, (struct create_options){.key = "a"});
+        if (carrier->held) return made;
+        assert_false(take(carrier)->canceled);
+    }
+}
+
+static void wait_in_vain(struct fake_carrier *carrier)
+{
+    for (unsigned seconds = 0; seconds < 5; seconds++) {
+        assert_string_equal(next(carrier), "nothing");
+        etcd_stream_tick(carrier->stream, seconds * TIME_NS_PER_S);
+    }
+}
+
+TEST_WITH(test_a_new_watch_waits_for_memory, open_calls, close_calls)
+{
+    set_client_memory(30000);
+    assert_in_range(create_all(&first), 100, 600);
+    set_client_memory(60000);
+    etcd_stream_tick(first.stream, 0);
+    assert_false(take(&first)->canceled);
+    assert_false(first.held);
+}
+
 TEST_WITH(test_too_many, open_calls, close_calls)
 {
-    fixture.host.watch_memory_max = watch_memory_bytes(kv_watch_registry(fixture.kv)) + 30000;
-    unsigned made = 0;
-    while (strncmp((create(&first, (struct create_options){.key = "a"}), next(&first)), "created -1", 10) != 0) made++;
-    assert_in_range(made, 100, 600);
+    set_client_memory(30000);
+    create_all(&first);
+    wait_in_vain(&first);
+    assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
+    /* Further ones don't wait again, or a cancel request behind them would never be read. */
     create(&first, (struct create_options){.key = "a"});
     assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
+    assert_false(first.finished);
+
+    /* A newcomer has no watches to lose, and gets an error that its client retries. */
+    assert_int_equal(create_all(&second), 0);
+    wait_in_vain(&second);
+    assert_int_equal(second.status, GRPC_UNAVAILABLE);
+    assert_int_equal(fixture.host.over_budget[API_BUDGET_WATCHES], 3);
 }
 
 /* One client's watches leave capacity for those of others. */
 TEST_WITH(test_greedy_client, open_calls, close_calls)
 {
-    struct fake_carrier *const carriers[] = {&first, &second};
-    unsigned made[2] = {0, 0};
-    fixture.host.watch_memory_max = 60000;
-    for (uint64_t i = 0; i < 2; i++) {
-        carriers[i]->stream->caller = (struct caller){.origin = CALLER_ORIGIN_BIT + i};
-        while (strncmp((create(carriers[i], (struct create_options){.key = "a"}), next(carriers[i])), "created -1",
-                       10) != 0) {
-            made[i]++;
-        }
-    }
-    assert_in_range(made[0], 100, 200);
-    assert_in_range(made[1], made[0] / 2 - 1, made[0] / 2 + 1);
-    assert_int_equal(fixture.host.over_budget[API_BUDGET_WATCHES], 2);
+    set_client_memory(60000);
+    first.stream->caller = (struct caller){.origin = CALLER_ORIGIN_BIT};
+    second.stream->caller = (struct caller){.origin = CALLER_ORIGIN_BIT + 1};
+    unsigned made = create_all(&first);
+    assert_in_range(made, 200, 400);
+    assert_in_range(create_all(&second), made / 8 - 1, made / 8 + 1);
 }
 
 TEST_WITH(test_a_duplicate_id, open_calls, close_calls)

@@ -84,7 +84,7 @@ static void renew_and_complete(void)
 /* The client keeps renewing, but reads no response. */
 TEST_WITH(test_responses_wait, open_call, close_call)
 {
-    carrier.sent_bytes = ETCD_STREAM_WAITING_BYTES_MAX - 100; /* from earlier responses */
+    carrier.sent_bytes = CLIENT_WINDOW_BYTES_MAX - 100; /* from earlier responses */
     for (uint32_t sent = 0; !carrier.held; sent++) {
         assert_true(sent < 100);
         renew_and_complete();

@@ -93,7 +93,7 @@ static void run_to_the_end(void)
 {
     for (unsigned step = 0; !carrier.finished; step++) {
         assert_true(step < 100000);
-        assert_true(etcd_stream_waiting_bytes(carrier.stream) <= ETCD_STREAM_WAITING_BYTES_MAX + 1000);
+        assert_true(etcd_stream_waiting_bytes(carrier.stream) <= CLIENT_WINDOW_BYTES_MAX + 1000);
         change_the_store();
         if (carrier.first_request < carrier.request_count) {
             assert_int_equal(carrier.requests[carrier.first_request].wait, API_YIELD);
@@ -193,7 +193,7 @@ TEST(test_large_values)
     fake_carrier_open(&carrier, &fixture.api, RANGE);
     fake_carrier_send(&carrier, &request);
     while (!carrier.finished) {
-        assert_true(etcd_stream_waiting_bytes(carrier.stream) <= ETCD_STREAM_WAITING_BYTES_MAX / 2 + 400100);
+        assert_true(etcd_stream_waiting_bytes(carrier.stream) <= CLIENT_WINDOW_BYTES_MAX / 2 + 400100);
         fake_carrier_read(&carrier);
     }
     assert_same_bytes(&carrier.messages[0], &expected);

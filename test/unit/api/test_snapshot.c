@@ -103,7 +103,7 @@ TEST(test_pieces_for_a_slow_client)
     for (;;) {
         while (wants_step()) {
             deliver();
-            assert_true(waiting_bytes() <= ETCD_STREAM_WAITING_BYTES_MAX);
+            assert_true(waiting_bytes() <= CLIENT_WINDOW_BYTES_MAX);
         }
         piece = (const Etcdserverpb__SnapshotResponse *)fake_carrier_take(&carrier);
         assert_non_null(piece);

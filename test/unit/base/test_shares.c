@@ -14,17 +14,17 @@ static uint64_t acquire_all(struct shares *shares, uint64_t owner)
 TEST(greedy_owners_leave_something)
 {
     struct shares shares = {.taken = 0};
-    assert_int_equal(acquire_all(&shares, 7), BUDGET / 2);
-    for (uint64_t owner = 8; owner < 12; owner++) {
+    assert_int_equal(acquire_all(&shares, 7), BUDGET * 7 / 8);
+    for (uint64_t owner = 8; owner < 11; owner++) {
         uint64_t left = BUDGET - shares.taken;
-        assert_int_equal(acquire_all(&shares, owner), left / 2);
+        assert_int_equal(acquire_all(&shares, owner), left * 7 / 8);
     }
     assert_int_equal(shares_largest_owner(&shares), 7);
-    /* The first owner releases half of the budget, and can't get all of it back. */
-    shares_release(&shares, 7, BUDGET / 2);
+    /* The first owner releases its share, and can't get all of it back. */
+    shares_release(&shares, 7, BUDGET * 7 / 8);
     assert_int_equal(shares_of(&shares, 7), 0);
     assert_int_equal(shares_largest_owner(&shares), 8);
-    assert_in_range(acquire_all(&shares, 7), BUDGET / 5, BUDGET / 3);
+    assert_in_range(acquire_all(&shares, 7), BUDGET * 3 / 4, BUDGET * 4 / 5);
     shares_free(&shares);
 }
 

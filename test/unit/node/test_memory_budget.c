@@ -42,7 +42,6 @@ TEST(a_small_machine_gets_small_buffers)
 {
     struct server_config server = share(NULL, GIB);
     assert_int_equal(server.memory_limit_bytes, GIB);
-    assert_int_equal(server.connection_memory_max, 64 * MIB);
     assert_int_equal(server.member.unapplied_bytes_max, 32 * MIB);
     assert_int_equal(warnings, 0);
     /* The limits on uncompressed bytes aren't in the way of data that compresses well. */
@@ -63,7 +62,7 @@ TEST(the_lower_limit_applies)
 {
     char limit[] = "--memory-limit-bytes=2GiB";
     assert_int_equal(share(limit, 6 * GIB).memory_limit_bytes, 2 * GIB);
-    assert_int_equal(share(limit, 6 * GIB).connection_memory_max, 128 * MIB);
+    assert_int_equal(share(limit, 6 * GIB).member.cache_bytes_max, 32 * MIB);
     assert_int_equal(share(limit, GIB).memory_limit_bytes, GIB);
 }
 

@@ -457,13 +457,3 @@ TEST(a_body_is_not_buffered_while_its_head_waits)
     clients_close(&fixture);
 }
 
-/* Otherwise the memory limit would evict busy clients before the connection limit evicts idle ones. */
-TEST(the_default_memory_suffices_for_all_idle_connections)
-{
-    struct server_config config;
-    server_config_defaults(&config);
-    struct http2_limits limits = http2_limits_default();
-    struct http2 *idle = grpc_new(&limits, &(struct grpc_handler){0}, NULL, 0);
-    assert_true(config.connections_max * http2_memory_bytes(idle) < config.connection_memory_max / 4 * 3);
-    http2_free(idle);
-}

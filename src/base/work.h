@@ -24,6 +24,8 @@
 #define WORK_COMPARE 8u
 /* The fixed overhead of any request and its response. */
 #define WORK_REQUEST 2000u
+/* The system call that sends to a client. */
+#define WORK_SEND 10000u
 #define WORK_BYTES_PER_UNIT 8u
 /* The cost per byte of encoding or decoding JSON and protobuf. */
 #define WORK_JSON_BYTE 4u

@@ -283,6 +283,9 @@ void connection_count_memory(struct client_connection *client);
 /* Call this when there might be new output. Large output is counted toward the memory limit immediately; small output
    is counted at the next flush. */
 void connection_notify_output(struct client_connection *client);
+/* The same for a message of a stream. It also counts the send as work now, so that one event for thousands of
+   connections is spread over loop iterations. */
+void connection_notify_message(struct client_connection *client);
 /* Evicts a connection to free a slot for a new one from the host `origin`. Returns false if the new connection must be
    rejected instead. */
 bool connections_evict_one(struct connections *clients, uint64_t origin);

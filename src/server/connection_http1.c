@@ -47,7 +47,7 @@ static void http1_on_piece_sent(void *user)
     }
     buffer_clear(piece);
     if (piece->capacity > SPARE_BYTES_MAX) buffer_free(piece);
-    connection_notify_output(client);
+    connection_notify_message(client);
 }
 
 /* Ends a streamed response. The streaming method is still on the call stack, so the stream is only freed at the next

@@ -292,7 +292,7 @@ static void pause_call_stream(struct http2_call *call)
 static void call_apply_backpressure(struct http2_call *call)
 {
     struct client_connection *client = call->client;
-    notify_output(client);
+    connection_notify_message(client);
     if (!http2_is_full(http2_of(client))) return;
     pause_call_stream(call);
     uint64_t full_count = http2_full_count(http2_of(client));

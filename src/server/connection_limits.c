@@ -239,6 +239,12 @@ void connection_notify_output(struct client_connection *client)
     if (bytes > COUNTED_LATER_BYTES_MAX) connection_count_memory(client);
 }
 
+void connection_notify_message(struct client_connection *client)
+{
+    if (!client->dirty) work_add(WORK_SEND);
+    connection_notify_output(client);
+}
+
 /* ---- the number of connections ---- */
 
 /* Returns true if the connection has no request in progress. A partially received request doesn't count. */

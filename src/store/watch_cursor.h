@@ -188,6 +188,7 @@ struct watch_registry {
     uint32_t delivery_group;
     struct watcher *removed;
 
+    uint32_t catch_up_credit; /* loop iterations in which watchers that are behind go before new changes */
     uint64_t records_budget;
     uint64_t bytes_budget;
 };

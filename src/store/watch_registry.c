@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
+#include "base/work.h"
 #include "store/watch_cursor.h"
 
 /* ---- states ---- */
@@ -456,6 +457,11 @@ static bool watch_deliver_cancellation(struct watch_registry *registry, struct w
 void watch_iteration_begin(struct watch_registry *registry)
 {
     CHECK(!registry->store->in_transaction);
+    if (registry->phase == WATCH_PHASE_LIVE) {
+        registry->catch_up_credit++;
+    } else if (registry->catch_up_credit > 0) {
+        registry->catch_up_credit--;
+    }
     registry->records_budget = WATCH_ITERATION_RECORDS_MAX;
     registry->bytes_budget = WATCH_ITERATION_BYTES_MAX;
 }
@@ -473,7 +479,8 @@ static struct watch_cursor *watch_compacted_cursor(const struct watch_registry *
 static bool watch_begin_next_batch(struct watch_registry *registry)
 {
     watch_skip_to_current(registry);
-    if (registry->live_revision < store_current_revision(registry->store)) {
+    if (TAILQ_EMPTY(&registry->catch_up_queue)) registry->catch_up_credit = 0;
+    if (registry->catch_up_credit == 0 && registry->live_revision < store_current_revision(registry->store)) {
         watch_gather_live(registry);
         return true;
     }
@@ -528,6 +535,7 @@ static void watch_schedule_parked(struct watch_registry *registry, struct watche
         struct watcher *watcher = TAILQ_FIRST(parked);
         TAILQ_REMOVE(parked, watcher, in_list);
         PROBE(WATCHER_MISSED_SOME);
+        work_add_key_visits(3); /* it is scheduled, attached to a batch, and perhaps parked again */
         watcher_schedule(registry, watcher, watcher->next_revision);
     }
 }

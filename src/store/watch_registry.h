@@ -57,6 +57,8 @@
  * 3. A catch-up batch, for the cursor at the head of a round-robin queue, as long as the iteration's budget lasts. The
  *    batch absorbs every cursor that it reaches, so watchers that reconnect together share one pass over the history.
  *
+ * Under overload, there are always new changes. So for each iteration that ends amid them, 2 and 3 go first in a later one.
+ *
  * A delivery may span many revisions, but a revision is never split between deliveries. A huge revision is gathered
  * over several iterations, and its delivery is returned in consecutive *pieces*.
  *

@@ -105,16 +105,19 @@ size_t http2_memory_bytes(const struct http2 *http2)
 
 /* ---- send buffers ---- */
 
-static void count_send_buffer(struct http2_stream *stream)
+void http2_update_full(struct http2 *http2)
 {
-    struct http2 *http2 = stream->http2;
-    http2->response_bytes += stream->out.capacity - stream->out_counted;
-    stream->out_counted = stream->out.capacity;
-
     bool was_full = http2->full;
     size_t bytes_max = http2->limits.response_bytes_max;
-    http2->full = http2->response_bytes > (was_full ? bytes_max / 2 : bytes_max);
+    http2->full = http2->response_bytes > http2->unread_bytes + (was_full ? bytes_max / 2 : bytes_max);
     if (http2->full && !was_full) http2->full_count++;
+}
+
+static void count_send_buffer(struct http2_stream *stream)
+{
+    stream->http2->response_bytes += stream->out.capacity - stream->out_counted;
+    stream->out_counted = stream->out.capacity;
+    http2_update_full(stream->http2);
 }
 
 static void free_send_buffer(struct http2_stream *stream)
@@ -192,9 +195,9 @@ static bool deliver_drained(struct http2 *http2)
 struct http2_stream *http2_stream_new(struct http2 *http2, int32_t id)
 {
     struct http2_stream *stream = http2_alloc(http2, sizeof *stream);
-    *stream = (struct http2_stream){.http2 = http2, .id = id};
+    *stream = (struct http2_stream){.http2 = http2, .id = id, .opened_at = http2->now};
     TAILQ_INSERT_TAIL(&http2->streams, stream, in_connection);
-    http2->stream_count++;
+    if (++http2->stream_count > http2->peak_stream_count) http2->peak_stream_count = http2->stream_count;
     http2->last = stream;
     return stream;
 }

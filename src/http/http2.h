@@ -39,7 +39,8 @@
 #define HTTP2_HEADER_LIST_BYTES_MAX HTTP1_HEADERS_BYTES_MAX
 #define HTTP2_HEADER_COUNT_MAX 100u /* excluding the four pseudo-headers */
 #define HTTP2_CONTINUATIONS_MAX 8u
-#define HTTP2_STREAMS_MAX_DEFAULT 1000u
+/* So high that memory is the limit. Clients wait silently at this one, which deadlocks those that queue for a lock. */
+#define HTTP2_STREAMS_MAX_DEFAULT 1000000u
 
 /* etcd allows a gRPC message this much overhead on top of the request size limit, which is 1.5 MiB by default. */
 #define GRPC_MESSAGE_BYTES_AROUND (512u * 1024)
@@ -173,7 +174,8 @@ void http2_reset(struct http2_stream *stream, uint32_t error);
 /* ---- backpressure on responses ---- */
 
 /* Becomes true when the send buffers exceed response_bytes_max, and false again at half of that. While it is true,
-   handlers should send as little as possible, and `drained` isn't called. */
+   handlers should send as little as possible, and `drained` isn't called. Streams that the client has stopped reading
+   don't count, so that they don't hold up the others. */
 bool http2_is_full(const struct http2 *http2);
 /* Returns how often http2_is_full has become true. */
 uint64_t http2_full_count(const struct http2 *http2);

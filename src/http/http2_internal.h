@@ -42,7 +42,7 @@ struct http2_stream {
     enum { MARK_NONE, MARK_SET, MARK_REACHED } mark_state;
     size_t low_water_mark;
     TAILQ_ENTRY(http2_stream) in_drained; /* linked while mark_state is MARK_REACHED */
-    time_ns progressed_at;
+    time_ns opened_at, progressed_at;
     uint32_t message_left; /* gRPC: bytes still to be sent of a large message (grpc_begin_large_message) */
 
     /* Receiving, on the server. */
@@ -95,9 +95,11 @@ struct http2 {
     struct http2_queue closed;  /* waiting for the `closed` callback */
     struct http2_queue drained; /* waiting for the `drained` callback */
     uint32_t stream_count;      /* in `streams` and `closed` */
-    struct http2_stream *last;  /* caches the last lookup */
+    uint32_t peak_stream_count;
+    struct http2_stream *last; /* caches the last lookup */
 
     size_t response_bytes;
+    size_t unread_bytes; /* the part of it that belonged to blocked streams at the last sweep */
     bool full;
     uint64_t full_count;
 
@@ -127,6 +129,7 @@ struct http2 *http2_new(bool is_server, void (*configure)(nghttp2_session_callba
                         const struct http2_limits *limits, const struct http2_handler *handler, void *user);
 /* Ends the connection with a GOAWAY whose debug data is `reason`. */
 void http2_abort(struct http2 *http2, uint32_t error, const char *reason);
+void http2_update_full(struct http2 *http2);
 bool http2_wants_out(const struct http2 *http2);
 void http2_report_rejected(const struct http2 *http2, enum error error);
 

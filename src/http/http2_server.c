@@ -11,7 +11,9 @@
 #define FIELD_COUNT_MAX (HTTP2_HEADER_COUNT_MAX + 4u) /* with the pseudo-headers */
 #define CACHED_LIST_BYTES_MAX 4096u
 /* Limits the queued acknowledgments, resets and window updates, which pile up if a client doesn't read them. */
-#define QUEUED_FRAMES_MAX(limits) (4u * (limits).streams_max + 1000u)
+#define QUEUED_FRAMES_MAX(http2) (4u * (http2)->peak_stream_count + 5000u)
+/* A stream whose window has been closed for this long counts as unread. */
+#define UNREAD_TIME TIME_NS_PER_S
 
 static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't', 'd', 'o', 'w', 'n'};
 
@@ -45,11 +47,13 @@ struct http2_limits http2_limits_default(void)
 #define TOKEN_INTERVAL TIME_NS_PER_MS
 #define COST_FRAME 1
 #define COST_RESET 10    /* per stream reset; allows a burst of 1,000 resets, then 100 per second */
-#define COST_SETTINGS 20 /* plus 1 per ten open streams, since SETTINGS may resize every window */
+#define COST_SETTINGS 20 /* plus up to 100 for the open streams, since SETTINGS may resize every window */
 #define REFUND_RESPONSE 20
 #define REFUND_DATA 4        /* pays for the window updates that a DATA frame causes */
 #define TINY_DATA_BYTES 256u /* a smaller non-final DATA frame earns no refund, and doesn't count as progress */
-#define PING_STRIKES_MAX 2u  /* as grpc-go's maxPingStrikes */
+/* Resetting an older stream is free: thousands of waiting calls may be canceled or time out together. */
+#define RAPID_RESET_TIME (50 * TIME_NS_PER_MS)
+#define PING_STRIKES_MAX 2u /* as grpc-go's maxPingStrikes */
 
 static void rate_limit_refund(struct http2 *http2, int64_t bucket_tokens)
 {
@@ -91,7 +95,7 @@ static int server_on_begin_frame(nghttp2_session *session, const nghttp2_frame_h
         break;
     case NGHTTP2_SETTINGS:
         work_add_key_visits(http2->stream_count);
-        rate_limit_charge(http2, COST_SETTINGS + http2->stream_count / 10, "too_many_frames");
+        rate_limit_charge(http2, COST_SETTINGS + (int64_t)min_u64(http2->stream_count / 10, 100), "too_many_frames");
         break;
     case NGHTTP2_DATA:
         if (frame->length > 0 || (frame->flags & NGHTTP2_FLAG_END_STREAM)) break;
@@ -102,7 +106,7 @@ static int server_on_begin_frame(nghttp2_session *session, const nghttp2_frame_h
     /* PRIORITY on stream 0 is an error (RFC 9113 §6.3). nghttp2 doesn't check it, since we turn priorities off. */
     if (frame->type == NGHTTP2_PRIORITY && frame->stream_id == 0)
         http2_abort(http2, NGHTTP2_PROTOCOL_ERROR, "priority");
-    if (nghttp2_session_get_outbound_queue_size(session) > QUEUED_FRAMES_MAX(http2->limits)) {
+    if (nghttp2_session_get_outbound_queue_size(session) > QUEUED_FRAMES_MAX(http2)) {
         http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, "too_many_frames_queued");
     }
     return 0;
@@ -432,7 +436,13 @@ static int server_on_invalid_frame(nghttp2_session *session, const nghttp2_frame
 static int server_on_stream_close(nghttp2_session *session, int32_t id, uint32_t error, void *user)
 {
     const struct http2_stream *stream = http2_lookup(user, id);
-    if (stream != NULL && !stream->sent) rate_limit_charge(user, COST_RESET, "too_many_resets");
+    if (stream != NULL && !stream->sent) {
+        if (stream->http2->now < stream->opened_at + RAPID_RESET_TIME) {
+            rate_limit_charge(user, COST_RESET, "too_many_resets");
+        } else {
+            rate_limit_refund(user, COST_FRAME);
+        }
+    }
     return http2_on_stream_close(session, id, error, user);
 }
 
@@ -581,14 +591,24 @@ bool http2_sweep(struct http2 *http2, time_ns now)
     http2->now = now;
     if (now > http2->deadline) http2_abort(http2, NGHTTP2_NO_ERROR, "too_slow");
 
+    work_add_key_visits(4 * (uint64_t)http2->stream_count);
+    http2->unread_bytes = 0;
     for (struct http2_stream *stream = TAILQ_FIRST(&http2->streams), *next; stream != NULL; stream = next) {
         next = TAILQ_NEXT(stream, in_connection);
+        if (stream->grant_state == GRANT_QUEUED) stream->buffered_since = now; /* the client waits for us */
         time_ns bonus = (time_ns)(stream->buffered_bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
         bool slow = stream->buffered_bytes > 0 && !stream->paused &&
                     now - stream->buffered_since > limits->request_time_max + bonus;
         bool stalled = stream->sending && now - stream->progressed_at > limits->stall_time_max;
-        if (slow || stalled) http2_reset(stream, NGHTTP2_CANCEL);
+        if (slow || stalled) {
+            /* After CANCEL, etcd's Go client would give up its watches. */
+            http2_reset(stream, stalled ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_CANCEL);
+        } else if (stream->sending && now - stream->progressed_at >= UNREAD_TIME &&
+                   nghttp2_session_get_stream_remote_window_size(http2->session, stream->id) <= 0) {
+            http2->unread_bytes += stream->out_counted;
+        }
     }
+    http2_update_full(http2);
     http2_deliver_closed(http2);
     http2_trim_pool(http2);
     return http2_wants_out(http2) || !http2_wants_in(http2);

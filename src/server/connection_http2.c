@@ -5,13 +5,14 @@
  * replog through awaited_requests.h.
  *
  * A connection has the limits of http2_limits_default. In addition, the request messages that waiting calls retain are
- * limited to WAITING_BYTES_MAX. While more than response_bytes_max (2 MiB) are queued for a client, it gets only small
+ * limited by request_bytes_max. While more than response_bytes_max (2 MiB) are queued for a client, it gets only small
  * responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to writes
  * can't be deferred, so only the global memory limit (connections.h) bounds them.
  */
 #include "api/etcd/stream.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "api/routes.h"
 #include "base/check.h"
@@ -21,10 +22,6 @@
 /* A grpc-timeout above this value (146 years) counts as no timeout, so that arithmetic on a deadline can't overflow. */
 #define TIMEOUT_MAX (TIME_NS_NEVER / 2)
 
-/* The memory limit for one connection's requests that await a result. A request that would exceed it fails with "too
-   many requests". The limit doesn't apply if no other request is waiting, so that a request of the maximum size can
-   always run. */
-#define WAITING_BYTES_MAX (4u * 1024 * 1024)
 /* The shortest time between two log lines about slow calls. An overloaded node might have very many of them. */
 #define SLOW_INTERVAL (1 * TIME_NS_PER_S)
 /* The scratch buffer is freed if a large response has grown it beyond this size. */
@@ -99,10 +96,18 @@ static struct buffer *scratch_buffer(struct connections *clients)
 
 /* ---- waiting for the replog ---- */
 
+/* Returns the limit for one connection's requests that are incomplete, and again for those that await a result. It keeps
+   the connection from being evicted: further requests are rejected instead. */
+static size_t request_bytes_max(const struct client_connection *client)
+{
+    return client->clients->api->memory.budget_bytes / 4;
+}
+
+/* A single request may exceed the limit, so that one of the maximum size can always run. */
 static bool exceeds_waiting_limit(const struct client_connection *client, size_t more_bytes)
 {
     size_t waiting_bytes = client->http2->waiting_bytes;
-    return waiting_bytes > 0 && waiting_bytes + more_bytes > WAITING_BYTES_MAX;
+    return waiting_bytes > 0 && waiting_bytes + more_bytes > request_bytes_max(client);
 }
 
 /* Records the memory that the call retains while it waits. */
@@ -879,9 +884,7 @@ void connection_http2_open(struct client_connection *client)
     if (limits.granted_bytes_max < limits.http_body_bytes_max) {
         limits.granted_bytes_max = limits.http_body_bytes_max;
     }
-    if (limits.buffered_bytes_max < 2 * limits.granted_bytes_max) {
-        limits.buffered_bytes_max = 2 * limits.granted_bytes_max;
-    }
+    limits.buffered_bytes_max = MAX(request_bytes_max(client), 2 * limits.granted_bytes_max);
     CHECK(client->http1 == NULL && client->http2 == NULL);
     client->http2 = mem_alloc_zero(sizeof *client->http2);
     client->http2->grpc = grpc_new(&limits, &handler, client, connection_now(client));

@@ -145,8 +145,10 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
  * stream pauses if too many renewals are in flight, or if the client reads too slowly.
  */
 
-/* The maximum number of renewals in flight per stream. */
-#define RENEWALS_MAX 64u
+/* The maximum number of renewals in flight per stream, and so per round trip among the members. */
+#define RENEWALS_MAX 4095u
+/* About what one of them takes, here and in the replog. */
+#define RENEWAL_BYTES 256u
 
 struct renewal {
     uint64_t lease;
@@ -161,8 +163,8 @@ struct keep_alive {
     struct etcd_stream stream;
     /* A ring buffer of the renewals in flight, indexed by their sequence numbers. A renewal's sequence number is also
        the tag that comes back with its result. */
-    struct renewal renewals[RENEWALS_MAX];
-    uint64_t first, next;
+    struct renewal *renewals;
+    uint64_t first, next, capacity;
     bool half_closed;
     bool full; /* too much output is queued for the client */
     bool held;
@@ -170,7 +172,17 @@ struct keep_alive {
 
 static struct renewal *renewal_of(struct keep_alive *keep_alive, uint64_t number)
 {
-    return &keep_alive->renewals[number % RENEWALS_MAX];
+    return &keep_alive->renewals[number % keep_alive->capacity];
+}
+
+static void keep_alive_resize(struct keep_alive *keep_alive, uint64_t capacity)
+{
+    struct renewal *renewals = mem_alloc(capacity * sizeof *renewals);
+    for (uint64_t i = keep_alive->first; i < keep_alive->next; i++) renewals[i % capacity] = *renewal_of(keep_alive, i);
+    mem_free(keep_alive->renewals);
+    keep_alive->renewals = renewals;
+    keep_alive->capacity = capacity;
+    etcd_stream_report_memory(&keep_alive->stream, capacity * RENEWAL_BYTES);
 }
 
 static void keep_alive_hold_or_release(struct keep_alive *keep_alive)
@@ -193,6 +205,9 @@ static void keep_alive_on_request(struct etcd_stream *stream, const void *reques
 {
     struct keep_alive *keep_alive = CONTAINER_OF(stream, struct keep_alive, stream);
     uint64_t lease = (uint64_t)((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
+    if (keep_alive->next - keep_alive->first == keep_alive->capacity)
+        keep_alive_resize(keep_alive, 2 * keep_alive->capacity + 1);
+
     uint64_t number = keep_alive->next++;
     *renewal_of(keep_alive, number) =
         (struct renewal){.lease = lease, .revision = store_current_revision(kv_store(stream->api->kv))};
@@ -243,6 +258,7 @@ static void keep_alive_on_result(struct etcd_stream *stream, uint64_t number, co
     while (keep_alive->first < keep_alive->next && renewal_of(keep_alive, keep_alive->first)->done) {
         send_renewal(stream, renewal_of(keep_alive, keep_alive->first++));
     }
+    if (keep_alive->first == keep_alive->next && keep_alive->capacity > 1) keep_alive_resize(keep_alive, 1);
     finish_if_done(keep_alive);
     keep_alive_hold_or_release(keep_alive);
 }
@@ -254,12 +270,18 @@ static void keep_alive_on_half_closed(struct etcd_stream *stream)
     finish_if_done(keep_alive);
 }
 
+static void keep_alive_on_close(struct etcd_stream *stream)
+{
+    mem_free(CONTAINER_OF(stream, struct keep_alive, stream)->renewals);
+}
+
 static const struct etcd_stream_kind etcd_keep_alive = {.bytes = sizeof(struct keep_alive),
                                                         .request = keep_alive_on_request,
                                                         .half_closed = keep_alive_on_half_closed,
                                                         .result = keep_alive_on_result,
                                                         .drained = keep_alive_on_drained,
-                                                        .full = keep_alive_on_full};
+                                                        .full = keep_alive_on_full,
+                                                        .close = keep_alive_on_close};
 
 /* ---- the service ---- */
 

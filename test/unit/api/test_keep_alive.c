@@ -67,6 +67,7 @@ TEST_WITH(test_too_many_wait, open_call, close_call)
 {
     uint32_t sent = 0;
     while (!carrier.held) renew(++sent);
+    assert_true(sent > 2000); /* they share one round trip among the members */
     assert_int_equal(carrier.request_count, sent);
     fake_carrier_complete(&carrier, &(struct kv_result){.ttl_s = 1});
     assert_false(carrier.held);

@@ -430,6 +430,11 @@ void connections_charge_work(struct connections *clients, uint64_t work)
     scheduler_charge_common(&clients->awaited_requests.scheduler, work);
 }
 
+uint64_t connections_iteration_work(const struct connections *clients)
+{
+    return clients->awaited_requests.scheduler.client_work;
+}
+
 bool connections_iteration_end(struct connections *clients)
 {
     clients->iteration++;
@@ -576,8 +581,10 @@ void connections_tick(struct connections *clients, time_ns now)
     for (uint64_t end = work_done() + 2 * WORK_STEP_MAX; clients->unswept != NULL && work_done() < end;) {
         struct client_connection *client = clients->unswept;
         clients->unswept = LIST_NEXT(client, in_all);
+        uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
         work_add(WORK_REQUEST);
         sweep_client(client, now);
+        scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
     }
     timer_set(&clients->sweep, now);
     if (clients->unswept != NULL) return;

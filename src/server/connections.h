@@ -69,6 +69,8 @@ void connections_flush(struct connections *clients);
 void connections_resume_postponed(struct connections *clients);
 /* Charges the replog's work (base/work.h) to the budget of this loop iteration. */
 void connections_charge_work(struct connections *clients, uint64_t work);
+/* Returns the work for connections in this loop iteration so far. */
+uint64_t connections_iteration_work(const struct connections *clients);
 /* Call it last in a loop iteration. Returns true if work is left, so that the next iteration must start immediately. */
 bool connections_iteration_end(struct connections *clients);
 

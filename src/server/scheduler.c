@@ -84,6 +84,7 @@ uint64_t scheduler_charge(struct scheduler *scheduler, struct flow *flow, uint64
 {
     uint64_t work = scheduler_work(scheduler) - begun;
     flow->recent_work += work;
+    scheduler->client_work += work;
     spend_work_budget(scheduler, work);
     if (work > FLOW_OVERRUN_WORK) {
         scheduler->overran = true;
@@ -139,6 +140,7 @@ bool scheduler_next_iteration(struct scheduler *scheduler)
 {
     scheduler->is_draining = false;
     scheduler->number++;
+    scheduler->client_work = 0;
     scheduler->work_left = scheduler->overran ? 0 : ITERATION_WORK_MAX;
     scheduler->light_left = scheduler->overran ? 0 : ITERATION_LIGHT_WORK_MAX;
     scheduler->overran = false;

@@ -49,6 +49,7 @@ struct flow {
 
 struct scheduler {
     uint64_t common_work; /* total work that wasn't charged to a flow */
+    uint64_t client_work; /* charged to flows in this iteration */
     uint64_t work_left, light_left;
     uint64_t postponed_left;  /* the budget for postponed results at the end of the iteration */
     uint64_t number;          /* the number of completed iterations */

@@ -94,7 +94,7 @@ struct server {
     struct snapshot_downloads downloads;
     struct api_host host;
     struct largest_prefixes largest_prefixes;
-    uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this iteration */
+    uint64_t events_work;   /* in this iteration */
     bool awaits_read_index; /* the read barrier after startup is in flight */
     bool was_deferring;     /* when the last iteration ended, the store was released or authentication was awaited */
 
@@ -339,11 +339,11 @@ static void flush_clients(struct server *server)
 {
     bool more = true;
     while (more) {
-        bool pumps = api_has_store(&server->api) && member_failure(server->member) == NULL && server->events_left > 0;
+        bool pumps = api_has_store(&server->api) && member_failure(server->member) == NULL &&
+                     server->events_work < EVENTS_WORK_MAX;
         uint64_t begun = work_done();
         more = pumps && etcd_watch_pump(&server->api);
-        uint64_t work = work_done() - begun;
-        server->events_left -= work < server->events_left ? work : server->events_left;
+        server->events_work += work_done() - begun;
         connections_flush(server->clients);
     }
 }
@@ -595,8 +595,11 @@ static void server_on_iteration_end(void *user)
     /* Lagging watchers come last, because catching them up might take milliseconds. */
     catch_up_watchers(server);
     if (continue_shutdown(server)) return;
+    if (server->api.replog != NULL)
+        replog_report_load(member_replog(server->member),
+                           server->events_work + connections_iteration_work(server->clients));
+    server->events_work = 0;
     /* If work is left over, start the next iteration immediately. */
-    server->events_left = EVENTS_WORK_MAX;
     bool clients_have_work = connections_iteration_end(server->clients);
     bool watches_have_work = api_has_store(&server->api) && watch_has_work(kv_watch_registry(server->kv));
     bool scan_has_work = api_scan_prefixes(&server->api);
@@ -671,7 +674,6 @@ struct server *server_new(const struct server_config *config, const struct serve
     server->ports = *ports;
     server->client_ports = *ports;
     if (ports->client_net != NULL) server->client_ports.net = ports->client_net;
-    server->events_left = EVENTS_WORK_MAX;
     server->handler = handler;
     server->user = user;
     server->host = (struct api_host){.version = server->config.member.version,

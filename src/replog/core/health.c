@@ -77,6 +77,11 @@ struct health_figure health_window_figure(const struct health_window *window, en
     return figure;
 }
 
+time_ns health_window_highest(const struct health_window *window, enum health_span span)
+{
+    return peak_of_rank(window, span == HEALTH_SHORT ? SHORT_PEAK_COUNT : HEALTH_PEAK_COUNT, 1);
+}
+
 time_ns health_window_recent(const struct health_window *window)
 {
     return peak_of_rank(window, 3, 1);
@@ -173,7 +178,7 @@ static struct health_verdict judge_member(const struct evidence *evidence, uint3
                          : link_between(evidence, evidence->leader, member).usual;
     time_ns others_link =
         leads ? best_quorum_link(evidence, others) : quorum_link(evidence, evidence->leader, others).high;
-    if (may_lead(evidence, member) && is_clearly_worse(link, others_link, LINK_FLOOR)) {
+    if (may_lead(evidence, member) && is_clearly_worse(link, MAX(others_link, 2 * report->load), LINK_FLOOR)) {
         bool is_paused = WORSE_FACTOR * report->pause.high >= link;
         return (struct health_verdict){is_paused ? HEALTH_CPU : HEALTH_NETWORK, link, others_link};
     }

@@ -2,12 +2,13 @@
  * health.h - decides which voters are slow, who should lead instead, and who should shed clients. No other module
  * compares times. Pure: health_monitor.c measures and acts, and docs/design/slow-members.md gives the reasons.
  *
- * Each voter measures four kinds of time, and reports them to all others:
+ * Each voter measures five kinds of time, and reports them to all others:
  *
  *      link     the round trip to each other voter, behind whatever data is queued for it
  *      disk     a write and sync of the log, or the age of one that hangs
  *      lag      on a follower, from learning of a commit to applying it; on the leader, since its last commit
  *      pause    how late its timer fires. That only tells a slow CPU from a slow network: both delay the links.
+ *      load     the work for clients in one loop iteration (base/work.h). It would delay any other member just as much.
  *
  * It keeps the peak of each half second. A member's *usual* time is compared with the others' *high* time, which is the
  * second highest peak. That is done over two spans:
@@ -26,6 +27,8 @@
  *      disk                                    the disks of a quorum without it, and its pause   100 ms
  *      follower: lag                           the lag of a quorum without it                    1 s
  *      leader: lag                             the links, disks and lag of a quorum without it   1 s
+ *
+ * A link must also be clearly worse than two iterations of the member's highest load.
  *
  * For example, node-1 leads, and its links take 200 ms, while node-2 and node-3 reach each other in 1 ms: node-1 is slow.
  * If that link takes 60 ms too, or if node-3 is down, nobody is. Learners and members that have just started are neither
@@ -62,6 +65,7 @@ enum health_span { HEALTH_SHORT, HEALTH_LONG, HEALTH_SPAN_COUNT };
 /* Records a measurement, which also stands for all periods that have passed without one. `now` must not go back. */
 void health_window_add(struct health_window *window, time_ns now, time_ns value);
 struct health_figure health_window_figure(const struct health_window *window, enum health_span span);
+time_ns health_window_highest(const struct health_window *window, enum health_span span);
 /* Returns the highest of the last three peaks. */
 time_ns health_window_recent(const struct health_window *window);
 
@@ -70,6 +74,7 @@ struct health_report {
     bool is_settled; /* it caught up with a leader some seconds ago, at least once since it started */
     bool is_fresh;   /* the report is current. An older one only names the cause of a slow link. */
     struct health_figure disk, lag, pause, links[MEMBERS_MAX];
+    time_ns load;
 };
 
 /* Members send each other these numbers, so only append. */

@@ -68,6 +68,11 @@ void monitor_measure_disk(struct replog *replog)
     health_window_add(&replog->health.unshared_disk, replog->current.now, is_shared && age < HANGING_TIME ? 0 : age);
 }
 
+void replog_report_load(struct replog *replog, uint64_t work)
+{
+    health_window_add(&replog->health.load, replog->current.now, (time_ns)work);
+}
+
 /* Returns how long the peer's next echo is overdue. */
 static time_ns monitor_silence(const struct replog *replog, const struct peer_view *peer_view)
 {
@@ -99,6 +104,7 @@ static void monitor_measure(struct replog *replog)
         own->disk[span].high = health_window_figure(&monitor->disk, span).high;
         own->lag[span] = health_window_figure(&monitor->lag, span);
         own->pause[span] = health_window_figure(&monitor->pause, span);
+        own->load[span] = health_window_highest(&monitor->load, span);
     }
     replog->current.pause = own->pause[HEALTH_SHORT].high;
 
@@ -130,7 +136,8 @@ static void monitor_gather(struct replog *replog, enum health_span span, struct 
                                         .is_fresh = monitor_is_fresh(replog, member),
                                         .disk = statement->disk[span],
                                         .lag = statement->lag[span],
-                                        .pause = statement->pause[span]};
+                                        .pause = statement->pause[span],
+                                        .load = statement->load[span]};
         for (uint32_t j = 0; j < members->count; j++)
             out[i].links[j] = (struct health_figure){HEALTH_DOWN, HEALTH_DOWN};
         for (uint32_t j = 0; j < statement->link_count; j++) {

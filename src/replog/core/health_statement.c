@@ -53,6 +53,7 @@ void health_statement_encode(const struct health_statement *from, struct buffer 
     append_figure(out, from->lag[HEALTH_LONG]);
     append_figure(out, from->pause[HEALTH_LONG]);
     for (uint32_t i = 0; i < from->link_count; i++) append_figure(out, from->links[i].time[HEALTH_LONG]);
+    for (enum health_span span = 0; span < HEALTH_SPAN_COUNT; span++) append_report_time(out, from->load[span]);
 }
 
 bool health_statement_decode(struct bytes data, struct health_statement *out)
@@ -83,5 +84,6 @@ bool health_statement_decode(struct bytes data, struct health_statement *out)
     out->lag[HEALTH_LONG] = read_figure(&reader);
     out->pause[HEALTH_LONG] = read_figure(&reader);
     for (uint32_t i = 0; i < out->link_count; i++) out->links[i].time[HEALTH_LONG] = read_figure(&reader);
+    for (enum health_span span = 0; span < HEALTH_SPAN_COUNT; span++) out->load[span] = read_report_time(&reader);
     return true; /* a later release may append fields */
 }

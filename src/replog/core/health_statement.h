@@ -35,6 +35,7 @@ struct health_statement {
     member_id against; /* the leader that it wants to depose, or 0 */
     time_ns hanging;   /* the age of its write in flight, if that is unusually old; otherwise 0 */
     struct health_figure disk[HEALTH_SPAN_COUNT], lag[HEALTH_SPAN_COUNT], pause[HEALTH_SPAN_COUNT];
+    time_ns load[HEALTH_SPAN_COUNT];
     struct stated_link links[MEMBERS_MAX];
     uint32_t link_count;
 };

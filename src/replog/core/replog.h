@@ -567,6 +567,8 @@ struct slow_members {
     time_ns write_age;       /* of this member's WAL write in flight; 0 if there is none */
 };
 void replog_slow_members(const struct replog *replog, struct slow_members *out);
+/* Reports the work for clients in one loop iteration (base/work.h), so that a busy member isn't taken for a slow one. */
+void replog_report_load(struct replog *replog, uint64_t work);
 
 /* Like raft_check_invariants, which it includes. */
 void replog_check_invariants(const struct replog *replog);

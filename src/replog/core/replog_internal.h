@@ -154,7 +154,7 @@ struct peer_view {
 /* The state of health_monitor.c. */
 struct health_monitor {
     struct member_health own;
-    struct health_window disk, lag, pause;
+    struct health_window disk, lag, pause, load;
     struct health_window unshared_disk; /* without the writes that may have waited for a snapshot */
     struct timer report_timer;
     struct buffer encoded;       /* own.statement, borrowed by the messages of the last flush */

@@ -273,7 +273,8 @@ static struct client_connection *find_oldest_guest(const struct connections *cli
 
 /* Returns an established connection that must give way to one of `owner`, or NULL. That is a silent one, or one of an
    owner that has far more: preferably idle, and not used recently. */
-static struct client_connection *find_silent_or_greedy(const struct connections *clients, uint64_t owner)
+static struct client_connection *find_silent_or_greedy(const struct connections *clients, uint64_t owner,
+                                                       time_ns silence)
 {
     bool has_greedy =
         shares_of(&clients->owners, clients->largest_owner) > 2 * (shares_of(&clients->owners, owner) + 1);
@@ -281,7 +282,7 @@ static struct client_connection *find_silent_or_greedy(const struct connections 
     uint32_t scanned = 0;
     TAILQ_FOREACH (client, &clients->established, in_queue) {
         bool is_greedy = has_greedy && client->owner == clients->largest_owner;
-        if (is_idle(client) && (is_greedy || connection_now(client) >= client->used_at + SILENCE_TIME)) return client;
+        if (is_idle(client) && (is_greedy || connection_now(client) >= client->used_at + silence)) return client;
         if (is_greedy && greedy == NULL) greedy = client;
         if (++scanned >= EVICTION_SCAN_MAX && (greedy != NULL || !has_greedy)) break;
     }
@@ -293,9 +294,9 @@ bool connections_evict_one(struct connections *clients, uint64_t origin)
     clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
     struct client_connection *guest = find_oldest_guest(clients), *victim = NULL;
     if (guest == NULL) {
-        victim = find_silent_or_greedy(clients, origin);
+        victim = find_silent_or_greedy(clients, origin, 0); /* too few slots to keep any for guests */
     } else if (guest->flow.owner != 0 && may_reserve(guest, idle_bytes(guest))) {
-        victim = find_silent_or_greedy(clients, guest->flow.owner);
+        victim = find_silent_or_greedy(clients, guest->flow.owner, SILENCE_TIME);
     }
     if (victim == NULL) victim = guest;
     if (victim == NULL) return false;

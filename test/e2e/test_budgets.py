@@ -185,9 +185,9 @@ class BudgetsTest(e2e.TestCase):
             self.kept.append(greedy.socket)
             greedy.send("/v3/watch", create * 200, count=50)
             received = b""
-            while received.count(b'"created"') < 10000:
+            while received.count(b'"created"') < 10000 and b"too many requests" not in received and b"error" not in received:
                 received += greedy.read_responses(1)[0]
-            if b"too many requests" in received:
+            if b"too many requests" in received or b"there is no connection available" in received:
                 return "root", "bob"
 
     def leases(self):

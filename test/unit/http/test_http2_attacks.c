@@ -482,12 +482,12 @@ TEST(test_stalled_response)
     /* The memory is freed at once, because the socket may not accept bytes either. */
     assert_true(http2_memory_bytes(fixture.grpc) < before + sizeof large + 10000);
     run_server(&fixture);
-    expect_sent(&fixture, "RST_STREAM 3 8\n");
-    expect_events(&fixture, "closed 3 8\n");
+    expect_sent(&fixture, "RST_STREAM 3 2\n");
+    expect_events(&fixture, "closed 3 2\n");
     fixture.now += 50 * TIME_NS_PER_S;
     http2_sweep(fixture.grpc, fixture.now);
     run_server(&fixture);
-    expect_events(&fixture, "closed 1 8\n");
+    expect_events(&fixture, "closed 1 2\n");
     assert_true(http2_memory_bytes(fixture.grpc) < before + 10000);
     assert_false(done(&fixture));
     grpc_fixture_free(&fixture);
@@ -642,7 +642,11 @@ TEST(test_many_incomplete_messages)
 TEST(test_many_streams)
 {
     struct grpc_fixture fixture;
-    begin(&fixture);
+    struct http2_limits limits = http2_limits_default();
+    limits.streams_max = 1000;
+    grpc_fixture_init(&fixture, &limits);
+    exchange_prefaces(&fixture);
+    fixture.quiet = true;
     size_t before = http2_memory_bytes(fixture.grpc);
     for (uint32_t i = 0; i < 1000; i++) {
         frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
@@ -655,6 +659,44 @@ TEST(test_many_streams)
     frame_append_call(&fixture.in, 2001, "/t/Silent", NULL);
     run_server(&fixture);
     assert_int_equal(http2_stream_count(fixture.grpc), 1000);
+    grpc_fixture_free(&fixture);
+}
+
+/* The workers of one process wait for a lock, and then all give up. */
+TEST(test_canceling_many_waiting_calls_is_no_attack)
+{
+    enum { CALLS = 12000 };
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    for (uint32_t i = 0; i < CALLS; i++) frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+    run_server(&fixture);
+    assert_int_equal(http2_stream_count(fixture.grpc), CALLS);
+
+    fixture.now += 100 * TIME_NS_PER_MS;
+    for (uint32_t i = 0; i < CALLS; i++) frame_append_reset(&fixture.in, 2 * i + 1, NGHTTP2_CANCEL);
+    run_server(&fixture);
+    assert_int_equal(http2_stream_count(fixture.grpc), 0);
+    assert_false(done(&fixture));
+    grpc_fixture_free(&fixture);
+}
+
+TEST(test_an_unread_stream_holds_up_no_other)
+{
+    static uint8_t large[3000000];
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    frame_append_window_update(&fixture.in, 0, sizeof large);
+    for (uint32_t stream = 1; stream <= 3; stream += 2) frame_append_call(&fixture.in, stream, "/t/Stream", NULL);
+    run_server(&fixture);
+    grpc_send(http2_lookup(fixture.grpc, 1), bytes_of(large, sizeof large));
+    http2_stream_set_low_water_mark(http2_lookup(fixture.grpc, 3), 0);
+    run_server(&fixture);
+    assert_int_equal(fixture.drained_count, 0);
+
+    fixture.now += TIME_NS_PER_S;
+    assert_true(http2_sweep(fixture.grpc, fixture.now));
+    run_server(&fixture);
+    assert_int_equal(fixture.drained_count, 1);
     grpc_fixture_free(&fixture);
 }
 

@@ -62,7 +62,7 @@ TEST(the_lower_limit_applies)
 {
     char limit[] = "--memory-limit-bytes=2GiB";
     assert_int_equal(share(limit, 6 * GIB).memory_limit_bytes, 2 * GIB);
-    assert_int_equal(share(limit, 6 * GIB).member.cache_bytes_max, 32 * MIB);
+    assert_int_equal(share(limit, 6 * GIB).member.unapplied_bytes_max, 64 * MIB);
     assert_int_equal(share(limit, GIB).memory_limit_bytes, GIB);
 }
 

@@ -65,6 +65,18 @@ TEST(a_fault_counts_after_two_seconds_and_a_hiccup_never)
     assert_int_equal(health_window_figure(&window, HEALTH_SHORT).usual, 47000 * MS);
 }
 
+TEST(a_member_that_is_busy_with_clients_is_not_slow)
+{
+    for (uint32_t busy = A; busy <= B; busy++) {
+        begin(3);
+        set_links(busy, 80 * MS);
+        reports[busy].load = 15 * MS;
+        expect(0, 0);
+        set_links(busy, 200 * MS); /* more than its load explains */
+        expect(SET(busy), busy == A ? SET(B) | SET(C) : 0);
+    }
+}
+
 /* Each character is half a second: 1 ms for a dot, and 100 ms times a digit. */
 static time_ns usual_of_long_span(const char *peaks)
 {

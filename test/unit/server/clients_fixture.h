@@ -8,7 +8,7 @@
 #include "../api/fixture.h"
 #include "server/connections.h"
 
-#define CLIENTS_SOCKETS_MAX 256u
+#define CLIENTS_SOCKETS_MAX 1024u
 #define CLIENTS_REQUESTS_MAX 4096u
 
 /* A client's connection, as the client sees it. */

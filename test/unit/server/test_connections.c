@@ -685,7 +685,7 @@ TEST_WITH(test_a_greedy_user, NULL, close_fixture)
     assert_true(connect_user("root")->open);
     assert_true(roots->open);
     for (uint32_t i = 0; i < fixture.socket_count; i++) open += fixture.sockets[i].open;
-    assert_int_equal(open, 30);
+    assert_int_equal(open, 32);
 }
 
 /* Unauthenticated clients send large requests that never end. A user's request is as large, and arrives slowly. */
@@ -709,6 +709,101 @@ TEST_WITH(test_large_requests_of_unauthenticated_clients, NULL, close_fixture)
     }
     assert_non_null(strstr(socket_take(roots), "HTTP/1.1 200"));
     assert_in_range(fixture.node.host.over_budget[API_BUDGET_MEMORY], 80, 100);
+}
+
+/* ---- crowds ---- */
+
+static void connect_watchers(uint32_t count, const char *user)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        struct client_socket *socket = connect_silent();
+        socket->common_name = user;
+        open_windows(socket);
+        watch_by_grpc(socket, 1, "k");
+        clients_settle(&fixture);
+    }
+}
+
+static void assert_first_are_open(uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) assert_true(fixture.sockets[i].open);
+}
+
+TEST(clients_get_what_the_store_leaves)
+{
+    struct client_memory memory = {0};
+    const uint64_t store_mib[] = {0, 200, 750, 2000}, budget_mib[] = {768, 568, 64, 64};
+    for (size_t i = 0; i < ARRAY_COUNT(store_mib); i++) {
+        client_memory_set_limit(&memory, (struct client_memory_limit){1024 * MIB, store_mib[i] * MIB, UINT64_MAX, MIB});
+        assert_int_equal(memory.budget_bytes, budget_mib[i] * MIB);
+    }
+}
+
+/* A fleet of one user is larger than the memory. Those who came first stay, even if the limit falls. */
+TEST_WITH(test_a_fleet_that_does_not_fit, NULL, close_fixture)
+{
+    open_fixture_with_users(1024 * MIB, 10000);
+    fixture.config.memory_limit_bytes = 32 * MIB;
+    connect_watchers(800, "ann");
+    assert_first_are_open(500);
+    assert_true(fixture.node.host.over_budget[API_BUDGET_MEMORY] > 0);
+
+    fixture.config.memory_limit_bytes = 16 * MIB;
+    clients_wait(&fixture, 2);
+    assert_int_equal(fixture.node.api.memory.budget_bytes, 12 * MIB);
+    connect_user("ann"); /* is still served */
+    struct client_socket *roots = connect_user("root");
+    socket_say_text(roots, "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
+    connect_watchers(200, "ann");
+    assert_non_null(strstr(socket_take(roots), "HTTP/1.1 200"));
+    assert_true(roots->open);
+    assert_first_are_open(500);
+    connections_check_invariants(fixture.clients);
+}
+
+/* All slots can be used. Beyond that, newcomers displace each other, and the fleet only for another user. */
+TEST_WITH(test_a_fleet_that_takes_all_slots, NULL, close_fixture)
+{
+    open_fixture_with_users(64 * MIB, 64);
+    connect_watchers(64, "ann");
+    assert_first_are_open(64);
+    connect_watchers(20, "ann");
+    struct client_socket *roots = connect_user("root");
+    assert_first_are_open(60);
+    connect_watchers(20, "ann");
+    assert_true(roots->open);
+    connections_check_invariants(fixture.clients);
+}
+
+/* Together, the lists are several times the memory, and their clients are slow. */
+TEST_WITH(test_a_crowd_lists, NULL, close_fixture)
+{
+    static const uint8_t value[2000];
+    clients_open(&fixture, 16 * MIB);
+    for (uint8_t i = 0; i < 200; i++)
+        fixture_put(&fixture.node, bytes_of((uint8_t[]){'k', i}, 2), bytes_of(value, sizeof value));
+    for (uint32_t i = 0; i < 200; i++) {
+        struct buffer message = {0};
+        protobuf_append_bytes(&message, 1, bytes_of_string("k"));
+        protobuf_append_bytes(&message, 2, bytes_of_string("l"));
+        call(connect_silent(), 1, "/etcdserverpb.KV/Range", &message, true);
+    }
+    clients_settle(&fixture);
+    assert_first_are_open(200);
+    for (uint32_t i = 0; i < 200; i++) open_windows(&fixture.sockets[i]);
+    clients_settle(&fixture);
+    for (uint32_t i = 0; i < 200; i++) assert_true(fixture.sockets[i].received_bytes > 200 * sizeof value);
+}
+
+TEST_WITH(test_an_event_for_a_crowd_takes_many_iterations, NULL, close_fixture)
+{
+    clients_open(&fixture, 1024 * MIB);
+    connect_watchers(1000, NULL);
+    fixture_put(&fixture.node, bytes_of_string("k"), bytes_of_string("v"));
+    clients_run_iteration(&fixture);
+    assert_in_range(fixture.node.host.watch_events, 1, 200);
+    clients_settle(&fixture);
+    assert_int_equal(fixture.node.host.watch_events, 1000);
 }
 
 /* ---- iterations ---- */

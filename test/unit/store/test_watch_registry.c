@@ -121,6 +121,23 @@ static void expect_nothing(void)
 
 /* ---- events for each watcher ---- */
 
+/* Each iteration has a new change, and time for only one delivery. */
+TEST_WITH(a_watcher_catches_up_under_overload, begin, end)
+{
+    struct watcher *live[] = {watch_all(0), watch_all(0), watch_all(0)}, *late = NULL;
+    for (unsigned i = 0; i < 20; i++) {
+        put("a", "1");
+        if (i == 10) late = watch_all(2);
+        watch_iteration_begin(registry);
+        struct watch_delivery delivery;
+        assert_true(watch_next(registry, &delivery));
+        watch_verify(registry);
+    }
+    assert_int_equal(watch_behind_count(registry), 0);
+    watch_remove(registry, late);
+    for (size_t i = 0; i < ARRAY_COUNT(live); i++) watch_remove(registry, live[i]);
+}
+
 TEST_WITH(a_watcher_gets_the_changes_of_an_iteration_in_one_delivery, begin, end)
 {
     put("a", "0");

@@ -100,6 +100,8 @@ struct client_connection {
     LIST_ENTRY(client_connection) in_all;
     TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or ->established, until the socket is closed */
     uint64_t owner;                          /* 0 for a guest; otherwise a copy of flow.owner */
+    TAILQ_ENTRY(client_connection) in_events;
+    bool has_events; /* in clients->with_events */
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
@@ -160,6 +162,10 @@ struct connections {
     uint64_t largest_owner; /* in `owners`; may be out of date until the next sweep */
     struct client_connection **dirty;
     uint32_t dirty_count, dirty_capacity;
+    /* Connections that have only watch events to send. They are flushed in order, as the budget allows. */
+    struct client_queue with_events;
+    uint32_t event_send_count; /* in this iteration */
+    bool is_pumping;           /* inside connections_pump_events */
     uint32_t open_count;
     size_t guest_bytes;   /* the guests' part of api->memory.buffer_bytes */
     size_t flushed_bytes; /* api->memory.buffer_bytes after the last flush */
@@ -283,8 +289,7 @@ void connection_count_memory(struct client_connection *client);
 /* Call this when there might be new output. Large output is counted toward the memory limit immediately; small output
    is counted at the next flush. */
 void connection_notify_output(struct client_connection *client);
-/* The same for a message of a stream. It also counts the send as work now, so that one event for thousands of
-   connections is spread over loop iterations. */
+/* The same for a message of a stream. A small watch event only queues the connection in clients->with_events. */
 void connection_notify_message(struct client_connection *client);
 /* Evicts a connection to free a slot for a new one from the host `origin`. Returns false if the new connection must be
    rejected instead. */

@@ -10,6 +10,9 @@
 /* Output up to this size isn't counted toward the memory limit until the next flush. */
 #define COUNTED_LATER_BYTES_MAX (16u * 1024)
 
+/* More events than this gain little by sharing a send. */
+#define QUEUED_EVENTS_BYTES_MAX (4u * 1024)
+
 /* Buffered input above this size counts as large. Parsing this much JSON costs about FLOW_LIGHT_WORK_MAX. */
 #define LARGE_INPUT_BYTES (32u * 1024)
 
@@ -41,6 +44,9 @@ void connection_mark_dirty(struct client_connection *client)
 {
     struct connections *clients = client->clients;
     if (client->dirty) return;
+    if (clients->is_pumping) work_add(WORK_SEND);
+    if (client->has_events) TAILQ_REMOVE(&clients->with_events, client, in_events);
+    client->has_events = false;
     client->dirty = true;
     MEM_GROW(clients->dirty, clients->dirty_count, clients->dirty_capacity);
     clients->dirty[clients->dirty_count++] = client;
@@ -241,8 +247,14 @@ void connection_notify_output(struct client_connection *client)
 
 void connection_notify_message(struct client_connection *client)
 {
-    if (!client->dirty) work_add(WORK_SEND);
-    connection_notify_output(client);
+    size_t bytes = client->http2 != NULL ? http2_response_bytes(client->http2->grpc) : client->out.size;
+    if (!client->clients->is_pumping || client->dirty || bytes > QUEUED_EVENTS_BYTES_MAX) {
+        connection_notify_output(client);
+        return;
+    }
+    if (!client->has_events) TAILQ_INSERT_TAIL(&client->clients->with_events, client, in_events);
+    client->has_events = true;
+    connection_count_memory(client);
 }
 
 /* ---- the number of connections ---- */

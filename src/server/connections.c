@@ -1,5 +1,6 @@
 #include "server/connections.h"
 
+#include "api/etcd/watch_service.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "server/connection.h"
@@ -12,6 +13,7 @@
 /* The work budget for flushing in one loop iteration (base/work.h). Connections that have caused little work recently
    (light flows, scheduler.h) are flushed even when the budget is exhausted. */
 #define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
+#define SENDS_PER_ITERATION_MAX (FLUSH_WORK_MAX / WORK_SEND)
 /* The work that a resumed connection may do before it yields again (scheduler.h). */
 #define QUANTUM_WORK (WORK_STEP_MAX / 2)
 /* Buffered responses are flushed before the end of the iteration once they exceed this size. */
@@ -36,6 +38,7 @@ struct connections *connections_new(const struct server_config *config, const st
     clients->api = api;
     clients->authenticator = authenticator;
     awaited_requests_init(&clients->awaited_requests, api, submit, user);
+    TAILQ_INIT(&clients->with_events);
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->established);
     connections_update_budget(clients);
@@ -376,8 +379,22 @@ static bool must_defer_flush(const struct client_connection *client)
     return client->iteration == client->clients->iteration && client->iteration_bytes > ITERATION_BYTES_MAX;
 }
 
+bool connections_pump_events(struct connections *clients)
+{
+    watch_hold_batches(kv_watch_registry(clients->api->kv), !TAILQ_EMPTY(&clients->with_events));
+    clients->is_pumping = true;
+    bool more = etcd_watch_pump(clients->api);
+    clients->is_pumping = false;
+    return more;
+}
+
 void connections_flush(struct connections *clients)
 {
+    while (clients->event_send_count < SENDS_PER_ITERATION_MAX && !TAILQ_EMPTY(&clients->with_events)) {
+        connection_mark_dirty(TAILQ_FIRST(&clients->with_events));
+        clients->event_send_count++;
+    }
+
     /* The list might grow during the loop, because a resumed connection might produce its next response immediately. */
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
         struct client_connection *client = clients->dirty[i];
@@ -432,15 +449,16 @@ void connections_charge_work(struct connections *clients, uint64_t work)
 
 uint64_t connections_iteration_work(const struct connections *clients)
 {
-    return clients->awaited_requests.scheduler.client_work;
+    return clients->awaited_requests.scheduler.client_work + (uint64_t)clients->event_send_count * WORK_SEND;
 }
 
 bool connections_iteration_end(struct connections *clients)
 {
     clients->iteration++;
+    clients->event_send_count = 0;
     clients->flush_left = FLUSH_WORK_MAX;
     bool more = scheduler_next_iteration(&clients->awaited_requests.scheduler);
-    return more || clients->dirty_count > 0;
+    return more || clients->dirty_count > 0 || !TAILQ_EMPTY(&clients->with_events);
 }
 
 void connections_stop(struct connections *clients)
@@ -619,7 +637,8 @@ static void connection_check_invariants(const struct client_connection *client)
     CHECK(http1 == NULL || http2 == NULL);
     CHECK(client->quantum_end == 0); /* only set inside connections_on_resume */
     CHECK(client->dead == (client->stream == NULL));
-    if (client->dead || client->out.size > 0) CHECK(client->dirty); /* or no flush would free or send it */
+    if (client->dead) CHECK(client->dirty); /* or no flush would free it */
+    if (client->out.size > 0) CHECK(client->dirty != client->has_events);
     if (client->dead) return;
 
     /* Input that had to wait will be resumed, and reading pauses until then. */

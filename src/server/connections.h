@@ -2,7 +2,8 @@
  * connections.h - the server side of all client connections: accepts them, runs their requests, and enforces limits.
  *
  * Output. Responses are buffered until connections_flush, which writes once per connection and loop iteration, or
- * earlier if GATHERED_BYTES_MAX have accumulated.
+ * earlier if GATHERED_BYTES_MAX have accumulated. Watch events get only SENDS_PER_ITERATION_MAX writes. Further
+ * connections wait in line, and newer events wait for that line, so that they share a message and a write.
  *
  * Timeouts. Reading from a client pauses while it is slow to read its responses. A request that arrives too slowly gets
  * status 408. An idle connection is closed. A connection is reset if its send queue makes no progress.
@@ -63,6 +64,8 @@ void connections_serve(struct connections *clients);
 /* Delivers the results of awaited requests, and may take ownership of their outcomes. Results of canceled calls are
    dropped. */
 void connections_deliver_results(struct connections *clients, const struct kv_results *results);
+/* Runs etcd_watch_pump, and returns its result. */
+bool connections_pump_events(struct connections *clients);
 void connections_flush(struct connections *clients);
 /* Resumes postponed work as far as the budget allows. Call it at the end of a loop iteration, before executing the
    replog's effects. */

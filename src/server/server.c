@@ -342,7 +342,7 @@ static void flush_clients(struct server *server)
         bool pumps = api_has_store(&server->api) && member_failure(server->member) == NULL &&
                      server->events_work < EVENTS_WORK_MAX;
         uint64_t begun = work_done();
-        more = pumps && etcd_watch_pump(&server->api);
+        more = pumps && connections_pump_events(server->clients);
         server->events_work += work_done() - begun;
         connections_flush(server->clients);
     }

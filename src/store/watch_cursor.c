@@ -278,6 +278,7 @@ void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, 
 {
     CHECK(registry->phase == WATCH_PHASE_IDLE && registry->batch.event_count == 0);
     registry->phase = phase;
+    registry->was_live = phase == WATCH_PHASE_LIVE;
     registry->batch_number++;
     registry->cursor = cursor;
     registry->group = 0;

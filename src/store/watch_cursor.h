@@ -188,6 +188,8 @@ struct watch_registry {
     uint32_t delivery_group;
     struct watcher *removed;
 
+    bool is_held;             /* see watch_hold_batches */
+    bool was_live;            /* the phase of the latest batch */
     uint32_t catch_up_credit; /* loop iterations in which watchers that are behind go before new changes */
     uint64_t records_budget;
     uint64_t bytes_budget;

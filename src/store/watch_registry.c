@@ -457,13 +457,18 @@ static bool watch_deliver_cancellation(struct watch_registry *registry, struct w
 void watch_iteration_begin(struct watch_registry *registry)
 {
     CHECK(!registry->store->in_transaction);
-    if (registry->phase == WATCH_PHASE_LIVE) {
+    if (registry->was_live && (registry->phase != WATCH_PHASE_IDLE || registry->is_held)) {
         registry->catch_up_credit++;
     } else if (registry->catch_up_credit > 0) {
         registry->catch_up_credit--;
     }
     registry->records_budget = WATCH_ITERATION_RECORDS_MAX;
     registry->bytes_budget = WATCH_ITERATION_BYTES_MAX;
+}
+
+void watch_hold_batches(struct watch_registry *registry, bool is_held)
+{
+    registry->is_held = is_held;
 }
 
 /* Returns the oldest cursor if the revision that it needs is compacted, and otherwise NULL. */
@@ -479,6 +484,8 @@ static struct watch_cursor *watch_compacted_cursor(const struct watch_registry *
 static bool watch_begin_next_batch(struct watch_registry *registry)
 {
     watch_skip_to_current(registry);
+    if (registry->is_held) return false;
+
     if (TAILQ_EMPTY(&registry->catch_up_queue)) registry->catch_up_credit = 0;
     if (registry->catch_up_credit == 0 && registry->live_revision < store_current_revision(registry->store)) {
         watch_gather_live(registry);

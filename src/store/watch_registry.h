@@ -138,6 +138,8 @@ void watch_owner_resume(struct watch_registry *registry, struct watch_owner *own
 
 /* Resets the catch-up budget for a new loop iteration. No transaction may be open. */
 void watch_iteration_begin(struct watch_registry *registry);
+/* While held, watch_next begins no new batch. The next one is then larger, which is cheaper for all. */
+void watch_hold_batches(struct watch_registry *registry, bool is_held);
 /* Sets *delivery to the next delivery. Returns false if there is none in this loop iteration; watch_has_work reports
    whether more remain. The caller may stop early and resume later, even after the store has changed. No transaction may
    be open. */

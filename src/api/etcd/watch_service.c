@@ -16,7 +16,7 @@
 /* The watch ID of a response that isn't about one particular watch. */
 #define ID_NONE (-1)
 /* The cost of one delivery to a watcher, in the units of base/work.h, excluding the cost of copying the events. */
-#define DELIVERY_WORK 300u
+#define DELIVERY_WORK 600u
 /* The approximate memory of a watcher in the registry, excluding its key. */
 #define WATCHER_BYTES 128u
 /* The most events in one message, in bytes. With its header, the message stays below CLIENT_MESSAGE_BYTES_MAX. Only

@@ -103,6 +103,7 @@ static void on_write(struct net_stream *stream, const struct bytes *parts, size_
 {
     struct client_socket *socket = of(stream);
     CHECK(socket->open);
+    socket->fixture->send_count++;
     for (size_t i = 0; i < part_count; i++) buffer_append(&socket->queue, parts[i].data, parts[i].size);
     send_queued(socket);
 }
@@ -290,7 +291,7 @@ bool clients_run_iteration(struct clients_fixture *fixture)
     bool had_requests = fixture->request_count > 0;
     connections_resume_postponed(fixture->clients);
     complete_requests(fixture);
-    bool pumps = fixture->node.api.kv != NULL && etcd_watch_pump(&fixture->node.api);
+    bool pumps = fixture->node.api.kv != NULL && connections_pump_events(fixture->clients);
     connections_flush(fixture->clients);
     watch_iteration_begin(kv_watch_registry(fixture->node.kv));
     bool more = connections_iteration_end(fixture->clients);

@@ -42,7 +42,7 @@ struct clients_fixture {
     const struct net_listener_handler *listener;
     void *listener_user;
     struct client_socket sockets[CLIENTS_SOCKETS_MAX];
-    uint32_t socket_count;
+    uint32_t socket_count, send_count;
     struct {
         uint64_t request;
         time_ns deadline;

@@ -795,15 +795,20 @@ TEST_WITH(test_a_crowd_lists, NULL, close_fixture)
     for (uint32_t i = 0; i < 200; i++) assert_true(fixture.sockets[i].received_bytes > 200 * sizeof value);
 }
 
-TEST_WITH(test_an_event_for_a_crowd_takes_many_iterations, NULL, close_fixture)
+TEST_WITH(test_events_for_a_crowd_share_sends, NULL, close_fixture)
 {
     clients_open(&fixture, 1024 * MIB);
     connect_watchers(1000, NULL);
-    fixture_put(&fixture.node, bytes_of_string("k"), bytes_of_string("v"));
-    clients_run_iteration(&fixture);
-    assert_in_range(fixture.node.host.watch_events, 1, 200);
+    for (unsigned i = 0; i < 10; i++) {
+        fixture_put(&fixture.node, bytes_of_string("k"), bytes_of_string("v"));
+        fixture.send_count = 0;
+        clients_run_iteration(&fixture);
+        assert_in_range(fixture.send_count, 1, 400);
+    }
     clients_settle(&fixture);
-    assert_int_equal(fixture.node.host.watch_events, 1000);
+    assert_int_equal(fixture.node.host.watch_events, 10000);
+    for (unsigned i = 0; i < 1000; i++)
+        assert_int_equal(fixture.sockets[i].received_bytes, fixture.sockets[0].received_bytes);
 }
 
 /* ---- iterations ---- */

@@ -332,6 +332,9 @@ static void read_process_memory(struct os_usage *usage)
 
 static uint64_t count_open_files(void)
 {
+    struct stat status; /* since Linux 6.2; listing 20,000 descriptors takes milliseconds */
+    if (stat("/proc/self/fd", &status) == 0 && status.st_size > 0) return (uint64_t)status.st_size;
+
     DIR *directory = opendir("/proc/self/fd");
     if (directory == NULL) return 0;
     uint64_t count = 0;

@@ -7,6 +7,7 @@ base_sources = files(
     'digest.c',
     'duration_histogram.c',
     'error.c',
+    'fair_queue.c',
     'hash_table.c',
     'hex.c',
     'logger.c',

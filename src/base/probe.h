@@ -85,6 +85,7 @@
     X(CONTENTS_SCRUBBED, "a scrub of the store's contents completed in several steps")                                 \
     X(FORWARD_REJECTED, "a forwarded command was rejected")                                                            \
     X(FORWARDED_AGAIN, "a rejected command was forwarded to the next leader")                                          \
+    X(WRITE_WAITS_FOR_TURN, "a write waited for a budget")                                                             \
     X(WRITE_WAITS_FOR_LEADER, "a write waited for a leader")                                                           \
     X(WRITE_LOST_WITH_LEADER, "a new leader's first entry showed that a write from an earlier term was lost")          \
     X(SNAPSHOT_NOT_NEEDED, "a received snapshot was discarded because the log had caught up")                          \

@@ -638,6 +638,11 @@ enum command_kind command_kind_of(const struct entry *entry)
     return has_kind ? (enum command_kind)payload.data[KIND_OFFSET] : 0;
 }
 
+bool command_is_plain_put(const struct entry *entry)
+{
+    return command_kind_of(entry) == COMMAND_PUT && !(entry_payload_bytes(entry).data[FLAGS_OFFSET] & KEEP_VALUE);
+}
+
 enum error command_decode(const struct entry *entry, struct arena *arena, struct command *command)
 {
     command->kind = 0;

@@ -168,6 +168,8 @@ enum error command_decode(const struct entry *entry, struct arena *arena, struct
 /* Returns the command kind in the entry's header, without validating the entry. Returns 0 if the entry has no command
    header. */
 enum command_kind command_kind_of(const struct entry *entry);
+/* Returns true for a put that brings its own value. The entry needn't be valid. */
+bool command_is_plain_put(const struct entry *entry);
 /* Returns the first key that the command will look up, for prefetching. Returns an empty key if finding it would need a
    full decode. The entry needn't be valid. */
 struct bytes command_first_key(const struct entry *entry);

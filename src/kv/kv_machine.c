@@ -223,6 +223,7 @@ const struct replog_machine kv_machine = {
                  .before_append = kv_before_append,
                  .may_grow = kv_may_grow,
                  .cost = apply_command_cost,
+                 .worst_case = kv_worst_case,
                  .prefetch = apply_prefetch,
                  .is_complete = apply_revoke_is_complete},
     .requests = {.submit = lease_requests_add,

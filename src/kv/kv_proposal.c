@@ -28,7 +28,7 @@ enum error kv_prepare_proposal(const struct kv *kv, const struct caller *caller,
 {
     *work = 0;
     if (entry_type_of(*entry) != ENTRY_COMMAND) return permissions_check_admin(kv->users, caller);
-    if (!kv->users->enabled && command_kind_of(*entry) == COMMAND_PUT) return ERR_OK;
+    if (!kv->users->enabled && command_is_plain_put(*entry)) return ERR_OK;
     struct arena arena = {.chunks = NULL};
     struct command command;
     enum error error = command_decode(*entry, &arena, &command);
@@ -51,12 +51,38 @@ enum error kv_prepare_proposal(const struct kv *kv, const struct caller *caller,
 
 /* ---- on the leader ---- */
 
+/* A new key takes at least this much of an entry, as a put in a transaction (command.h). */
+#define ENTRY_BYTES_PER_KEY_MIN 19u
+
+/* Unapplied entries can add no more to the live keys and values than their own size, since a copy stays with its key. A
+   transaction puts each key once, so it copies these bytes at most once. A lease revoke needs no bound: each key is
+   deleted once, so all revokes together cost less than the puts did. */
+struct replog_cost kv_worst_case(void *machine, const struct entry *entry, uint64_t unapplied_bytes)
+{
+    struct kv *kv = machine;
+    struct command command;
+    struct txn_op op;
+    struct txn txn;
+    struct txn_reach reach = {.copy_count = 0};
+    struct replog_cost cost = {.work = 0};
+    if (command_is_plain_put(entry) || command_decode(entry, &kv->command_arena, &command) != ERR_OK) return cost;
+    if (command_as_txn(&command, &op, &txn)) txn_add_reach(&txn, &reach);
+    if (reach.copy_count + reach.visits_per_key == 0) return cost;
+
+    cost.work = txn_visits(kv->store, &txn) + reach.visits_per_key * (unapplied_bytes / ENTRY_BYTES_PER_KEY_MIN);
+    if (reach.copy_count > 0) cost.growth_bytes = txn_stored_bytes(kv->store, &txn) + unapplied_bytes;
+    return cost;
+}
+
 enum error kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects)
 {
     struct kv *kv = machine;
     struct command command;
     if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return ERR_BAD_REQUEST;
     enum error error = memory_policy_check_command(kv, &command);
+    /* The command may have waited behind many others since its member checked this. */
+    if (error == ERR_OK && command.user != 0)
+        error = quota_check_caller(kv, &(struct caller){.user = command.user}, &command);
     if (error != ERR_OK) return error;
 
     /* The member that received the transaction has checked this too, but its store may be far behind. */

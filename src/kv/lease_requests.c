@@ -270,7 +270,8 @@ void lease_requests_on_message(struct kv *kv, const struct peer_message *message
                                     .deadline = kv->time->now + timeout};
     bool too_many = kv->lease_requests.peer_count >= kv->replog_config->requests_max;
     if (too_many || kv->time->diverged) {
-        lease_request_reply_to_peer(kv, &request, true, kv->time->diverged ? ERR_DIVERGED : ERR_OVERLOADED, effects);
+        /* After ERR_NO_LEADER, the request waits on its own member, within its client's share, and is sent again. */
+        lease_request_reply_to_peer(kv, &request, true, kv->time->diverged ? ERR_DIVERGED : ERR_NO_LEADER, effects);
         return;
     }
     lease_request_dispatch(kv, lease_request_insert(&kv->lease_requests, &request), effects);
@@ -363,7 +364,7 @@ void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects
         if (request->state != LEASE_UNTIL_RESET || request->index != 0) continue;
         if (error == ERR_OK) {
             request->index = kv->lessor.reset_index;
-        } else if (error == ERR_NO_LEADER) { /* a leadership transfer is in progress */
+        } else if (error == ERR_NO_LEADER || error == ERR_OVERLOADED) { /* a leadership transfer, or a full log */
             lease_request_await_leader(kv, request);
         } else {
             lease_request_reject(kv, request, error, effects);

@@ -19,7 +19,7 @@ _Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_ITERATION_VISITS_MAX,
                "one loop iteration must be able to fill a batch");
 _Static_assert(LESSOR_BATCH_LEASES_MAX *COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
                "a batch of checkpoints must fit into one entry");
-_Static_assert(REPLOG_REQUESTS_LIMIT * 2 * COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
+_Static_assert(REPLOG_READS_LIMIT * 2 * COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
                "all resets of a loop iteration must fit into one entry");
 _Static_assert(LESSOR_REVOKES_IN_FLIGHT_MAX < REPLOG_REQUESTS_LIMIT,
                "revokes in flight must not push a client's command out of the deduplication window");

@@ -15,7 +15,7 @@
  *               disabled (base/shares.h). If the member's memory limit is below the quota, the share is taken of that.
  *     root      may only be filled by users with the root role while authentication is enabled.
  *
- * The last two are checked by the member that receives a request, and not again when the command is applied.
+ * The last two are checked by the member that receives a request and by the leader, but not when the command is applied.
  */
 #ifndef CORACLE_KV_QUOTA_H
 #define CORACLE_KV_QUOTA_H

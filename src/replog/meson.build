@@ -18,6 +18,7 @@ replog_sources = files(
     'core/replog_snapshot.c',
     'core/replog_state.c',
     'core/witness.c',
+    'core/write_budgets.c',
     'entry/entry.c',
     'files/disk_tools.c',
     'files/raft_state.c',

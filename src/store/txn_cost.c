@@ -306,3 +306,18 @@ uint64_t txn_visits(const struct store *store, const struct txn *txn)
     uint64_t failure = branch_visits(store, txn->failure, txn->failure_count);
     return visits + MAX(success, failure);
 }
+
+void txn_add_reach(const struct txn *txn, struct txn_reach *reach)
+{
+    for (uint32_t i = 0; i < txn->compare_count; i++) {
+        const struct txn_compare *compare = &txn->compares[i];
+        if (compare->range_end.size > 0) reach->visits_per_key += 1 + compare->value.size / TXN_BYTES_PER_VISIT;
+    }
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == TXN_PUT) reach->copy_count += op->put.keep_value;
+        if (op->kind == TXN_RANGE) reach->visits_per_key += op->range.range_end.size > 0;
+        if (op->kind == TXN_DELETE && op->delete.range_end.size > 0) reach->visits_per_key += 2 + LEASED_KEY_VISITS;
+        if (op->kind == TXN_NESTED) txn_add_reach(&op->nested, reach);
+    }
+}

@@ -43,6 +43,13 @@ uint64_t txn_estimate_response(const struct store *store, const struct txn *txn)
 uint64_t txn_stored_bytes(const struct store *store, const struct txn *txn);
 /* Estimates the cost of executing the transaction, in key visits. Takes O(log n) per range. */
 uint64_t txn_visits(const struct store *store, const struct txn *txn);
+/* How the cost of a transaction depends on the store. Both branches count. Both fields are 0 if it doesn't. */
+struct txn_reach {
+    uint64_t copy_count;     /* puts that keep a value */
+    uint64_t visits_per_key; /* what one more key in the store may add to txn_visits */
+};
+/* Adds the transaction's reach to *reach. */
+void txn_add_reach(const struct txn *txn, struct txn_reach *reach);
 #define TXN_CHANGE_VISITS 16u /* the cost of changing one key */
 /* txn_compare_visits returns an upper bound on the key visits of a compare. Comparing values costs one more visit per
    key for every TXN_BYTES_PER_VISIT bytes of compare->value. The result decides whether a transaction is applied

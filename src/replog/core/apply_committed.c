@@ -161,6 +161,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
         apply_charge_work(replog, entry, estimate, work_done() - work_before);
     }
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_APPLIED, .index = replog->current.applied}, effects);
+    write_budgets_release_backlog(replog);
     proposals_complete_deferred(replog);
     reads_applied(replog, effects);
 }

@@ -52,6 +52,12 @@ bool dedup_contains(const struct dedup_table *table, member_id member, uint64_t 
     return window != NULL && window_contains(window, incarnation, sequence);
 }
 
+bool dedup_is_too_old(const struct dedup_table *table, member_id member, uint64_t incarnation, uint64_t sequence)
+{
+    const struct dedup_window *window = dedup_find(table, member);
+    return window != NULL && window->incarnation == incarnation && sequence + DEDUP_WINDOW <= window->highest;
+}
+
 static void window_reset(struct dedup_window *window, uint64_t incarnation)
 {
     window->incarnation = incarnation;

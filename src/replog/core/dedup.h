@@ -51,6 +51,8 @@ void dedup_reserve_slot(struct dedup_table *table, const struct configuration *m
 bool dedup_record(struct dedup_table *table, member_id member, uint64_t incarnation, uint64_t sequence);
 /* Returns true if dedup_record would treat the command as a duplicate. */
 bool dedup_contains(const struct dedup_table *table, member_id member, uint64_t incarnation, uint64_t sequence);
+/* Returns true if the command is older than the window. */
+bool dedup_is_too_old(const struct dedup_table *table, member_id member, uint64_t incarnation, uint64_t sequence);
 
 /* Returns the member's newest incarnation from which a command was applied, or 0 if there is none. */
 uint64_t dedup_incarnation(const struct dedup_table *table, member_id member);

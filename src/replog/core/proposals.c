@@ -5,6 +5,9 @@
  * client get its response (durability rule 4 in raft/raft.h). This member stops tracking a command that times out, but
  * the command may still be applied.
  *
+ * A command that exceeds a budget (write_budgets.c) waits in a queue in which owners take turns: first on the member
+ * that received it, and then on the leader.
+ *
  * A command is retried, with a new sequence number, only if it isn't in any log and can never get there. That is known
  * in three cases:
  * - There was no leader when the command arrived.
@@ -29,15 +32,6 @@ static struct proposal *proposal_find(struct replog *replog, uint64_t sequence)
 {
     struct proposal *write = proposal_slot(replog, sequence);
     return sequence != 0 && write->sequence == sequence ? write : NULL;
-}
-
-/* Returns how much the proposal counts against requests_max: 1, plus its size and its apply cost, each in units of an
-   average request. */
-static uint64_t proposal_weight(const struct replog_config *config, const struct replog_request *request)
-{
-    uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_ITERATIONS + 1;
-    uint64_t bytes_each = config->raft.unapplied_bytes_max / config->requests_max + 1;
-    return 1 + request->proposal.work / work_each + request->proposal.entry->record_bytes / bytes_each;
 }
 
 static void proposal_release(struct replog *replog, struct proposal *write)
@@ -158,7 +152,7 @@ static enum error proposal_append(struct replog *replog, struct entry *entry, ui
     return effects->raft.propose_error;
 }
 
-/* ---- waiting for a leader ---- */
+/* ---- waiting ---- */
 
 /* Queues the proposal until there is a leader, or until `retry_at`. Takes ownership of the proposal's entry. */
 static void proposal_wait_for_leader(struct replog *replog, const struct proposal *proposal, time_ns retry_at)
@@ -166,7 +160,7 @@ static void proposal_wait_for_leader(struct replog *replog, const struct proposa
     struct waiting_proposals *waiting = &replog->waiting_proposals;
     MEM_GROW(waiting->items, waiting->count, waiting->capacity);
     waiting->items[waiting->count++] = *proposal;
-    waiting->bytes += proposal->entry->record_bytes;
+    shares_charge(&replog->waiting_shares, proposal->owner, proposal->waiting_bytes);
     timer_set_earliest(&waiting->retry, retry_at);
     timer_set_earliest(&replog->writes_timer, proposal->deadline);
 }
@@ -176,7 +170,6 @@ static void proposal_wait_for_leader(struct replog *replog, const struct proposa
 static void proposal_requeue(struct replog *replog, struct proposal *write, time_ns retry_at)
 {
     entry_ref(write->entry);
-    shares_charge(&replog->write_shares, write->owner, write->weight);
     proposal_wait_for_leader(replog, write, retry_at);
     proposal_release(replog, write);
 }
@@ -192,9 +185,20 @@ static void proposal_fail_waiting(struct replog *replog, const struct proposal *
 {
     replog->proposals_failed++;
     replog_respond(replog, proposal->request, error);
-    replog->waiting_proposals.bytes -= proposal->entry->record_bytes;
-    shares_release(&replog->write_shares, proposal->owner, proposal->weight);
+    shares_release(&replog->waiting_shares, proposal->owner, proposal->waiting_bytes);
     entry_unref(proposal->entry);
+}
+
+/* Queues the proposal until it fits into the budgets. Takes ownership of the proposal's entry. */
+static void proposal_wait_for_turn(struct replog *replog, const struct proposal *proposal, bool is_from_peer)
+{
+    PROBE(WRITE_WAITS_FOR_TURN);
+    struct queued_proposal *queued = mem_alloc(sizeof *queued);
+    *queued = (struct queued_proposal){.proposal = *proposal, .is_from_peer = is_from_peer};
+    fair_queue_push(&replog->write_queue, &queued->item, proposal->owner,
+                    write_budgets_is_admin(replog, proposal->requester), replog->config.raft.seed);
+    shares_charge(&replog->waiting_shares, proposal->owner, proposal->waiting_bytes);
+    timer_set_earliest(&replog->writes_timer, proposal->deadline);
 }
 
 /* ---- in flight ---- */
@@ -244,15 +248,19 @@ static void proposal_set_identity(const struct replog *replog, struct entry *ent
 }
 
 /* Gives the command a new identity, and appends it or forwards it to the leader. If there is no leader, queues the
-   command. Takes ownership of the proposal's entry. */
-static void proposal_dispatch(struct replog *replog, const struct proposal *proposal, struct replog_effects *effects)
+   command. Takes ownership of the proposal's entry, unless it returns false because the command doesn't fit yet. */
+static bool proposal_try_dispatch(struct replog *replog, struct proposal *proposal, struct replog_effects *effects)
 {
+    if (!write_budgets_fit_window(replog, proposal)) return false;
     struct raft_status status = raft_status(replog->raft);
     if (status.leader == 0) {
         PROBE(WRITE_WAITS_FOR_LEADER);
         proposal_wait_for_leader(replog, proposal, proposal_retry_time(replog));
-        return;
+        return true;
     }
+    if (!write_budgets_fit_backlog(replog, &status, proposal)) return false;
+
+    shares_charge(&replog->write_shares, proposal->owner, proposal->weight);
     uint64_t sequence = proposal_next_sequence(replog);
     struct proposal *write = proposal_slot(replog, sequence);
     *write = *proposal;
@@ -269,39 +277,39 @@ static void proposal_dispatch(struct replog *replog, const struct proposal *prop
         enum error error = proposal_append(replog, entry_ref(entry), proposal->requester, effects);
         if (error == ERR_NO_LEADER) {
             proposal_requeue(replog, write, proposal_retry_time(replog));
-            return;
+            return true;
         }
         if (error != ERR_OK) {
             proposal_fail(replog, write, error);
-            return;
+            return true;
         }
+        write_budgets_charge_backlog(replog, proposal, effects->raft.proposed_index);
     } else {
         proposal_forward(replog, write, status.leader, effects);
     }
     timer_set_earliest(&replog->writes_timer, write->expires);
+    return true;
+}
+
+/* Takes ownership of the proposal's entry. */
+static void proposal_dispatch(struct replog *replog, struct proposal *proposal, struct replog_effects *effects)
+{
+    if (replog->write_queue.count > 0 || !proposal_try_dispatch(replog, proposal, effects))
+        proposal_wait_for_turn(replog, proposal, false);
 }
 
 void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects)
 {
-    struct waiting_proposals *waiting = &replog->waiting_proposals;
     enum error rejected = ERR_OK;
     struct proposal proposal = {.request = request->id,
                                 .entry = request->proposal.entry,
                                 .requester = request->requester,
                                 .deadline = replog_request_deadline(replog, request),
-                                .owner = request->owner,
-                                .weight = proposal_weight(&replog->config, request)};
+                                .owner = request->owner};
+    write_budgets_weigh(&replog->config, &proposal, request->proposal.work);
     if (replog->current.diverged) rejected = ERR_DIVERGED;
     if (proposals_blocked_by_disk(replog)) rejected = ERR_NO_SPACE;
-    if (replog->write_count + waiting->count >= replog->config.requests_max) rejected = ERR_OVERLOADED;
-    if (replog->write_bytes > replog->config.raft.unapplied_bytes_max) rejected = ERR_OVERLOADED;
-    if (waiting->count > 0 && waiting->bytes + request->proposal.entry->record_bytes > REPLOG_WAITING_BYTES_MAX) {
-        rejected = ERR_OVERLOADED;
-    }
-    if (proposal.owner != 0 &&
-        !shares_allow(&replog->write_shares, proposal.owner, proposal.weight, replog->config.requests_max)) {
-        rejected = ERR_OVERLOADED;
-    }
+    if (!write_budgets_may_wait(replog, &proposal)) rejected = ERR_OVERLOADED;
     if (replog->stopped) rejected = ERR_SHUTTING_DOWN;
     if (rejected != ERR_OK) {
         entry_unref(request->proposal.entry);
@@ -309,7 +317,6 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
         replog_respond(replog, request->id, rejected);
         return;
     }
-    shares_charge(&replog->write_shares, proposal.owner, proposal.weight);
     proposal_dispatch(replog, &proposal, effects);
 }
 
@@ -318,7 +325,10 @@ void proposals_retry_waiting(struct replog *replog, struct replog_effects *effec
     struct waiting_proposals waiting = replog->waiting_proposals;
     if (waiting.count == 0 || !timer_has_expired(waiting.retry, replog->current.now)) return;
     replog->waiting_proposals = (struct waiting_proposals){0};
-    for (uint32_t i = 0; i < waiting.count; i++) proposal_dispatch(replog, &waiting.items[i], effects);
+    for (uint32_t i = 0; i < waiting.count; i++) {
+        shares_release(&replog->waiting_shares, waiting.items[i].owner, waiting.items[i].waiting_bytes);
+        proposal_dispatch(replog, &waiting.items[i], effects);
+    }
     mem_free(waiting.items);
 }
 
@@ -346,25 +356,87 @@ void proposals_force_members(struct replog *replog, const struct configuration *
 /* ---- forwarded ---- */
 
 /* Replies that a forwarded command wasn't appended, which allows the sender to retry it. The PEER_FORWARD message may
-   be duplicated, and all copies must have the same outcome, or the command could be applied twice. So a command that
-   was already appended isn't rejected, and a rejected one is recorded so that it isn't appended later. */
+   be duplicated, and all copies must have the same outcome, or the command could be applied twice. So a rejected command
+   is recorded, and isn't appended later. */
+static void proposal_send_rejection(struct replog *replog, struct entry_identity identity, enum error reason,
+                                    struct replog_effects *effects)
+{
+    PROBE(FORWARD_REJECTED);
+    if (reason != ERR_BAD_REQUEST) {
+        dedup_reserve_slot(&replog->forwards_rejected, raft_members(replog->raft));
+        dedup_record(&replog->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
+    }
+    struct peer_message reply = {.type = PEER_FORWARD_REPLY,
+                                 .from = replog->config.raft.self,
+                                 .to = identity.origin,
+                                 .context = identity.sequence,
+                                 .incarnation = identity.incarnation,
+                                 .rejected = true,
+                                 .reason = reason};
+    raft_effects_add_message(&effects->raft, &reply);
+}
+
+/* Rejects the message's command, unless another copy of it was appended or queued. */
 static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
                                     struct replog_effects *effects)
 {
     if (dedup_contains(&replog->forwards_accepted, message->from, message->incarnation, message->context)) return;
-    PROBE(FORWARD_REJECTED);
-    if (reason != ERR_BAD_REQUEST) {
-        dedup_reserve_slot(&replog->forwards_rejected, raft_members(replog->raft));
-        dedup_record(&replog->forwards_rejected, message->from, message->incarnation, message->context);
+    struct entry_identity identity = {
+        .origin = message->from, .incarnation = message->incarnation, .sequence = message->context};
+    proposal_send_rejection(replog, identity, reason, effects);
+}
+
+/* Appends or queues a valid forwarded command. Errors: ERR_OVERLOADED, and those of proposal_append. */
+static enum error proposal_accept_forward(struct replog *replog, const struct peer_message *message,
+                                          struct replog_effects *effects)
+{
+    struct proposal proposal = {.entry = message->entries[0],
+                                .requester = message->requester,
+                                .deadline = TIME_NS_NEVER,
+                                .expires = replog->current.now + replog->config.request_timeout,
+                                .owner = message->requester,
+                                .term = message->term};
+    struct raft_status status = raft_status(replog->raft);
+    bool is_next = replog->write_queue.count == 0 || proposal.owner == 0;
+    if (is_next && write_budgets_fit_backlog(replog, &status, &proposal)) {
+        enum error error = proposal_append(replog, entry_ref(proposal.entry), proposal.requester, effects);
+        if (error == ERR_OK) write_budgets_charge_backlog(replog, &proposal, effects->raft.proposed_index);
+        return error;
     }
-    struct peer_message reply = {.type = PEER_FORWARD_REPLY,
-                                 .from = replog->config.raft.self,
-                                 .to = message->from,
-                                 .context = message->context,
-                                 .incarnation = message->incarnation,
-                                 .rejected = true,
-                                 .reason = reason};
-    raft_effects_add_message(&effects->raft, &reply);
+
+    /* Only the first copy is queued, and no later one overtakes it. So a queued command can still be rejected. */
+    if (dedup_contains(&replog->forwards_accepted, message->from, message->incarnation, message->context))
+        return ERR_OK;
+    write_budgets_weigh(&replog->config, &proposal, 0);
+    if (!write_budgets_may_wait(replog, &proposal)) return ERR_OVERLOADED;
+    entry_ref(proposal.entry);
+    proposal_wait_for_turn(replog, &proposal, true);
+    return ERR_OK;
+}
+
+/* Like proposal_try_dispatch, for a queued command of another member. */
+static bool proposal_try_append_forward(struct replog *replog, struct proposal *proposal,
+                                        struct replog_effects *effects)
+{
+    /* A stale command goes back to its member, which knows whether the client still waits. If too many commands of that
+       member have overtaken it, it would count as a duplicate, and needs a new identity. */
+    struct raft_status status = raft_status(replog->raft);
+    struct entry_identity identity = entry_identity(proposal->entry);
+    bool is_stale =
+        proposal->term != status.term || proposal->expires <= replog->current.now ||
+        configuration_find(raft_members(replog->raft), identity.origin) == NULL ||
+        dedup_is_too_old(&replog->forwards_accepted, identity.origin, identity.incarnation, identity.sequence);
+    if (!is_stale && !write_budgets_fit_backlog(replog, &status, proposal)) return false;
+
+    enum error error =
+        is_stale ? ERR_NO_LEADER : proposal_append(replog, entry_ref(proposal->entry), proposal->requester, effects);
+    if (error == ERR_OK) {
+        write_budgets_charge_backlog(replog, proposal, effects->raft.proposed_index);
+    } else {
+        proposal_send_rejection(replog, identity, error, effects);
+    }
+    entry_unref(proposal->entry);
+    return true;
 }
 
 void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
@@ -394,7 +466,7 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
     bool rejected =
         dedup_contains(&replog->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
     if (!rejected && message->term == raft_current_term(replog->raft)) {
-        error = proposal_append(replog, entry_ref(message->entries[0]), message->requester, effects);
+        error = proposal_accept_forward(replog, message, effects);
     }
     if (error != ERR_OK) {
         proposal_reject_forward(replog, message, error, effects);
@@ -420,6 +492,57 @@ void proposals_on_forward_reply(struct replog *replog, const struct peer_message
     struct raft_status status = raft_status(replog->raft);
     proposal_requeue(replog, write, status.leader == message->from ? proposal_retry_time(replog) : replog->current.now);
 }
+
+/* ---- the queue ---- */
+
+struct queue_visit {
+    struct replog *replog;
+    struct replog_effects *effects;
+    time_ns due; /* commands whose deadline isn't later fail with `error` */
+    enum error error;
+};
+
+static bool proposal_take_if_it_fits(struct fair_item *item, void *user)
+{
+    const struct queue_visit *visit = user;
+    struct queued_proposal *queued = CONTAINER_OF(item, struct queued_proposal, item);
+    bool is_taken = queued->is_from_peer ? proposal_try_append_forward(visit->replog, &queued->proposal, visit->effects)
+                                         : proposal_try_dispatch(visit->replog, &queued->proposal, visit->effects);
+    if (!is_taken) return false;
+    shares_release(&visit->replog->waiting_shares, queued->proposal.owner, queued->proposal.waiting_bytes);
+    mem_free(queued);
+    return true;
+}
+
+static bool proposal_fail_if_due(struct fair_item *item, void *user)
+{
+    const struct queue_visit *visit = user;
+    struct queued_proposal *queued = CONTAINER_OF(item, struct queued_proposal, item);
+    if (queued->proposal.deadline > visit->due) {
+        timer_set_earliest(&visit->replog->writes_timer, queued->proposal.deadline);
+        return false;
+    }
+    if (visit->error == ERR_OK) queued->proposal.request = 0;
+    proposal_fail_waiting(visit->replog, &queued->proposal, visit->error);
+    mem_free(queued);
+    return true;
+}
+
+/* Fails the queued commands whose deadline is no later than `due`. With ERR_OK, they get no response. Those of other
+   members never do. */
+static void proposals_fail_queued(struct replog *replog, time_ns due, enum error error)
+{
+    fair_queue_sweep(&replog->write_queue, proposal_fail_if_due,
+                     &(struct queue_visit){replog, .due = due, .error = error});
+}
+
+void proposals_serve_queue(struct replog *replog, struct replog_effects *effects)
+{
+    replog->queue_served_at = replog->current.applied;
+    fair_queue_serve(&replog->write_queue, proposal_take_if_it_fits, &(struct queue_visit){replog, .effects = effects});
+}
+
+/* ---- completion ---- */
 
 bool proposals_find_request(const struct replog *replog, const struct entry_identity *identity, uint64_t *request)
 {
@@ -516,6 +639,7 @@ void proposals_expire(struct replog *replog)
         }
     }
     proposals_expire_waiting(replog);
+    proposals_fail_queued(replog, replog->current.now, ERR_TIMEOUT);
 }
 
 void proposals_limit_deadlines(struct replog *replog, time_ns deadline)
@@ -562,12 +686,14 @@ void proposals_reject_waiting(struct replog *replog, enum error error)
     struct waiting_proposals *waiting = &replog->waiting_proposals;
     for (uint32_t i = 0; i < waiting->count; i++) proposal_fail_waiting(replog, &waiting->items[i], error);
     waiting->count = 0;
+    proposals_fail_queued(replog, TIME_NS_NEVER, error);
 }
 
 time_ns proposals_deadline(const struct replog *replog)
 {
     const struct waiting_proposals *waiting = &replog->waiting_proposals;
-    if (replog->write_count + waiting->count == 0) return TIME_NS_NEVER;
+    if (replog->write_count + waiting->count + replog->write_queue.count == 0) return TIME_NS_NEVER;
+    if (replog->write_queue.count > 0 && replog->queue_served_at != replog->current.applied) return replog->current.now;
     time_ns deadline = timer_deadline(replog->writes_timer);
     return waiting->count > 0 ? MIN(timer_deadline(waiting->retry), deadline) : deadline;
 }
@@ -581,5 +707,7 @@ void proposals_free(struct replog *replog)
     struct waiting_proposals *waiting = &replog->waiting_proposals;
     for (uint32_t i = 0; i < waiting->count; i++) entry_unref(waiting->items[i].entry);
     mem_free(waiting->items);
+    proposals_fail_queued(replog, TIME_NS_NEVER, ERR_OK);
+    shares_free(&replog->waiting_shares);
     shares_free(&replog->write_shares);
 }

@@ -10,7 +10,7 @@
 struct replog *replog_new(const struct replog_config *config, const struct replog_machine *functions, void *machine,
                           struct logger *logger)
 {
-    CHECK(config->requests_max >= 1 && config->requests_max <= REPLOG_REQUESTS_LIMIT && config->apply_work_max >= 1);
+    CHECK(config->requests_max >= 1 && config->requests_max <= REPLOG_READS_LIMIT && config->apply_work_max >= 1);
     struct replog *replog = mem_alloc_zero(sizeof *replog);
     replog->config = *config;
     replog->functions = functions;
@@ -165,6 +165,7 @@ static void replog_flush(struct replog *replog, struct replog_effects *effects)
     monitor_flush(replog, effects);
     proposals_retry_waiting(replog, effects);
     replog_call_hook(replog, replog->functions->hooks.before_flush, effects);
+    proposals_serve_queue(replog, effects); /* after the hook, so that a compaction precedes more growth */
     replog_check_memory(replog);
     snapshot_check_due(replog, effects);
     reads_flush(replog, effects);

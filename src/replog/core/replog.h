@@ -31,14 +31,15 @@
 /* The maximum number of commands in flight. It is half of DEDUP_WINDOW, the number of recent commands per member for
    which duplicates are detected (dedup.h). */
 #define REPLOG_REQUESTS_LIMIT 8192u
-/* New commands are rejected once applying the pending ones would take more than this many loop iterations. This bounds
+/* Expensive commands wait once applying the pending ones could take more than this many loop iterations. This bounds
    how long one client waits behind the expensive commands of others. */
 #define REPLOG_QUEUE_ITERATIONS 5u
 
-/* The limit on the total size of commands that wait for a leader; a single command may exceed it. It is low enough that
-   a new leader can accept the waiting commands of all members at once without exceeding
-   raft_config.unapplied_bytes_max. */
-#define REPLOG_WAITING_BYTES_MAX (16ull * 1024 * 1024)
+/* Commands that wait for a leader or for their turn may take at least this much memory (write_budgets.c). */
+#define REPLOG_WAITING_BYTES_MIN (16ull * 1024 * 1024)
+/* The upper bound of replog_config.requests_max, and the approximate memory of a read in flight. */
+#define REPLOG_READS_LIMIT 262144u
+#define REPLOG_READ_BYTES 64u
 
 struct replog;
 struct replog_effects;
@@ -174,6 +175,11 @@ struct replog_restore_callbacks {
     void (*abort)(void *machine);
 };
 
+struct replog_cost {
+    uint64_t work;         /* in the units of replog_config.apply_work_max */
+    uint64_t growth_bytes; /* what the state gains, beyond the size of the entry */
+};
+
 /* Optional callbacks, for a state machine whose commands have an encoding to validate, or differ in cost. */
 struct replog_command_callbacks {
     /* Called on the leader before a command is appended. An error rejects the command, and is its response;
@@ -192,6 +198,9 @@ struct replog_command_callbacks {
     /* Returns the cost of applying the command, at least 1, in the units of replog_config.apply_work_max. If this
        callback is NULL, every command costs 1. */
     uint64_t (*cost)(const void *machine, const void *command);
+    /* Called on the leader. Returns the most that the command can cost, whatever `unapplied_bytes` of earlier entries do
+       to the state. The work is 0 if, and only if, the command's cost follows from its size, in any state. */
+    struct replog_cost (*worst_case)(void *machine, const struct entry *entry, uint64_t unapplied_bytes);
     /* Returns true once a deferred response can be sent. Required if `apply` sets replog_entry.waits_for. */
     bool (*is_complete)(const void *machine, uint64_t waits_for);
 };
@@ -249,7 +258,7 @@ struct replog_machine {
     struct replog_request_callbacks requests;
     struct replog_hooks hooks;
     /* Returns ERR_OK if the requester may change the membership. The leader calls it once it has applied everything
-       that is committed. NULL allows all changes. */
+       that is committed. NULL allows all changes. Such a requester also has a reserve for its commands. */
     enum error (*authorize_change)(const void *machine, uint64_t requester);
     /* Called in each loop iteration, and after each replayed batch. The result must not influence what `apply` does. */
     struct replog_memory (*check_memory)(void *machine);
@@ -276,9 +285,9 @@ struct replog_config {
     uint32_t priority;
     time_ns priority_pause;
     bool avoids_slow_members; /* if false, this member only reports what health.h finds, and never acts on it */
-    /* The limit on commands in flight, and separately on reads; at most REPLOG_REQUESTS_LIMIT. Each limit is divided
-       among the clients (replog_request.owner; see base/shares.h), and a request that exceeds its client's share gets
-       ERR_OVERLOADED. A large or expensive command counts as several requests (proposal_weight in proposals.c). */
+    /* The limit on reads in flight. It is divided among the clients (replog_request.owner; see base/shares.h), and a read
+       that exceeds its client's share gets ERR_OVERLOADED. As many commands may be in flight, but at most
+       REPLOG_REQUESTS_LIMIT; further ones wait (write_budgets.c). */
     uint32_t requests_max;
     time_ns request_timeout; /* for a request without a deadline */
     time_ns forward_timeout; /* for a command that was forwarded to the leader; 0: until the command's deadline */

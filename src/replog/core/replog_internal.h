@@ -13,6 +13,7 @@
  *      linearizable_reads.c            pending linearizable reads and leadership checks
  *      replog_snapshot.c               schedules, creates and loads snapshots
  *      proposals.c                     pending commands, both local and forwarded
+ *      write_budgets.c                 whether a command goes on, waits, or is rejected
  *      core/membership_change.c     validates membership changes on the leader
  *      dedup.c                         deduplicates commands
  *      replog_state.c                  status, and helpers that all of these files use
@@ -21,6 +22,7 @@
 #define CORACLE_REPLOG_CORE_REPLOG_INTERNAL_H
 
 #include "base/check.h"
+#include "base/fair_queue.h"
 #include "base/mem.h"
 #include "base/shares.h"
 #include "base/timer.h"
@@ -39,7 +41,9 @@ struct proposal {
     uint64_t requester;
     time_ns deadline;
     uint64_t owner;
-    uint64_t weight; /* how many requests this counts as in write_shares; see proposal_weight */
+    uint64_t weight;               /* how many requests this counts as in write_shares, by size and estimated work */
+    uint64_t waiting_bytes;        /* what it counts as in waiting_shares */
+    struct replog_cost worst_case; /* as of the last write_budgets_fit_backlog */
 
     /* These are set while it is in flight: appended locally, or forwarded to the leader. */
     uint64_t sequence; /* 0 if the slot is free */
@@ -49,11 +53,17 @@ struct proposal {
     uint64_t waits_for; /* nonzero if the command was applied and its response is deferred (replog_entry) */
 };
 
+/* A command that isn't in any log, and waits for the window or the backlog (write_budgets.c). */
+struct queued_proposal {
+    struct fair_item item;
+    struct proposal proposal;
+    bool is_from_peer; /* it was forwarded in proposal.term, and has its identity */
+};
+
 /* Commands that are known not to be in any log, and wait for a leader. */
 struct waiting_proposals {
     struct proposal *items;
     uint32_t count, capacity;
-    uint64_t bytes;
     struct timer retry;
 };
 
@@ -219,13 +229,18 @@ struct replog {
     struct proposal *writes; /* a ring of REQUEST_SLOTS slots, indexed by sequence number */
     uint32_t write_count;
     uint64_t write_bytes;       /* total size of the entries in `writes` */
-    struct shares write_shares; /* pending commands, by owner */
+    struct shares write_shares; /* the commands in `writes`, by owner */
     uint32_t deferred_count;    /* commands in `writes` whose response is deferred */
     struct waiting_proposals waiting_proposals;
-    struct timer writes_timer; /* no later than the first deadline of `writes` and `waiting_proposals` */
+    struct fair_queue write_queue; /* of struct queued_proposal */
+    raft_index queue_served_at;    /* the applied index when write_queue was last served */
+    struct shares waiting_shares;  /* the commands in waiting_proposals and write_queue, by owner */
+    struct replog_cost backlog;    /* the worst case of the entries that this member has appended, up to backlog_end */
+    struct log_position backlog_end;
+    struct timer writes_timer; /* no later than the first deadline of any command */
     uint64_t next_sequence;
     uint64_t oldest_sequence; /* a lower bound on the sequence numbers in flight */
-    /* Forwarded commands that this member has appended since startup; not replicated. */
+    /* Forwarded commands that this member has appended or queued since startup; not replicated. */
     struct dedup_table forwards_accepted;
     /* Forwarded commands that this member has rejected since startup; not replicated. */
     struct dedup_table forwards_rejected;
@@ -323,6 +338,18 @@ bool release_is_read_by_all(struct replog *replog, uint32_t release);
 /* Returns true if every member is active and runs at least this release. */
 bool release_may_rise(struct replog *replog, uint32_t release);
 
+/* ---- write_budgets.c ---- */
+/* Sets the proposal's weight and waiting_bytes. `work` is as in struct replog_request. */
+void write_budgets_weigh(const struct replog_config *config, struct proposal *proposal, uint64_t work);
+bool write_budgets_is_admin(const struct replog *replog, uint64_t requester);
+bool write_budgets_may_wait(const struct replog *replog, const struct proposal *proposal);
+bool write_budgets_fit_window(const struct replog *replog, const struct proposal *proposal);
+/* Returns true unless this member leads, and must not append the command yet. Updates proposal->worst_case. */
+bool write_budgets_fit_backlog(struct replog *replog, const struct raft_status *status, struct proposal *proposal);
+void write_budgets_charge_backlog(struct replog *replog, const struct proposal *proposal, raft_index index);
+/* Called when the applied index has moved. */
+void write_budgets_release_backlog(struct replog *replog);
+
 /* ---- proposals.c ---- */
 /* Returns true if the disk is full and the WAL write is stalled. The member then applies nothing, so it can serve
    neither writes nor reads. */
@@ -333,6 +360,8 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
 bool proposals_entry_is_valid(const struct entry *entry);
 /* Retries the commands that wait for a leader. Called at the end of a loop iteration. */
 void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects);
+/* Lets the queued commands go on that now fit. Called at the end of a loop iteration. */
+void proposals_serve_queue(struct replog *replog, struct replog_effects *effects);
 /* Lets the commands in flight time out no later than `deadline`. */
 void proposals_limit_deadlines(struct replog *replog, time_ns deadline);
 /* Schedules a retry of the waiting commands for the end of this loop iteration. */
@@ -357,7 +386,7 @@ void proposals_expire(struct replog *replog);
 void proposals_after_install(struct replog *replog);
 /* Fails all commands in flight, but not those that wait for a leader. */
 void proposals_abandon_all(struct replog *replog, enum error error);
-/* Fails the commands that wait for a leader. */
+/* Fails the commands that wait for a leader or for their turn. */
 void proposals_reject_waiting(struct replog *replog, enum error error);
 time_ns proposals_deadline(const struct replog *replog);
 void proposals_free(struct replog *replog);

@@ -88,7 +88,8 @@ void replog_check_invariants(const struct replog *replog)
     /* Whatever waits has a timer, and each read in a round has a barrier in flight. */
     const struct reader_list *in_round = &replog->in_round;
     CHECK(replog->deferred_count <= replog->write_count);
-    CHECK(replog->writes_timer.is_set || replog->write_count + replog->waiting_proposals.count == 0);
+    CHECK(replog->writes_timer.is_set || replog->write_count + replog->waiting_shares.taken == 0);
+    CHECK((replog->waiting_shares.taken == 0) == (replog->waiting_proposals.count + replog->write_queue.count == 0));
     CHECK(replog->readers_timer.is_set || replog->queued.count + in_round->count + replog->waiting.count == 0);
     CHECK(in_round->count == 0 || in_round->items[0].barrier > replog->ended_barrier);
 
@@ -166,7 +167,7 @@ struct replog_status replog_status(const struct replog *replog)
         .proposals_applied = replog->proposals_applied,
         .proposals_failed = replog->proposals_failed,
         .entries_skipped = replog->entries_skipped,
-        .proposals_pending = replog->write_count + replog->waiting_proposals.count,
+        .proposals_pending = replog->write_count + replog->waiting_proposals.count + replog->write_queue.count,
         .leader_changes = replog->leader_changes,
         .reads = replog->reads,
         .read_rounds = replog->read_rounds,

@@ -1,6 +1,8 @@
 /* startup_recovery.c - loads the raft state, the snapshot and the WAL at startup. */
 #include "replog/recovery/startup_recovery.h"
 
+#include <sys/param.h>
+
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/configuration/incarnation.h"
@@ -401,7 +403,9 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     settings->steady_time = config->steady_time;
     settings->key = (struct key_pair){.private = state->key, .public = startup->ports->keys->public_of(&state->key)};
     settings->vouch = startup->ports->keys->vouch;
-    settings->requests_max = REPLOG_REQUESTS_LIMIT;
+    /* Reads outlive their connections, so they need a limit. It follows the memory, as unapplied_bytes_max does. */
+    uint64_t reads_max = config->unapplied_bytes_max / REPLOG_READ_BYTES;
+    settings->requests_max = (uint32_t)MIN(MAX(reads_max, REPLOG_REQUESTS_LIMIT), REPLOG_READS_LIMIT);
     settings->request_timeout = config->request_timeout;
     settings->forward_timeout = config->forward_timeout;
     struct replog *replog = replog_new(settings, startup->functions, startup->machine, startup->ports->logger);

@@ -361,7 +361,7 @@ TEST(test_what_waits_is_bounded)
     for (uint64_t i = 0; i < ARRAY_COUNT(errors); i++) put_until(harness, 1, i, value_bytes, 0);
     take_errors(harness, 1, errors);
     for (uint64_t i = 0; i < ARRAY_COUNT(errors); i++) {
-        bool fits = (i + 1) * (value_bytes + 1024) <= REPLOG_WAITING_BYTES_MAX;
+        bool fits = (i + 1) * (value_bytes + 1024) <= REPLOG_WAITING_BYTES_MIN;
         assert_int_equal(errors[i], fits ? ERR_OK : ERR_OVERLOADED);
     }
     harness_free(harness);

@@ -145,8 +145,9 @@ struct memory_policy {
     struct timer measure_pause;
     uint64_t used_bytes; /* see struct kv_status */
 
-    uint64_t peak_store_bytes; /* since memory was last returned to the system */
-    bool releases_again;       /* once all compacted versions are freed */
+    uint64_t settled_store_bytes; /* when nothing last waited to be freed */
+    uint64_t peak_store_bytes;    /* since memory was last returned to the system */
+    bool releases_again;          /* once all compacted versions are freed */
 };
 
 enum view_state { VIEW_UNUSED, VIEW_PINNED, VIEW_EXPIRED };
@@ -216,7 +217,8 @@ struct kv {
     struct kv_views views;
     struct memory_policy memory;
 
-    struct kv_snapshot snapshot;         /* the one that is being written to the disk */
+    struct kv_snapshot snapshot; /* the one that is being written to the disk */
+    bool writes_snapshot;
     LIST_HEAD(, kv_backup) open_backups; /* without those that have expired */
 
     /* The old store, while it is being freed. `store` is a placeholder from then until kv_load_commit. */

@@ -124,7 +124,7 @@ static void kv_after_replay(void *machine)
     struct kv *kv = machine;
     while (kv->compaction_pending) {
         kv->compaction_pending = store_compact_step(kv->store, RECOVERY_COMPACT_SLOTS);
-        if (kv->time->memory.level == MEMORY_OK) break;
+        if (kv->time->memory.level == MEMORY_OK && kv->time->memory.retained_percent == 0) break;
     }
 }
 

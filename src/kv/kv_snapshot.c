@@ -113,7 +113,9 @@ static void kv_snapshot_release(struct kv *kv, struct kv_snapshot *snapshot)
 
 void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 {
-    kv_snapshot_capture(machine, &((struct kv *)machine)->snapshot, header);
+    struct kv *kv = machine;
+    kv->writes_snapshot = true;
+    kv_snapshot_capture(kv, &kv->snapshot, header);
 }
 
 void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
@@ -123,7 +125,9 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
 
 void kv_snapshot_end(void *machine)
 {
-    kv_snapshot_release(machine, &((struct kv *)machine)->snapshot);
+    struct kv *kv = machine;
+    kv->writes_snapshot = false;
+    kv_snapshot_release(kv, &kv->snapshot);
 }
 
 /* ---- loading a snapshot ---- */

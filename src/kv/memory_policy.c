@@ -71,6 +71,14 @@ static uint64_t kept_tombstone_bytes(const struct kv *kv)
     return unfreed_bytes(kv->store);
 }
 
+/* See replog_memory.retained_percent. Views and backups wait for clients, so they don't count, and expire instead. */
+static uint64_t policy_retained_bytes(struct kv *kv)
+{
+    bool will_free = kv->writes_snapshot || kv->compaction_held || kv->compaction_pending;
+    if (!will_free) kv->memory.settled_store_bytes = store_memory_bytes(kv->store);
+    return min_u64(least_bytes_without(kv->store, kv->memory.settled_store_bytes), unfreed_bytes(kv->store));
+}
+
 /* Returns the revision to compact if the store is above `percent` of the limit, or else 0. */
 static store_revision policy_revision_for(const struct kv *kv, unsigned percent)
 {
@@ -136,6 +144,7 @@ struct replog_memory memory_policy_check(void *machine)
     if (is_full != was_full) policy_log_level(kv, is_full);
 
     struct replog_memory state = {.level = MEMORY_OK, .overflows = policy->measured.overflow_bytes > 0};
+    if (percent_bytes > 0) state.retained_percent = policy_retained_bytes(kv) / percent_bytes;
     if (used_bytes < TIGHT_PERCENT * percent_bytes) return state;
     state.level = is_full ? MEMORY_FULL : MEMORY_TIGHT;
     /* The request is a revision, so it does no harm if it reaches the leader late or twice. */

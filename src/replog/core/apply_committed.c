@@ -138,6 +138,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
     struct raft_status status = raft_status(replog->raft);
     replog->apply_waits = false;
     if (replog->installing) return; /* the state may be gone, and the snapshot covers these entries */
+    if (replog->current.memory.retained_percent >= RETAINED_PERCENT_HOLDS_ALL) return;
     raft_index last = status.commit;
     if (last <= replog->current.applied) return;
     /* Raft keeps the entries in memory until it receives RAFT_APPLIED below, so the loop can use them without taking

@@ -21,7 +21,7 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
     dedup_init(&replog->forwards_accepted, 0);
     dedup_init(&replog->forwards_rejected, 0);
     replog->writes = mem_alloc_zero(REQUEST_SLOTS * sizeof replog->writes[0]);
-    replog->apply_left = UINT64_MAX; /* replay at startup has no budget */
+    replog->apply_left = UINT64_MAX; /* until the first tick or replayed batch */
     replog->next_sequence = 1;
     replog->oldest_sequence = 1;
     if (functions->commands.decode != NULL) replog->decode_buffer = mem_alloc_zero(functions->commands.decoded_bytes);
@@ -80,9 +80,15 @@ void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t un
         replog->log_bytes_since_snapshot += uncompressed_bytes;
     raft_recover_commit(replog->raft, commit);
     struct replog_effects effects = {0};
-    apply_committed(replog, &effects);
-    replog_check_memory(replog);
-    if (replog->functions->hooks.after_replay != NULL) replog->functions->hooks.after_replay(replog->machine);
+    replog->announced = raft_status(replog->raft).commit;
+    /* Free memory between the steps, as a running member does. One batch may rewrite the state many times. */
+    do {
+        apply_reset_budget(replog);
+        apply_committed(replog, &effects);
+        replog_check_memory(replog);
+        if (replog->functions->hooks.after_replay != NULL) replog->functions->hooks.after_replay(replog->machine);
+        replog->current.memory.retained_percent = 0; /* the hook has freed that */
+    } while (replog->apply_waits);
     replog_effects_free(&effects);
 }
 

@@ -61,7 +61,15 @@ struct replog_memory {
     enum memory_level level;
     uint64_t compact_to; /* the state machine's position up to which it asks to discard history; 0 if none */
     bool overflows;      /* a part of the state is on the disk (base/mem.h) */
+    /* How much the state has grown only because discarded history isn't freed yet, in percent of the memory limit. It
+       must fall even if no entry is applied. */
+    uint64_t retained_percent;
 };
+
+/* Entries can replace data faster than it is freed, above all while a snapshot is written. So from the first of these
+   values of retained_percent, a leader lets commands wait that copy data. From the second, a member applies nothing. */
+#define RETAINED_PERCENT_HOLDS_COPIES 25u
+#define RETAINED_PERCENT_HOLDS_ALL 100u
 
 /* The log's current time and position. The state machine may read them in any callback. */
 struct replog_current {

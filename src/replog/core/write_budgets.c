@@ -75,23 +75,31 @@ bool write_budgets_fit_window(const struct replog *replog, const struct proposal
            shares_allow(&replog->write_shares, proposal->owner, proposal->weight, slots);
 }
 
+static bool backlog_accepts(const struct replog *replog, raft_term term, struct replog_cost cost)
+{
+    if (cost.work == 0) return true;
+    if (replog->current.applied_term != term) return false; /* the cost of earlier leaders' entries isn't known */
+    if (cost.growth_bytes > 0 && replog->current.memory.retained_percent >= RETAINED_PERCENT_HOLDS_COPIES) return false;
+    return replog->backlog.work / REPLOG_QUEUE_ITERATIONS < replog->config.apply_work_max &&
+           replog->backlog.growth_bytes < replog->config.raft.unapplied_bytes_max;
+}
+
 bool write_budgets_fit_backlog(struct replog *replog, const struct raft_status *status, struct proposal *proposal)
 {
     const struct replog_config *config = &replog->config;
     if (status->role != RAFT_LEADER || proposal->owner == 0) return true;
     /* The other half is for the last command, and for the leader's own ones, such as compactions. */
     if (status->unapplied_bytes > config->raft.unapplied_bytes_max / 2) return false;
+    /* The others may commit ahead of this disk. This limit is above the one at which leadership moves for that. */
+    if (status->undurable_bytes > config->raft.unapplied_bytes_max / 4 * 3) return false;
 
     const struct replog_command_callbacks *commands = &replog->functions->commands;
     if (commands->worst_case == NULL || entry_type_of(proposal->entry) != ENTRY_COMMAND) return true;
 
-    /* What the entries of earlier leaders may cost isn't known. */
-    bool is_full = replog->current.applied_term != status->term ||
-                   replog->backlog.work / REPLOG_QUEUE_ITERATIONS >= config->apply_work_max ||
-                   replog->backlog.growth_bytes >= config->raft.unapplied_bytes_max;
-    if (is_full && proposal->worst_case.work > 0) return false; /* it has been evaluated before */
+    /* Don't evaluate a waiting command again in each loop iteration. */
+    if (!backlog_accepts(replog, status->term, proposal->worst_case)) return false;
     proposal->worst_case = commands->worst_case(replog->machine, proposal->entry, status->unapplied_bytes);
-    return !is_full || proposal->worst_case.work == 0;
+    return backlog_accepts(replog, status->term, proposal->worst_case);
 }
 
 void write_budgets_charge_backlog(struct replog *replog, const struct proposal *proposal, raft_index index)

@@ -10,6 +10,7 @@ kv_tests = [
     'outcomes',
     'prefix_quota',
     'retention',
+    'write_budgets',
     'revision_times',
     'revision_view',
     'txn_format',

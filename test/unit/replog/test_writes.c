@@ -352,16 +352,24 @@ TEST(test_a_greedy_owner)
     harness_stabilize(harness);
     for (int round = 0; round < 3; round++) {
         for (member_id id = 1; id <= 3; id++) {
-            assert_int_equal(count_rejected(harness, id, harness_put, 5), 4);
-            assert_int_equal(count_rejected(harness, id, harness_put, 6), 7);
+            assert_int_equal(count_rejected(harness, id, harness_put, 5), 0); /* writes wait instead */
+            assert_int_equal(count_rejected(harness, id, harness_put, 6), 0);
             assert_int_equal(count_rejected(harness, id, harness_read, 5), 4);
             assert_int_equal(count_rejected(harness, id, harness_read, 6), 7);
             assert_int_equal(count_rejected(harness, id, renew, 5), 4);
             assert_int_equal(count_rejected(harness, id, renew, 6), 7);
         }
-        harness_stabilize(harness);
+        harness_run(harness, 3 * HARNESS_HEARTBEAT); /* renewals beyond the leader's limit are sent again */
     }
     requests_end(harness);
+}
+
+/* Makes 10 puts for the owner. Returns how many of them the leader has appended at once; the others wait. */
+static uint64_t count_appended(struct harness *harness, member_id leader, uint64_t owner)
+{
+    raft_index before = harness->members[leader].status.raft.last_index;
+    assert_int_equal(count_rejected(harness, leader, harness_put, owner), 0);
+    return harness->members[leader].status.raft.last_index - before;
 }
 
 /* Expensive commands have a higher admission weight. One of them is always admitted. */
@@ -372,13 +380,13 @@ TEST(test_expensive_commands)
     member_id leader = harness_elect(harness);
     for (int round = 0; round < 3; round++) {
         harness->work = KV_APPLY_VISITS_MAX;
-        assert_int_equal(count_rejected(harness, leader, harness_put, 5), 8);
+        assert_in_range(count_appended(harness, leader, 5), 2, REPLOG_QUEUE_ITERATIONS - 1);
         harness->work = KV_APPLY_VISITS_MAX * REPLOG_QUEUE_ITERATIONS;
-        assert_int_equal(count_rejected(harness, leader, harness_put, 6), 9);
+        assert_int_equal(count_appended(harness, leader, 6), 1);
         harness->work = 0;
-        assert_int_equal(count_rejected(harness, leader, harness_put, 7), 9);
+        assert_true(count_appended(harness, leader, 7) >= 1);
         harness_stabilize(harness);
-        assert_int_equal(count_rejected(harness, leader, harness_put, 7), 0);
+        assert_int_equal(count_appended(harness, leader, 7), 10);
         harness_stabilize(harness);
     }
     requests_end(harness);

@@ -22,6 +22,7 @@ sim_sources = files(
     'clients/sim_rest.c',
     'clients/sim_session.c',
     'clients/sim_tenant.c',
+    'faults/sim_crowd.c',
     'clients/sim_users.c',
     'clients/sim_watchers.c',
     'clients/sim_workload.c',

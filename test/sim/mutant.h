@@ -37,6 +37,9 @@
     X(READ_BEFORE_OWN_COMMIT, "a leader returns a read index before committing an entry of its own term")              \
     X(REUSES_READ_CONFIRMATION, "a read barrier also confirms reads that arrived after it started")                    \
     X(READ_BEFORE_APPLIED, "a read is served before its read index is applied")                                        \
+    X(BACKLOG_ENDS_AT_DEADLINE, "the leader's backlog is released when a write times out")                             \
+    X(COPY_IGNORES_PENDING, "a copy is weighed by the applied value, although a larger one is in the log")             \
+    X(CROWD_REJECTED, "a write that exceeds its owner's share is rejected instead of waiting")                         \
     X(APPLIES_TWICE, "a duplicate command is applied twice")                                                           \
     X(OLD_BLOCKS_COUNT, "stale blocks of a recycled WAL segment are accepted as new")                                  \
     X(TORN_RECYCLED_BLOCK_IS_CORRUPT, "a torn block in a recycled WAL segment is treated as corruption")               \

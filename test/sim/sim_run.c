@@ -14,6 +14,7 @@
 #include "test/sim/clients/sim_users.h"
 #include "test/sim/clients/sim_watchers.h"
 #include "test/sim/faults/sim_attacker.h"
+#include "test/sim/faults/sim_crowd.h"
 #include "test/sim/faults/sim_insider.h"
 #include "test/sim/faults/sim_panic.h"
 #include "test/sim/mutant.h"
@@ -675,6 +676,17 @@ static bool draw_slow_only(const struct sim_world *world, const struct sim_run_o
     return true;
 }
 
+/* Share of the seeds that end with sim_crowd.h. */
+#define CROWD_PER_MILLE 50u
+
+static bool draw_crowd(const struct sim_world *world, const struct sim_run_options *options)
+{
+    struct random random;
+    sim_world_random(world, "has crowd", 0, &random);
+    if (options->faults == (sim_fault_set)1 << SIM_FAULT_CROWD) return true;
+    return sim_faults_have(options->faults, SIM_FAULT_CROWD) && random_chance(&random, CROWD_PER_MILLE);
+}
+
 /* Share of the seeds with a witness that have small segments and frequent snapshots. */
 #define SHORT_LOG_PER_MILLE 500u
 
@@ -989,6 +1001,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_init(&run->world, options.seed);
     run->world.trace = options.trace;
     draw_options(&run->world, &options);
+    bool has_crowd = draw_crowd(&run->world, &options);
     run->is_slow_only = draw_slow_only(&run->world, given, &options);
     sim_world_random(&run->world, "run", 0, &random);
     draw_config(&random, options.load, &config);
@@ -1112,4 +1125,5 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_free(&run->world);
     mem_free(run);
     sim_overflow_end();
+    if (has_crowd && report->outcome == SIM_RUN_CLEAN) sim_crowd_run(&options, logged, report);
 }

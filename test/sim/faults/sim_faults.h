@@ -79,7 +79,8 @@
     X(SWAP, "swap", OPERATOR, "two members swapped their addresses")                                                   \
     X(LIST, "list", OPERATOR, "a node restarted with a partial or outdated member list")                               \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")                                            \
-    X(PANIC, "panic", OPERATOR, "`coracle recover` interrupted, or run on the wrong member")
+    X(PANIC, "panic", OPERATOR, "`coracle recover` interrupted, or run on the wrong member")                           \
+    X(CROWD, "crowd", PROCESS, "a crowd of clients, beside one whose writes expire in the log")
 
 #define SIM_FAULT_ENUM(name, word, group, text) SIM_FAULT_##name,
 enum sim_fault { SIM_FAULTS(SIM_FAULT_ENUM) SIM_FAULT_COUNT };
@@ -90,8 +91,8 @@ enum sim_fault_group { SIM_FAULT_GROUPS(SIM_FAULT_GROUP_ENUM) SIM_FAULT_GROUP_CO
 
 /* A set of kinds, with one bit for each. */
 typedef uint64_t sim_fault_set;
-_Static_assert(SIM_FAULT_COUNT <= 63, "a set has one bit for each kind");
-#define SIM_FAULTS_ALL (((sim_fault_set)1 << SIM_FAULT_COUNT) - 1)
+_Static_assert(SIM_FAULT_COUNT <= 64, "a set has one bit for each kind");
+#define SIM_FAULTS_ALL (UINT64_MAX >> (64 - SIM_FAULT_COUNT))
 
 static inline bool sim_faults_have(sim_fault_set set, enum sim_fault fault)
 {

@@ -504,6 +504,7 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_INSIDER:       /* sim_insider.h */
     case SIM_FAULT_MAJORITY_ONLY: /* sim_liveness.h */
     case SIM_FAULT_ALL_DISKS_SLOW:
+    case SIM_FAULT_CROWD:     /* sim_crowd.h */
     case SIM_FAULT_PANIC:     /* sim_panic.h */
     case SIM_FAULT_SLOW_ONLY: /* sim_slow_check.h */
     case SIM_FAULT_MEMBERS:   /* sim_members.h */
@@ -620,7 +621,7 @@ static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
     if (fault == SIM_FAULT_ALTERNATE_OUTAGE) return sim_cluster_had_witness(nemesis->cluster);
     return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_INSIDER && fault != SIM_FAULT_MEMBERS &&
            fault != SIM_FAULT_MAJORITY_ONLY && fault != SIM_FAULT_ALL_DISKS_SLOW && fault != SIM_FAULT_LOST_MAJORITY &&
-           fault != SIM_FAULT_SLOW_ONLY && fault != SIM_FAULT_PANIC;
+           fault != SIM_FAULT_SLOW_ONLY && fault != SIM_FAULT_PANIC && fault != SIM_FAULT_CROWD;
 }
 
 /* Gives most of the weight to one scenario, to crash points or to alternating outages, and disables some other

@@ -354,10 +354,12 @@ TEST(test_a_greedy_owner)
         for (member_id id = 1; id <= 3; id++) {
             assert_int_equal(count_rejected(harness, id, harness_put, 5), 0); /* writes wait instead */
             assert_int_equal(count_rejected(harness, id, harness_put, 6), 0);
-            assert_int_equal(count_rejected(harness, id, harness_read, 5), 4);
-            assert_int_equal(count_rejected(harness, id, harness_read, 6), 7);
-            assert_int_equal(count_rejected(harness, id, renew, 5), 4);
-            assert_int_equal(count_rejected(harness, id, renew, 6), 7);
+            assert_int_equal(count_rejected(harness, id, harness_read, 5), 0);
+            assert_int_equal(count_rejected(harness, id, harness_read, 5), 10);
+            assert_int_equal(count_rejected(harness, id, harness_read, 6), 9);
+            assert_int_equal(count_rejected(harness, id, renew, 5), 0);
+            assert_int_equal(count_rejected(harness, id, renew, 5), 10);
+            assert_int_equal(count_rejected(harness, id, renew, 6), 9);
         }
         harness_run(harness, 3 * HARNESS_HEARTBEAT); /* renewals beyond the leader's limit are sent again */
     }

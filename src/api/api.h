@@ -37,6 +37,7 @@ struct api_encryption {
     bool has_certificate;
     double certificate_days_left;
     uint64_t certificates_rejected; /* how often reloading the certificate files failed */
+    uint64_t handshakes_closed;
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 

@@ -41,6 +41,10 @@
 /* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */
 #define CONNECTIONS_ADVISED_COUNT 10000u
 
+/* About what a gRPC connection with TLS takes, so a crowd that fits can also queue. A queued handshake takes an eighth
+   of this, mostly in the kernel. */
+#define LIMIT_BYTES_PER_HANDSHAKE (48u * 1024)
+
 /* A lower memory limit has no headroom for heap tuning. Prefaulting runs up to 32 MiB ahead of the heap. With huge
    pages, a single page fault takes 2 MiB. */
 #define HEAP_TUNING_LIMIT_BYTES_MIN (512ull * 1024 * 1024)
@@ -247,10 +251,18 @@ static enum error context_start_limits(void *user, char text[static ERROR_TEXT_B
     return apply_open_files_limit(context, text);
 }
 
+/* A limit of 0 is none. */
+static void limit_client_handshakes(struct context *context, uint64_t limit_bytes)
+{
+    if (context->client_tls == NULL) return;
+    os_tls_security(context->client_tls)->handshakes_max =
+        limit_bytes > 0 ? limit_bytes / LIMIT_BYTES_PER_HANDSHAKE : SIZE_MAX;
+}
+
 static struct memory_measurement context_measure_memory(void *user)
 {
-    (void)user;
     struct os_overflow_status status = os_overflow_status();
+    if (status.limit_bytes > 0) limit_client_handshakes(user, status.limit_bytes);
     return (struct memory_measurement){status.limit_bytes, status.overflow_bytes};
 }
 
@@ -285,10 +297,11 @@ static bool accepts_unverified_hosts(const struct config *config, enum tls_port 
 static struct api_encryption certificate_status(const struct os_tls *tls)
 {
     struct os_tls_report report = tls != NULL ? os_tls_report(tls) : (struct os_tls_report){0};
-    if (report.ends_at == 0) return (struct api_encryption){0};
+    if (report.ends_at == 0) return (struct api_encryption){.handshakes_closed = report.closed_handshakes};
     return (struct api_encryption){.has_certificate = true,
                                    .certificate_days_left = (double)(report.ends_at - (int64_t)time(NULL)) / 86400,
-                                   .certificates_rejected = report.rejected_reloads};
+                                   .certificates_rejected = report.rejected_reloads,
+                                   .handshakes_closed = report.closed_handshakes};
 }
 
 static void warn_about_missing_tls(struct context *context)
@@ -650,6 +663,7 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
         return ERR_CONFIG;
     }
     warn_about_missing_tls(context);
+    limit_client_handshakes(context, context->server_config.memory_limit_bytes);
     context->net = os_net_new(context->loop, context->logger);
     context->member_net = new_tls_port(context, context->member_tls);
     enable_simulated_partitions(context);

@@ -331,6 +331,7 @@ class Test(e2e.TestCase):
         writer.finish()
         self.assertEqual(writer.failed, 0)
         self.assertIn("too many handshakes are in progress", node.log())
+        e2e.wait_until(lambda: node.metrics()['coracle_tls_handshakes_closed_total{port="api_port"}'] > 0, "the evictions are counted")
 
     def test_certificates_that_a_node_makes_itself(self):
         cluster = self.cluster(3, {**FAST, "auto-tls": "true", "peer-auto-tls": "true"})

@@ -454,7 +454,8 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 {
     static const char *const ports[] = {[API_CLIENT_PORT] = "api_port", [API_MEMBER_PORT] = "rpc_port"};
     static const char exposed[] = "coracle_unencrypted_port", days[] = "coracle_certificate_days_left",
-                      rejected[] = "coracle_certificates_refused_total";
+                      rejected[] = "coracle_certificates_refused_total",
+                      closed[] = "coracle_tls_handshakes_closed_total";
     metric_header(out, exposed, "gauge", "1 if other hosts can connect to this port without TLS.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %d\n", exposed, ports[i], host->encryption[i].is_exposed);
@@ -468,6 +469,11 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", rejected, ports[i],
                              host->encryption[i].certificates_rejected);
+    }
+    metric_header(out, closed, "counter", "Inbound TLS handshakes that timed out, or were evicted for others.");
+    for (unsigned i = 0; i < API_PORT_COUNT; i++) {
+        buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", closed, ports[i],
+                             host->encryption[i].handshakes_closed);
     }
 }
 

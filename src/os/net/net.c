@@ -847,6 +847,7 @@ static enum error net_port_listen(struct net *port, const char *host, uint16_t t
         mem_free(listener);
         return error;
     }
+    if (own->accepted != NULL) handshakes_limit_fds(own->accepted, listener_files_end(listener->socket));
     listener->port = own;
     listener->handler = handler;
     listener->user = user;

@@ -466,6 +466,11 @@ uint16_t listener_port(const struct listener *listener)
     return listener->port;
 }
 
+int listener_files_end(const struct listener *listener)
+{
+    return listener->files_end;
+}
+
 static void listener_closed(uv_handle_t *handle)
 {
     struct listener *listener = handle->data;

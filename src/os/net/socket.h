@@ -83,6 +83,9 @@ struct connection_security {
     struct os_connection (*secure)(struct connection_security *security, int fd, const char *host);
     bool is_peer_port;
     const char *failure_event; /* the event that is logged if an accepted connection fails the handshake */
+    /* The most inbound handshakes, queued ones included. It may change at any time. HANDSHAKES_MAX are always allowed. */
+    size_t handshakes_max;
+    uint64_t closed_handshake_count; /* inbound handshakes that were evicted or timed out */
 };
 
 /* ---- parsing, resolving and formatting socket addresses ---- */
@@ -124,7 +127,7 @@ void os_address_format(const struct sockaddr_storage *address, char out[NET_ADDR
  * pending connection would make the loop spin.
  */
 
-#define LISTENER_BACKLOG 1024
+#define LISTENER_BACKLOG 65535        /* net.core.somaxconn lowers it */
 #define LISTENER_ACCEPTS_PER_EVENT 32 /* so that accepting can't starve established streams */
 #define LISTENER_PAUSE_MS 100         /* after running out of descriptors or memory */
 
@@ -146,6 +149,8 @@ enum error listener_open(struct listeners *listeners, const char *host, uint16_t
                          listener_accepted *accepted, void *user, struct listener **out,
                          char text[static ERROR_TEXT_BYTES]);
 uint16_t listener_port(const struct listener *listener);
+/* Returns the lowest descriptor number that the listener rejects. */
+int listener_files_end(const struct listener *listener);
 /* May be called from the listener's callback. With `drains_backlog`, accepts all pending connections first. */
 void listener_close(struct listener *listener, bool drains_backlog);
 

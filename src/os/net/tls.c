@@ -877,7 +877,9 @@ void os_tls_unwatch(struct os_tls *tls)
 
 struct os_tls_report os_tls_report(const struct os_tls *tls)
 {
-    return tls->report;
+    struct os_tls_report report = tls->report;
+    report.closed_handshakes = tls->security.closed_handshake_count;
+    return report;
 }
 
 /* ---- creating and freeing ---- */

@@ -2,23 +2,35 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
-#include <netinet/in.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "base/mem.h"
 #include "base/random.h"
 
 #define WORKER_NICENESS 5
 #define JOBS_MAX 2u
-#define PEER_PORT_JOBS_MAX 1u /* concurrent worker jobs for inbound handshakes on the peer port */
-#define HANDSHAKES_MIN 8u     /* this many concurrent handshakes are allowed even if file descriptors are scarce */
-#define LOG_INTERVAL_MS 1000  /* minimum interval between logged failures */
-#define DROP_BYTES 4096       /* read size for draining a rejected peer */
+#define PEER_PORT_JOBS_MAX 1u   /* concurrent worker jobs for inbound handshakes on the peer port */
+#define HANDSHAKES_MIN 8u       /* this many concurrent handshakes are allowed even if file descriptors are scarce */
+#define LOG_INTERVAL_MS 1000    /* minimum interval between logged failures */
+#define DROP_BYTES 4096         /* read size for draining a rejected peer */
+#define TLS_HANDSHAKE_RECORD 22 /* RFC 8446 §5.1 */
+/* A worker gets new work only once in a loop iteration, which takes long under load. So a job has several flights. */
+#define JOB_FLIGHTS_MAX 16u
+
+/* A peer's time is counted in ticks, so that a pause of this process doesn't count. */
+#define TICK_MS 100u
+#define FLIGHT_MS 10u /* the charge for each flight; otherwise a peer could send single bytes forever */
+/* The grace period. With the shortest, a silent flood passes through the slots about as fast as workers can respond. */
+#define GRACE_MS_MAX (HANDSHAKE_MS / 2u)
+#define GRACE_MS_MIN 300u
+#define GRACE_LOST_MS 20u    /* for each eviction */
+#define GRACE_REGAINED_MS 5u /* for each tick */
 
 /*
  * The states of a handshake:
@@ -37,15 +49,21 @@ enum handshake_stage {
     STAGE_COUNT,
 };
 
-struct source_address {
-    uint8_t bytes[16];
-};
+TAILQ_HEAD(handshake_list, tls_handshake);
 
 /* A source address with at least one handshake in progress. */
 struct handshake_source {
-    struct source_address address;
-    size_t count, stage_counts[STAGE_COUNT];
-    LIST_ENTRY(handshake_source) in_all;
+    struct hash_link in_sources;
+    uint64_t hash; /* identifies the address */
+    size_t count, started_count, stage_counts[STAGE_COUNT];
+    struct handshake_list hellos;           /* its part of handshakes.hellos */
+    TAILQ_ENTRY(handshake_source) in_turns; /* while it has hellos */
+};
+
+struct handshake_job {
+    uv_work_t work;
+    size_t count;
+    struct tls_handshake *handshakes[JOB_FLIGHTS_MAX];
 };
 
 struct tls_handshake {
@@ -57,11 +75,10 @@ struct tls_handshake {
     bool abandoned; /* canceled while running on a worker; closed when the job completes */
     handshake_done *done;
     void *user;
-    uint64_t deadline_ms;
-    TAILQ_ENTRY(tls_handshake) in_all;
-    TAILQ_ENTRY(tls_handshake) in_queue;
+    bool is_started;
+    uint32_t peer_ms; /* how long the peer has made us wait */
+    TAILQ_ENTRY(tls_handshake) in_all, in_started, in_queue, in_source;
     uv_poll_t poll;
-    uv_work_t work;
     enum connection_step step;
     char peer[NET_ADDRESS_TEXT_BYTES];
 };
@@ -72,15 +89,18 @@ struct handshakes {
     struct connection_security *security;
     bool accepts;
     bool has_low_priority;
-    size_t count_max, job_count_max;
+    size_t job_count_max;
     int reserved_fd_min; /* descriptors from this number up are reserved for other uses */
 
-    TAILQ_HEAD(, tls_handshake) all; /* oldest first, which is also deadline order */
-    TAILQ_HEAD(, tls_handshake) queue;
-    LIST_HEAD(, handshake_source) sources;
-    size_t count, stage_counts[STAGE_COUNT];
+    struct handshake_list all, started;    /* oldest first, like all these lists */
+    struct handshake_list hellos, flights; /* the QUEUED handshakes that aren't started, and those that are */
+    struct hash_table sources;
+    TAILQ_HEAD(, handshake_source) turns;
+    size_t count, started_count, stage_counts[STAGE_COUNT];
     size_t job_count;
-    enum handshake_stage last_job_stage;
+    bool starts_newest;
+    uint32_t grace_ms;
+    uint64_t seed;
     struct random random;
 
     size_t references; /* held by the creator, by the timer, and by each handshake */
@@ -94,43 +114,36 @@ static void start_handshake_jobs(struct handshakes *all);
 static void handshakes_unref(struct handshakes *all)
 {
     CHECK(all->references > 0);
-    if (--all->references == 0) mem_free(all);
+    if (--all->references > 0) return;
+    hash_table_free(&all->sources);
+    mem_free(all);
 }
 
 /* ---- counting by source and stage ---- */
 
-/* All Unix socket peers count as one source. So does an IPv6 /64, which usually belongs to one host. */
-static struct source_address source_address_of(int fd)
+static uint64_t hash_of_source(const struct hash_link *link, uint64_t seed)
 {
-    struct source_address address = {0};
-    struct sockaddr_storage peer = {0};
-    socklen_t size = sizeof peer;
-    if (getpeername(fd, (struct sockaddr *)&peer, &size) != 0) return address;
-    if (peer.ss_family == AF_INET) {
-        memcpy(address.bytes + 12, &((const struct sockaddr_in *)&peer)->sin_addr, 4);
-    } else if (peer.ss_family == AF_INET6) {
-        const struct in6_addr *v6 = &((const struct sockaddr_in6 *)&peer)->sin6_addr;
-        size_t offset = IN6_IS_ADDR_V4MAPPED(v6) ? 12 : 0;
-        memcpy(address.bytes + offset, v6->s6_addr + offset, offset > 0 ? 4 : 8);
+    (void)seed;
+    return CONTAINER_OF(link, struct handshake_source, in_sources)->hash;
+}
+
+static struct handshake_source *find_or_add_source(struct handshakes *all, const char *peer)
+{
+    uint64_t hash = random_mix(address_origin(peer) ^ all->seed);
+    for (struct hash_link *link = hash_table_chain(&all->sources, hash); link != NULL; link = link->next) {
+        if (hash_of_source(link, 0) == hash) return CONTAINER_OF(link, struct handshake_source, in_sources);
     }
-    return address;
+    struct handshake_source *source = mem_alloc_zero(sizeof *source);
+    source->hash = hash;
+    TAILQ_INIT(&source->hellos);
+    hash_table_insert(&all->sources, &source->in_sources, hash_of_source, 0);
+    return source;
 }
 
 static void add_to_counts(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
-    struct source_address address = source_address_of(handshake->connection.fd);
-    struct handshake_source *source;
-    LIST_FOREACH (source, &all->sources, in_all) {
-        if (memcmp(&source->address, &address, sizeof address) == 0) break;
-    }
-    if (source == NULL) {
-        source = mem_alloc_zero(sizeof *source);
-        source->address = address;
-        LIST_INSERT_HEAD(&all->sources, source, in_all);
-    }
-
-    handshake->source = source;
+    struct handshake_source *source = handshake->source = find_or_add_source(all, handshake->peer);
     source->count++;
     source->stage_counts[handshake->stage]++;
     all->count++;
@@ -143,8 +156,10 @@ static void remove_from_counts(struct tls_handshake *handshake)
     handshake->all->count--;
     handshake->all->stage_counts[handshake->stage]--;
     source->stage_counts[handshake->stage]--;
+    handshake->all->started_count -= handshake->is_started;
+    source->started_count -= handshake->is_started;
     if (--source->count > 0) return;
-    LIST_REMOVE(source, in_all);
+    hash_table_remove(&handshake->all->sources, &source->in_sources, source->hash);
     mem_free(source);
 }
 
@@ -156,6 +171,53 @@ static void advance_stage(struct tls_handshake *handshake, enum handshake_stage 
     handshake->stage = stage;
     handshake->all->stage_counts[stage]++;
     handshake->source->stage_counts[stage]++;
+}
+
+/* ---- queues ---- */
+
+static void enqueue_handshake(struct tls_handshake *handshake)
+{
+    struct handshakes *all = handshake->all;
+    struct handshake_source *source = handshake->source;
+    handshake->state = QUEUED;
+    advance_stage(handshake, STAGE_HELLO);
+    TAILQ_INSERT_TAIL(handshake->is_started ? &all->flights : &all->hellos, handshake, in_queue);
+    if (handshake->is_started) return;
+
+    if (TAILQ_EMPTY(&source->hellos)) TAILQ_INSERT_TAIL(&all->turns, source, in_turns);
+    TAILQ_INSERT_TAIL(&source->hellos, handshake, in_source);
+}
+
+static void dequeue_handshake(struct tls_handshake *handshake)
+{
+    struct handshakes *all = handshake->all;
+    struct handshake_source *source = handshake->source;
+    CHECK(handshake->state == QUEUED);
+    TAILQ_REMOVE(handshake->is_started ? &all->flights : &all->hellos, handshake, in_queue);
+    if (handshake->is_started) return;
+
+    TAILQ_REMOVE(&source->hellos, handshake, in_source);
+    TAILQ_REMOVE(&all->turns, source, in_turns);
+    if (!TAILQ_EMPTY(&source->hellos)) TAILQ_INSERT_TAIL(&all->turns, source, in_turns);
+}
+
+static bool has_slot_for(const struct handshakes *all, const struct handshake_source *source)
+{
+    return !all->accepts || source->started_count + all->started_count < HANDSHAKES_MAX;
+}
+
+/* Returns the handshake to start next, or NULL if none may start. */
+static struct tls_handshake *next_hello(const struct handshakes *all)
+{
+    struct tls_handshake *newest = TAILQ_LAST(&all->hellos, handshake_list);
+    if (newest == NULL || (all->accepts && all->started_count == HANDSHAKES_MAX)) return NULL;
+    if (all->starts_newest && has_slot_for(all, newest->source)) return newest;
+
+    const struct handshake_source *source;
+    TAILQ_FOREACH (source, &all->turns, in_turns) {
+        if (has_slot_for(all, source)) return TAILQ_FIRST(&source->hellos);
+    }
+    return NULL;
 }
 
 /* ---- closing ---- */
@@ -172,7 +234,8 @@ static void unlink_handshake(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
     CHECK(handshake->state != RUNNING && handshake->state != CLOSED);
-    if (handshake->state == QUEUED) TAILQ_REMOVE(&all->queue, handshake, in_queue);
+    if (handshake->state == QUEUED) dequeue_handshake(handshake);
+    if (handshake->is_started) TAILQ_REMOVE(&all->started, handshake, in_started);
     TAILQ_REMOVE(&all->all, handshake, in_all);
     remove_from_counts(handshake);
     handshake->state = CLOSED;
@@ -222,55 +285,79 @@ static void fail_handshake(struct tls_handshake *handshake, enum connection_step
     }
 }
 
-/* ---- deadlines ---- */
+/* Closes a handshake that takes too long, or whose slot is needed. */
+static void cut_handshake_short(struct tls_handshake *handshake, const char *why)
+{
+    struct handshakes *all = handshake->all;
+    if (handshake->state != REJECTED) {
+        all->security->closed_handshake_count += all->accepts;
+        all->grace_ms = MAX(all->grace_ms - GRACE_LOST_MS, GRACE_MS_MIN);
+        log_handshake_failure(handshake, why);
+        handshake->done(handshake->user,
+                        &(struct handshake_outcome){.step = CONNECTION_FAILED, .peer = handshake->peer, .why = why});
+    }
+    close_handshake(handshake);
+}
 
-static void arm_handshake_timer(struct handshakes *all);
+static void evict_handshake(struct tls_handshake *handshake)
+{
+    cut_handshake_short(handshake, "too many handshakes are in progress; evicted this one for a new connection");
+}
 
-static void expire_handshakes(uv_timer_t *timer)
+/* ---- slow peers ---- */
+
+/* Closes the handshake if that uses up its time. */
+static void charge_peer_time(struct tls_handshake *handshake, uint32_t time_ms)
+{
+    handshake->peer_ms += time_ms;
+    if (handshake->peer_ms <= HANDSHAKE_MS) return;
+    cut_handshake_short(handshake, "timed out after 10 s; the peer is too slow or sent nothing");
+}
+
+static void handshakes_tick(uv_timer_t *timer)
 {
     struct handshakes *all = timer->data;
-    uint64_t now_ms = uv_now(timer->loop);
     os_loop_note_event(all->loop);
     for (struct tls_handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
         next = TAILQ_NEXT(handshake, in_all);
-        if (handshake->deadline_ms > now_ms) break;
-        if (handshake->state == RUNNING) continue; /* checked again when the worker is done */
-        if (handshake->state == REJECTED) {
-            close_handshake(handshake);
-            continue;
-        }
-        if (handshake->state == QUEUED) TAILQ_REMOVE(&all->queue, handshake, in_queue);
-        handshake->state = WAITING;
-        uv_poll_stop(&handshake->poll);
-        fail_handshake(handshake, CONNECTION_FAILED, "timed out after 10 s; the peer is too slow or sent nothing");
-        if (handshake->state == REJECTED) close_handshake(handshake);
+        if (handshake->state == WAITING || handshake->state == REJECTED) charge_peer_time(handshake, TICK_MS);
     }
-    arm_handshake_timer(all);
+    all->grace_ms = MIN(all->grace_ms + GRACE_REGAINED_MS, GRACE_MS_MAX);
+    start_handshake_jobs(all);
+    if (all->count == 0 && all->grace_ms == GRACE_MS_MAX) uv_timer_stop(timer);
 }
 
-static void arm_handshake_timer(struct handshakes *all)
+/* Frees a slot for the source whose turn it is, but not at the cost of one that has fewer. Returns false if it can't. */
+static bool evict_slow_peer(struct handshakes *all)
 {
-    uint64_t now_ms = uv_now(all->timer.loop);
+    const struct handshake_source *next = TAILQ_FIRST(&all->turns);
+    if (next == NULL) return false;
+
+    uint32_t grace_ms = all->security->is_peer_port ? GRACE_MS_MIN : all->grace_ms; /* members are no crowd */
     struct tls_handshake *handshake;
-    TAILQ_FOREACH (handshake, &all->all, in_all) {
-        if (handshake->state == RUNNING) continue;
-        uint64_t in_ms = handshake->deadline_ms > now_ms ? handshake->deadline_ms - now_ms : 0;
-        uv_timer_start(&all->timer, expire_handshakes, in_ms, 0);
-        return;
+    TAILQ_FOREACH (handshake, &all->started, in_started) {
+        bool is_slow = handshake->state == WAITING && handshake->peer_ms > grace_ms;
+        if (handshake->state == REJECTED || (is_slow && handshake->source->started_count >= next->started_count)) break;
     }
+    if (handshake != NULL) evict_handshake(handshake);
+    return handshake != NULL;
 }
 
 /* ---- jobs ---- */
 
-static void run_handshake_job(uv_work_t *job)
+static void run_handshake_job(uv_work_t *work)
 {
     static _Thread_local bool is_nice;
-    struct tls_handshake *handshake = job->data;
-    if (handshake->all->has_low_priority && !is_nice) {
+    const struct handshakes *all = work->data;
+    struct handshake_job *job = CONTAINER_OF(work, struct handshake_job, work);
+    if (all->has_low_priority && !is_nice) {
         setpriority(PRIO_PROCESS, 0, WORKER_NICENESS); /* on Linux this changes only the calling thread */
         is_nice = true;
     }
-    handshake->step = handshake->connection.operations->handshake(&handshake->connection);
+    for (size_t i = 0; i < job->count; i++) {
+        struct tls_handshake *handshake = job->handshakes[i];
+        handshake->step = handshake->connection.operations->handshake(&handshake->connection);
+    }
 }
 
 static void complete_handshake(struct tls_handshake *handshake)
@@ -281,13 +368,8 @@ static void complete_handshake(struct tls_handshake *handshake)
     handshake->done(handshake->user, &outcome);
 }
 
-static void handshake_job_done(uv_work_t *job, int status)
+static void finish_flight(struct tls_handshake *handshake)
 {
-    struct tls_handshake *handshake = job->data;
-    struct handshakes *all = handshake->all;
-    CHECK(status == 0);
-    os_loop_note_event(all->loop);
-    all->job_count--;
     handshake->state = WAITING;
     if (handshake->abandoned) {
         close_handshake(handshake);
@@ -303,52 +385,54 @@ static void handshake_job_done(uv_work_t *job, int status)
     } else {
         fail_handshake(handshake, handshake->step, handshake->connection.operations->failure(&handshake->connection));
     }
-    if (!uv_is_closing((uv_handle_t *)&all->timer)) arm_handshake_timer(all);
+    if (handshake->state == WAITING) charge_peer_time(handshake, FLIGHT_MS);
+}
+
+static void handshake_job_done(uv_work_t *work, int status)
+{
+    struct handshakes *all = work->data;
+    struct handshake_job *job = CONTAINER_OF(work, struct handshake_job, work);
+    CHECK(status == 0);
+    os_loop_note_event(all->loop);
+    for (size_t i = 0; i < job->count; i++) finish_flight(job->handshakes[i]);
+    mem_free(job);
+    all->job_count--;
     start_handshake_jobs(all);
 }
 
-/* Chooses the next handshake for a worker thread: the first queued one from the source address with the fewest
-   handshakes in progress. On a tie, it prefers a different stage than the previous job's, so that new ClientHellos and
-   half-finished handshakes can't starve each other. */
-static struct tls_handshake *next_handshake_job(const struct handshakes *all)
-{
-    struct tls_handshake *best = TAILQ_FIRST(&all->queue), *handshake;
-    if (!all->accepts) return best;
-    TAILQ_FOREACH (handshake, &all->queue, in_queue) {
-        size_t count = handshake->source->count, best_count = best->source->count;
-        bool is_other_stage = handshake->stage != all->last_job_stage && best->stage == all->last_job_stage;
-        if (count < best_count || (count == best_count && is_other_stage)) best = handshake;
-    }
-    return best;
-}
-
-static void start_handshake_jobs(struct handshakes *all)
-{
-    while (all->job_count < all->job_count_max && !TAILQ_EMPTY(&all->queue)) {
-        struct tls_handshake *handshake = next_handshake_job(all);
-        all->last_job_stage = handshake->stage;
-        TAILQ_REMOVE(&all->queue, handshake, in_queue);
-        handshake->state = RUNNING;
-        handshake->work.data = handshake;
-        all->job_count++;
-        CHECK(uv_queue_work(os_loop_uv(all->loop), &handshake->work, run_handshake_job, handshake_job_done) == 0);
-    }
-}
-
-/* Queues the handshake for a worker thread, normally at the tail. During a flood (more than half of the handshake limit
-   in use), a new ClientHello goes to the head, so that a legitimate client doesn't wait behind the backlog. The oldest
-   handshakes in that backlog would be evicted anyway. */
-static void enqueue_handshake(struct tls_handshake *handshake)
+static void add_to_job(struct handshake_job *job, struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
-    handshake->state = QUEUED;
-    advance_stage(handshake, STAGE_HELLO);
-    if (all->accepts && all->count > all->count_max / 2 && handshake->stage == STAGE_HELLO) {
-        TAILQ_INSERT_HEAD(&all->queue, handshake, in_queue);
-    } else {
-        TAILQ_INSERT_TAIL(&all->queue, handshake, in_queue);
+    dequeue_handshake(handshake);
+    uv_poll_stop(&handshake->poll);
+    handshake->state = RUNNING;
+    job->handshakes[job->count++] = handshake;
+    if (handshake->is_started) return;
+
+    handshake->is_started = true;
+    TAILQ_INSERT_TAIL(&all->started, handshake, in_started);
+    all->started_count++;
+    handshake->source->started_count++;
+    all->starts_newest = !all->starts_newest;
+}
+
+/* Started handshakes go first, but leave a quarter of each job to new ones. */
+static void start_handshake_jobs(struct handshakes *all)
+{
+    for (; all->job_count < all->job_count_max; all->job_count++) {
+        struct handshake_job job = {.work.data = all};
+        while (job.count < JOB_FLIGHTS_MAX * 3 / 4 && !TAILQ_EMPTY(&all->flights))
+            add_to_job(&job, TAILQ_FIRST(&all->flights));
+        while (job.count < JOB_FLIGHTS_MAX) {
+            struct tls_handshake *hello = next_hello(all);
+            if (hello == NULL && !evict_slow_peer(all)) break;
+            if (hello != NULL) add_to_job(&job, hello);
+        }
+        if (job.count == 0) return;
+
+        struct handshake_job *queued = memcpy(mem_alloc(sizeof job), &job, sizeof job);
+        CHECK(uv_queue_work(os_loop_uv(all->loop), &queued->work, run_handshake_job, handshake_job_done) == 0);
     }
-    start_handshake_jobs(all);
 }
 
 /* Reads and discards what a rejected peer is still sending. */
@@ -360,21 +444,32 @@ static void drain_rejected_peer(struct tls_handshake *handshake)
     close_handshake(handshake);
 }
 
+/* A plaintext client may half-close behind its request, and still expect a response. A TLS client can't. */
+static bool has_sent_plaintext(const struct tls_handshake *handshake)
+{
+    uint8_t first;
+    return recv(handshake->connection.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_HANDSHAKE_RECORD;
+}
+
 static void handshake_ready(uv_poll_t *poll, int status, int events)
 {
     struct tls_handshake *handshake = poll->data;
-    (void)events;
+    bool has_left = status < 0 || events & UV_DISCONNECT;
     os_loop_note_event(handshake->all->loop);
-    if (handshake->state == REJECTED) {
-        if (status < 0) {
-            close_handshake(handshake);
-        } else {
-            drain_rejected_peer(handshake);
-        }
-        return;
+    if (handshake->state == REJECTED && !has_left) {
+        drain_rejected_peer(handshake);
+    } else if (handshake->state == REJECTED) {
+        close_handshake(handshake);
+    } else if (handshake->is_started) {
+        uv_poll_stop(poll);
+        enqueue_handshake(handshake); /* if the socket has an error, the worker will detect it */
+    } else if (has_left && !has_sent_plaintext(handshake)) {
+        fail_handshake(handshake, CONNECTION_FAILED, NULL);
+    } else {
+        poll_handshake(handshake, has_left ? 0 : UV_DISCONNECT);
+        if (handshake->state == WAITING) enqueue_handshake(handshake);
     }
-    uv_poll_stop(poll);
-    enqueue_handshake(handshake); /* ignore `status`: if the socket has an error, the handshake job will detect it */
+    start_handshake_jobs(handshake->all);
 }
 
 /* ---- eviction ---- */
@@ -386,33 +481,29 @@ static size_t eviction_weight(const struct tls_handshake *handshake)
 {
     if (handshake->state == RUNNING) return 0;
     size_t group_count = handshake->source->stage_counts[handshake->stage];
-    return group_count * (HANDSHAKES_MAX + 1) + handshake->all->stage_counts[handshake->stage];
+    return group_count * (handshake->all->count + 1) + handshake->all->stage_counts[handshake->stage];
 }
 
 /* Chooses a handshake to evict, preferring one that has already failed. Otherwise it finds the largest group of
    handshakes with the same source address and stage, and picks randomly from the older half. Always evicting the oldest
-   would be worse: a flood that fills all slots within one round trip would then let no handshake finish. */
+   would be worse: a flood that fills all slots within one round trip would then let no handshake finish. Only the
+   newest HANDSHAKES_MAX are considered, since a flood is among them. Returns NULL if all are running. */
 static struct tls_handshake *choose_victim(struct handshakes *all)
 {
-    struct tls_handshake *handshake;
-    size_t weight_max = 0, candidate_count = 0;
-    TAILQ_FOREACH (handshake, &all->all, in_all) {
+    struct tls_handshake *handshake, *candidates[HANDSHAKES_MAX];
+    size_t weight_max = 1, candidate_count = 0, seen_count = 0;
+    TAILQ_FOREACH_REVERSE (handshake, &all->all, handshake_list, in_all) {
+        if (seen_count++ == HANDSHAKES_MAX) break;
         if (handshake->state == REJECTED) return handshake;
         size_t weight = eviction_weight(handshake);
         if (weight > weight_max) {
             weight_max = weight;
             candidate_count = 0;
         }
-        candidate_count += weight == weight_max;
+        if (weight == weight_max) candidates[candidate_count++] = handshake;
     }
-    CHECK(weight_max > 0); /* some handshake isn't running, since there are more handshakes than worker jobs */
-
-    uint64_t index = random_below(&all->random, (candidate_count + 1) / 2);
-    TAILQ_FOREACH (handshake, &all->all, in_all) {
-        if (eviction_weight(handshake) == weight_max && index-- == 0) break;
-    }
-    CHECK(handshake != NULL);
-    return handshake;
+    return candidate_count > 0 ? candidates[random_between(&all->random, candidate_count / 2, candidate_count - 1)]
+                               : NULL;
 }
 
 /* Evicts a handshake to make space for the newly accepted socket `fd`, if there are too many handshakes or too few free
@@ -420,15 +511,10 @@ static struct tls_handshake *choose_victim(struct handshakes *all)
 static int evict_if_full(struct handshakes *all, int fd)
 {
     bool is_reserved = fd >= all->reserved_fd_min;
-    if (all->count < (is_reserved ? HANDSHAKES_MIN : all->count_max)) return fd;
+    if (all->count < (is_reserved ? HANDSHAKES_MIN : MAX(all->security->handshakes_max, HANDSHAKES_MAX))) return fd;
 
     struct tls_handshake *victim = choose_victim(all);
-    if (victim->state != REJECTED) {
-        struct handshake_outcome outcome = {.step = CONNECTION_FAILED, .peer = victim->peer};
-        log_handshake_failure(victim, "too many handshakes are in progress; evicted this one for a new connection");
-        victim->done(victim->user, &outcome);
-    }
-    close_handshake(victim);
+    if (victim != NULL) evict_handshake(victim);
 
     /* Move the new socket to the lower descriptor that the eviction has freed. Otherwise a flood would gradually use up
        the reserved descriptors. */
@@ -451,7 +537,6 @@ struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, co
     handshake->connection = connection;
     handshake->done = done;
     handshake->user = user;
-    handshake->deadline_ms = uv_now(handshakes->timer.loop) + HANDSHAKE_MS;
     handshake->poll.data = handshake;
     snprintf(handshake->peer, sizeof handshake->peer, "%s", peer);
     if (uv_poll_init(os_loop_uv(handshakes->loop), &handshake->poll, connection.fd) != 0) {
@@ -462,13 +547,20 @@ struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, co
     TAILQ_INSERT_TAIL(&handshakes->all, handshake, in_all);
     add_to_counts(handshake);
     handshakes->references++;
-    if (!uv_is_active((uv_handle_t *)&handshakes->timer)) arm_handshake_timer(handshakes);
+    if (!uv_is_active((uv_handle_t *)&handshakes->timer))
+        uv_timer_start(&handshakes->timer, handshakes_tick, TICK_MS, TICK_MS);
     if (handshakes->accepts) {
-        poll_handshake(handshake, UV_READABLE);
+        poll_handshake(handshake, UV_READABLE | UV_DISCONNECT);
     } else {
         enqueue_handshake(handshake);
+        start_handshake_jobs(handshakes);
     }
     return handshake;
+}
+
+void handshakes_limit_fds(struct handshakes *handshakes, int files_end)
+{
+    handshakes->reserved_fd_min = files_end - MIN(files_end / 4, (int)HANDSHAKE_RESERVED_FDS);
 }
 
 void handshake_cancel(struct tls_handshake *handshake)
@@ -497,20 +589,18 @@ struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, s
     all->logger = logger;
     all->security = security;
     all->accepts = direction == HANDSHAKES_ACCEPTED;
-
-    struct rlimit limit;
-    size_t fd_count =
-        getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > INT_MAX ? INT_MAX : (size_t)limit.rlim_cur;
-    size_t quarter = fd_count / 4;
-    all->count_max = quarter > HANDSHAKES_MAX ? HANDSHAKES_MAX : quarter < HANDSHAKES_MIN ? HANDSHAKES_MIN : quarter;
-    all->reserved_fd_min = (int)(fd_count - (quarter < HANDSHAKE_RESERVED_FDS ? quarter : HANDSHAKE_RESERVED_FDS));
+    all->grace_ms = GRACE_MS_MAX;
     all->job_count_max = all->accepts && all->security->is_peer_port ? PEER_PORT_JOBS_MAX : JOBS_MAX;
     all->has_low_priority = all->accepts && !all->security->is_peer_port;
 
     random_seed(&all->random, uv_hrtime());
+    all->seed = random_below(&all->random, UINT64_MAX);
     all->references = 2;
     TAILQ_INIT(&all->all);
-    TAILQ_INIT(&all->queue);
+    TAILQ_INIT(&all->started);
+    TAILQ_INIT(&all->hellos);
+    TAILQ_INIT(&all->flights);
+    TAILQ_INIT(&all->turns);
     CHECK(uv_timer_init(os_loop_uv(loop), &all->timer) == 0);
     all->timer.data = all;
     return all;

@@ -1,20 +1,21 @@
 /*
- * tls_handshakes.h - schedules the inbound or outbound TLS handshakes of one port, and protects against handshake
- * floods. A connection becomes a stream after its handshake.
+ * tls_handshakes.h - schedules the inbound or outbound TLS handshakes of one port, so that a crowd waits, and a flood
+ * evicts itself. A connection becomes a stream after its handshake.
  *
- * A handshake costs up to a few milliseconds of CPU, so it runs in libuv's thread pool, as one job per flight from the
- * peer. A slow or silent peer occupies a socket and some memory, but no thread.
+ * A handshake costs up to a few milliseconds of CPU, so each flight from the peer is processed in libuv's thread pool.
+ * Until a worker *starts* it, a handshake has no TLS state, and it is dropped as soon as its client disconnects.
  *
  * - Each `struct handshakes` has its own limits and queue. Inbound jobs of the client and peer ports together use at
  *   most three of the four threads, so a flood on one port can't starve the other port or outbound connections. Threads
  *   that have served a client port run at a lower priority.
- * - A handshake must complete within HANDSHAKE_MS, even if data keeps arriving.
- * - A port allows HANDSHAKES_MAX concurrent handshakes, or a quarter of RLIMIT_NOFILE if that is less, and leaves the
- *   last HANDSHAKE_RESERVED_FDS descriptors free. Beyond these limits, a new connection evicts an existing one.
- * - Inbound handshakes are grouped by source (IPv4 address or IPv6 /64) and stage, and the victim comes from the
- *   largest group. A flood thus evicts its own connections, unless it shares a legitimate peer's address and stage.
- *   Even then each attempt has a chance, since the victim is chosen randomly from the older half.
- * - The source with the fewest handshakes gets the next job.
+ * - At most HANDSHAKES_MAX inbound handshakes are started at a time. A source (an IPv4 address or an IPv6 /64) gets no
+ *   more of these slots than are still free. The others queue.
+ * - Every other start goes to the sources in turn, so that nobody starves. The rest go to the newest ClientHello. So a
+ *   probe passes a crowd, and if the queue is longer than the clients' timeout, some clients are still served in time.
+ * - The peer may take HANDSHAKE_MS in all. Time in our queues doesn't count. If others wait for its slot, it has half
+ *   of that, and each eviction shortens this grace period for a while.
+ * - A port holds connection_security.handshakes_max handshakes, and leaves HANDSHAKE_RESERVED_FDS descriptors free.
+ *   Beyond that, a new connection evicts one of the largest group with the same source and stage.
  * - A rejected peer's socket stays open until the peer closes it, the deadline passes, or the slot is needed. Closing
  *   it while the peer is sending would cause a TCP reset, and the peer might never read the alert.
  */
@@ -26,7 +27,7 @@
 
 #define HANDSHAKE_MS 10000
 #define HANDSHAKES_MAX 512u
-#define HANDSHAKE_RESERVED_FDS 64u /* descriptors that handshakes leave free; at most a quarter of RLIMIT_NOFILE */
+#define HANDSHAKE_RESERVED_FDS 64u /* descriptors that handshakes leave free; at most a quarter of all */
 
 enum handshakes_direction { HANDSHAKES_DIALED, HANDSHAKES_ACCEPTED };
 
@@ -55,6 +56,8 @@ void handshakes_free(struct handshakes *handshakes);
    address to log. If memory runs out, closes the socket and returns NULL without calling `done`. */
 struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, const char *host, const char *peer,
                                        handshake_done *done, void *user);
+/* Leaves HANDSHAKE_RESERVED_FDS descriptors free below the number `files_end`, from which a listener rejects. */
+void handshakes_limit_fds(struct handshakes *handshakes, int files_end);
 /* Closes the connection. `done` isn't called. */
 void handshake_cancel(struct tls_handshake *handshake);
 /* Cancels all handshakes that were started with this `user` pointer. */

@@ -731,6 +731,71 @@ TEST(floods_evict_their_own_connections)
     }
 }
 
+#define CROWD_COUNT (HANDSHAKES_MAX + 100)
+
+static size_t crowd_accepted_count;
+
+static void count_and_abort(void *user, struct net_stream *stream, const char *peer)
+{
+    (void)user, (void)peer;
+    crowd_accepted_count++;
+    net_abort(test.net, stream);
+}
+
+/* Opens a client port, and sends it a ClientHello from each of the crowd. */
+static void begin_crowd(SSL *crowd[static CROWD_COUNT], uint32_t host_count)
+{
+    static const struct net_listener_handler handler = {.accepted = count_and_abort};
+    struct os_tls_settings server = tls_files_settings("ca", "server");
+    struct net_listener *listener;
+    os_raise_open_files_limit();
+    tls_fixture_begin(&server, NULL);
+    os_tls_security(server_tls)->handshakes_max = CROWD_COUNT;
+    crowd_accepted_count = 0;
+    assert_int_equal(net_listen(test.net, "127.0.0.1", 0, &handler, NULL, &listener), ERR_OK);
+
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    assert_int_equal(SSL_CTX_set1_groups_list(context, "X25519"), 1);
+    for (uint32_t i = 0; i < CROWD_COUNT; i++) {
+        crowd[i] = SSL_new(context);
+        SSL_set_fd(crowd[i], connect_from(1 + i % host_count, net_listener_port(test.net, listener)));
+        assert_int_equal(SSL_connect(crowd[i]), -1);
+    }
+    SSL_CTX_free(context);
+}
+
+TEST(a_crowd_loses_no_handshake)
+{
+    static const uint32_t host_counts[] = {1, CROWD_COUNT};
+    for (size_t round = 0; round < ARRAY_COUNT(host_counts); round++) {
+        SSL *crowd[CROWD_COUNT];
+        begin_crowd(crowd, host_counts[round]);
+        run_iterations(CROWD_COUNT / LISTENER_ACCEPTS_PER_EVENT + 1);
+        while (crowd_accepted_count < CROWD_COUNT) {
+            for (size_t i = 0; i < CROWD_COUNT; i++) {
+                if (is_readable(SSL_get_fd(crowd[i]))) SSL_do_handshake(crowd[i]);
+            }
+            run_iterations(1);
+            assert_int_equal(os_tls_report(server_tls).closed_handshakes, 0);
+        }
+        for (size_t i = 0; i < CROWD_COUNT; i++) member_free(crowd[i]);
+        tls_fixture_end();
+    }
+}
+
+TEST(a_client_that_has_left_gets_no_server_hello)
+{
+    SSL *crowd[CROWD_COUNT];
+    begin_crowd(crowd, 1);
+    for (size_t i = 0; i < CROWD_COUNT; i++) assert_int_equal(shutdown(SSL_get_fd(crowd[i]), SHUT_WR), 0);
+    for (size_t i = 0; i < CROWD_COUNT; i++) {
+        while (!is_readable(SSL_get_fd(crowd[i]))) run_iterations(1);
+        assert_true(recv(SSL_get_fd(crowd[i]), &(char){0}, 1, 0) <= 0);
+        member_free(crowd[i]);
+    }
+    tls_fixture_end();
+}
+
 /* Other files have taken all but a few descriptors. The flood's own sockets are above the limit. */
 TEST(a_flood_leaves_file_descriptors_to_others)
 {

@@ -10,7 +10,8 @@ enum credentials_kind { CREDENTIALS_NONE, CREDENTIALS_TOKEN, CREDENTIALS_PASSWOR
 
 struct credentials {
     enum credentials_kind kind;
-    struct bytes text; /* borrowed: the auth token, or "name:password" in base64 (HTTP Basic) */
+    struct bytes text;             /* borrowed: the auth token, or "name:password" in base64 (HTTP Basic) */
+    uint64_t *connection_password; /* see flow.password; may be NULL */
 };
 
 /* Parses the "authorization" header, or etcd's "token" header. A value without a scheme is an auth token. */

@@ -723,17 +723,17 @@ static void context_on_server_waiting(void *user)
     os_notify("READY=1\nSTATUS=waiting for the other members");
 }
 
-/* Disk and password jobs in flight hold pointers into the server, so their threads must stop before the server is
-   freed. */
+/* Disk jobs in flight hold pointers into the server, so their threads stop first. The server cancels its password jobs
+   as it is freed. */
 static void context_free_server(struct context *context)
 {
     free_disk_queue(context);
-    os_passwords_free(context->passwords);
-    context->passwords = NULL;
     os_signer_free(context->signer);
     context->signer = NULL;
     server_free(context->server);
     context->server = NULL;
+    os_passwords_free(context->passwords);
+    context->passwords = NULL;
     if (!audit_writer_close(context->audit)) {
         logger_warn(context->logger, "timed out flushing the audit log; its last lines are missing", "file=%s",
                     config_text(context->config, SETTING_AUDIT_LOG));

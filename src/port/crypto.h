@@ -66,27 +66,34 @@ struct passwords {
 
 /* Called once per request, on the core thread (the one that runs the event loop). `hash` is the newly computed hash or,
    for a verification, the hash that was submitted. Errors: ERR_BAD_PASSWORD if the password doesn't match; ERR_INTERNAL
-   if the hash format is unknown; ERR_OVERLOADED if too many other requests were ahead of this one. */
+   if the hash format is unknown. */
 typedef void (*passwords_done)(void *user, uint64_t number, enum error error, const char *hash);
 
 /* Hashes the password if `hash` is empty, and otherwise verifies it against `hash`. The hash "*" matches no password,
    but verifying against it takes as long as computing a new hash. */
 struct password_request {
     struct bytes password, hash; /* copied by `submit` */
-    uint64_t origin;             /* Identifies the client's host. Hosts that submit more requests wait longer. */
+    uint64_t origin;             /* Identifies the client's host. Hosts that send wrong passwords wait longer. */
     passwords_done done;
     void *user;
     uint64_t number;
 };
 
 struct passwords_operations {
-    /* Queues the request. Returns ERR_OVERLOADED, and never calls `done`, if the queue is full. */
+    /* Queues the request. The queue has no limit, so cancel what nobody waits for. Returns ERR_INTERNAL, and never calls
+       `done`, if the hash is too long. */
     enum error (*submit)(struct passwords *passwords, const struct password_request *request);
+    /* Drops the request with this number without calling `done`, unless work on it has begun. May be NULL. */
+    void (*cancel)(struct passwords *passwords, uint64_t number);
 };
 
 static inline enum error passwords_submit(struct passwords *passwords, const struct password_request *request)
 {
     return passwords->operations->submit(passwords, request);
+}
+static inline void passwords_cancel(struct passwords *passwords, uint64_t number)
+{
+    if (passwords->operations->cancel != NULL) passwords->operations->cancel(passwords, number);
 }
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/mem.h"
+#include "base/timer.h"
 #include "base/work.h"
 #include "server/jwt.h"
 
@@ -16,8 +17,12 @@
 #define SIGNATURE_BYTES 16u
 #define TOKEN_BYTES_MAX 128u
 /* The credential cache is set-associative, with CACHE_WAYS slots per set. CACHE_ENTRIES is a power of two. */
-#define CACHE_ENTRIES 8192u
+#define CACHE_ENTRIES 65536u
 #define CACHE_WAYS 4u
+/* How long the cache isn't used after a wrong password. */
+#define GUESS_PAUSE (10 * TIME_NS_PER_S)
+/* flow.password after an accepted password was followed by another one, as on a proxy's connection. Digests are odd. */
+#define SEVERAL_PASSWORDS 2u
 
 /* Recently verified credentials. All zero if the slot is free. */
 struct cached_credential {
@@ -28,6 +33,9 @@ struct cached_credential {
        signature was last valid. Otherwise 0. */
     uint64_t revision;
     uint64_t not_before_s, expires_s; /* only for JWTs */
+    /* Only for passwords, whose cache_key stands for the user: */
+    uint64_t password_digest;
+    struct timer guess_pause;
 };
 
 struct authenticator {
@@ -36,8 +44,9 @@ struct authenticator {
     struct signer *signer; /* NULL if there is none */
     struct hmac *hmac;
     time_ns token_ttl;
-    struct cached_credential *seen; /* the cache, indexed by cache_key */
-    struct buffer decoded;          /* the decoded user name and password of HTTP Basic */
+    uint8_t password_key[SHA256_BYTES]; /* zero until it is first needed */
+    struct cached_credential *seen;     /* the cache, indexed by cache_key */
+    struct buffer decoded;              /* the decoded user name and password of HTTP Basic */
 };
 
 struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
@@ -127,19 +136,6 @@ static void auth_cache_insert(struct authenticator *authenticator, const struct 
         victim = &set[i];
     }
     *victim = *new;
-}
-
-static void auth_cache_insert_user(struct authenticator *authenticator, uint64_t cache_key, uint64_t user)
-{
-    auth_cache_insert(authenticator, &(struct cached_credential){
-                                         .cache_key = cache_key, .user = user, .used = loop_now(authenticator->loop)});
-}
-
-/* Returns the user of the cached credentials, or 0 if they aren't cached or have expired. */
-static uint64_t auth_cache_find_user(struct authenticator *authenticator, uint64_t cache_key)
-{
-    const struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
-    return seen != NULL ? seen->user : 0;
 }
 
 /* ---- built-in auth tokens ---- */
@@ -321,37 +317,80 @@ static bool begin_password_check(struct authenticator *authenticator, struct byt
     return true;
 }
 
+/* Returns the entry that the cache has if this is the user's password. */
+static struct cached_credential password_entry_of(struct authenticator *authenticator, uint64_t user, struct bytes text)
+{
+    uint8_t mac[SHA256_BYTES];
+    struct bytes key = bytes_of(authenticator->password_key, sizeof authenticator->password_key);
+    if (get_u64(key.data) == 0) loop_entropy(authenticator->loop, authenticator->password_key, key.size);
+    hmac_compute(authenticator->hmac, key, &text, 1, mac);
+    return (struct cached_credential){.cache_key = bytes_hash(key, user) | 1,
+                                      .user = user,
+                                      .used = loop_now(authenticator->loop),
+                                      .password_digest = cache_key_of(mac)};
+}
+
+static void cache_password(struct authenticator *authenticator, struct cached_credential entry, uint64_t *of_connection)
+{
+    const struct cached_credential *seen = auth_cache_find(authenticator, entry.cache_key);
+    if (seen != NULL) entry.guess_pause = seen->guess_pause;
+    auth_cache_insert(authenticator, &entry);
+    if (of_connection != NULL && *of_connection == 0) *of_connection = entry.password_digest;
+}
+
+/* Returns the user if the cache confirms the password. Otherwise the problem is ERR_DENIED if the cache has another one,
+   and ERR_NOT_READY if it can't tell, or must not. */
+static struct caller find_cached_password(struct authenticator *authenticator, const struct credentials *credentials)
+{
+    struct caller named = {0}, unknown = {.problem = ERR_NOT_READY};
+    if (!begin_password_check(authenticator, credentials->text, &named, &(struct awaited_request){0})) return unknown;
+    struct cached_credential entry = password_entry_of(authenticator, named.user, credentials->text);
+    uint64_t *of_connection = credentials->connection_password;
+    bool is_proven = of_connection != NULL && *of_connection == entry.password_digest;
+    if (of_connection != NULL && *of_connection != 0 && !is_proven) *of_connection = SEVERAL_PASSWORDS;
+
+    struct cached_credential *seen = auth_cache_find(authenticator, entry.cache_key);
+    if (seen == NULL || seen->user != named.user) return unknown;
+    if (!is_proven && timer_is_running(seen->guess_pause, entry.used)) return unknown;
+    if (seen->password_digest != entry.password_digest) {
+        timer_set(&seen->guess_pause, entry.used + GUESS_PAUSE);
+        authenticator->api->host->logins_rejected++;
+        return (struct caller){.problem = ERR_DENIED};
+    }
+    cache_password(authenticator, entry, of_connection);
+    return named;
+}
+
 /* Authenticates in two steps: a read barrier brings this node's copy of the users up to date, and then the password is
-   hashed. The function is called again after each step. In between, out->problem records the step in progress:
-   ERR_NOT_READY for the barrier, ERR_BAD_PASSWORD for the hash. */
-static bool authenticate_password(struct authenticator *authenticator, struct bytes text,
+   hashed. The function is called again after each step. In between, out->problem records the step in progress: that of
+   find_cached_password for the barrier, ERR_BAD_PASSWORD for the hash. */
+static bool authenticate_password(struct authenticator *authenticator, const struct credentials *credentials,
                                   const struct kv_result *result, struct caller *out,
                                   struct awaited_request *awaited_request)
 {
-    const struct users *users = kv_users(authenticator->api->kv);
-    uint8_t signature[SIGNATURE_BYTES];
-    sign_with_token_secret(authenticator, "password ", text, signature);
-    uint64_t cache_key = cache_key_of(signature);
-    bool was_compared = result != NULL && out->problem == ERR_BAD_PASSWORD;
-    uint64_t number = was_compared ? out->user : auth_cache_find_user(authenticator, cache_key);
-    if (number != 0 && users_find_id(users, number) != NULL) {
-        auth_cache_insert_user(authenticator, cache_key, number);
-        *out = (struct caller){.user = number};
-        return true;
-    }
     if (result == NULL) {
-        out->problem = ERR_NOT_READY;
-        awaited_request->wait = API_READ;
-        return false;
+        *out = find_cached_password(authenticator, credentials);
+        if (out->user == 0) awaited_request->wait = API_READ;
+        return out->user != 0;
     }
+
+    struct caller step = *out;
     *out = (struct caller){.problem = ERR_BAD_PASSWORD};
-    return was_compared || !begin_password_check(authenticator, text, out, awaited_request);
+    if (step.problem != ERR_BAD_PASSWORD) {
+        awaited_request->is_counted = step.problem == ERR_DENIED;
+        return !begin_password_check(authenticator, credentials->text, out, awaited_request);
+    }
+    if (step.user == 0 || users_find_id(kv_users(authenticator->api->kv), step.user) == NULL) return true;
+    cache_password(authenticator, password_entry_of(authenticator, step.user, credentials->text),
+                   credentials->connection_password);
+    *out = (struct caller){.user = step.user};
+    return true;
 }
 
 /* Checks the password of a status request without a read barrier, which is impossible while there is no leader. This
    node's copy of the passwords might be stale. So a match isn't cached, and a mismatch is reported as ERR_NO_LEADER.
    While the password is being hashed, out->problem is ERR_NO_LEADER, too. */
-static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
+static bool authenticate_password_locally(struct authenticator *authenticator, const struct credentials *credentials,
                                           const struct kv_result *result, struct caller *out,
                                           struct awaited_request *awaited_request)
 {
@@ -360,9 +399,11 @@ static bool authenticate_password_locally(struct authenticator *authenticator, s
         *out = matches ? (struct caller){.user = out->user} : (struct caller){.problem = ERR_NO_LEADER};
         return true;
     }
-    if (authenticate_password(authenticator, text, NULL, out, awaited_request)) return true; /* a cache hit */
+    *out = find_cached_password(authenticator, credentials);
+    if (out->user != 0) return true;
+    awaited_request->is_counted = out->problem == ERR_DENIED;
     *out = (struct caller){.problem = ERR_NO_LEADER};
-    return !begin_password_check(authenticator, text, out, awaited_request);
+    return !begin_password_check(authenticator, credentials->text, out, awaited_request);
 }
 
 /* ---- all credentials ---- */
@@ -409,7 +450,7 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
             return authenticate_jwt(authenticator, credentials->text, result, out, awaited_request);
         return authenticate_token(authenticator, credentials->text, result, out, awaited_request);
     case CREDENTIALS_PASSWORD:
-        return authenticate_password(authenticator, credentials->text, result, out, awaited_request);
+        return authenticate_password(authenticator, credentials, result, out, awaited_request);
     case CREDENTIALS_NONE:
         break;
     }
@@ -423,8 +464,8 @@ static bool is_status_without_quorum(const struct api *api, const struct http1_r
 }
 
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
-                                 const char *common_name, const struct kv_result *result, struct caller *out,
-                                 struct awaited_request *awaited_request)
+                                 const char *common_name, struct flow *flow, const struct kv_result *result,
+                                 struct caller *out, struct awaited_request *awaited_request)
 {
     if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
     const struct api *api = authenticator->api;
@@ -435,9 +476,10 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
     }
 
     struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
+    credentials.connection_password = &flow->password;
     if (credentials.kind == CREDENTIALS_PASSWORD &&
         (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
-        return authenticate_password_locally(authenticator, credentials.text, result, out, awaited_request);
+        return authenticate_password_locally(authenticator, &credentials, result, out, awaited_request);
     }
     /* Ignore the client certificate for the JSON gateway, as etcd does. There, the gateway is a proxy that connects
        with its own certificate. */
@@ -459,7 +501,7 @@ void authenticator_set_owner_early(struct authenticator *authenticator, const st
     struct caller caller;
     struct awaited_request awaited_request;
     if (flow->owner != 0 || api_is_check(head->path)) return;
-    if (!authenticator_identify_http(authenticator, head, common_name, NULL, &caller, &awaited_request)) return;
+    if (!authenticator_identify_http(authenticator, head, common_name, flow, NULL, &caller, &awaited_request)) return;
     caller.origin = origin;
     authenticator_set_owner(authenticator, &caller, flow);
 }

@@ -15,6 +15,10 @@
  * and a password that comes with every request (HTTP Basic) is hashed only once. Hashing runs off the core thread. When
  * the cache is full, the user with the most entries loses one, so that one user's logins can't evict the entries of
  * others.
+ *
+ * The cache must not let a client test guesses for free. So a password that differs from the user's cached one counts
+ * as a failed login at once, and for the next seconds, that user's requests queue for the hasher, right or wrong. Only
+ * connections that have sent the right password, and never another one since, still use the cache then.
  */
 #ifndef CORACLE_SERVER_AUTHENTICATOR_H
 #define CORACLE_SERVER_AUTHENTICATOR_H
@@ -51,8 +55,8 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
 /* Like authenticator_identify, for an HTTP request. Health checks (api_is_check) aren't authenticated. If there is no
    leader, the password of a status request (api_is_status) is verified without a read barrier. */
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
-                                 const char *common_name, const struct kv_result *result, struct caller *out,
-                                 struct awaited_request *awaited_request);
+                                 const char *common_name, struct flow *flow, const struct kv_result *result,
+                                 struct caller *out, struct awaited_request *awaited_request);
 /* Sets flow->owner, which says whose share of the limits the connection counts toward: the caller's user, or the
    client's host if there is no user. Does nothing if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);

@@ -70,6 +70,7 @@ void awaited_requests_cancel(struct awaited_requests *requests, struct pending *
     uint32_t number = (uint32_t)(pending->number & SLOT_MASK);
     struct request_slot *slot = &requests->slots[number];
     CHECK(slot->pending == pending);
+    if (pending->is_password && requests->passwords != NULL) passwords_cancel(requests->passwords, pending->number);
     slot->pending = NULL;
     slot->next_free = requests->first_free;
     requests->first_free = number;
@@ -197,8 +198,8 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     CHECK(request->wait != API_DONE && request->wait != API_STREAM);
     uint64_t number = pending->number = allocate_request_number(requests, pending);
     pending->key = request->key;
-    pending->needs_store =
-        request->wait != API_HASH_PASSWORD && request->wait != API_CHECK_PASSWORD && request->wait != API_LEASE_RENEW;
+    pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
+    pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.audit = NULL; /* the request might outlive the client call, which owns the audit record */

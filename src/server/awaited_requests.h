@@ -15,6 +15,7 @@
 #include <sys/queue.h>
 
 #include "api/api.h"
+#include "port/crypto.h"
 #include "server/scheduler.h"
 
 /* A request number that this module never allocates, so the server can use it for a request of its own. This module
@@ -32,6 +33,7 @@ struct pending {
     struct bytes key; /* the first key to read, for prefetching; from awaited_request.key */
     struct flow *flow;
     bool needs_store; /* the call may read the store once it has the result */
+    bool is_password;
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
 };
@@ -39,7 +41,8 @@ struct pending {
 struct request_slot;
 
 struct awaited_requests {
-    struct api *api; /* borrowed */
+    struct api *api;             /* borrowed */
+    struct passwords *passwords; /* borrowed; if the owner sets it, canceled requests leave its queue */
     awaited_requests_handler submit;
     void *user;
     struct request_slot *slots;

@@ -389,8 +389,22 @@ static struct bytes text_for_failover(struct http2_call *call, struct bytes text
     return bytes_of_string(etcd_error_text(ETCD_ERROR_ELSEWHERE));
 }
 
+/* The Go client logs in for each stream. If that fails, it ends the stream's watches, unless it can repeat the login. */
+static bool should_repeat_login(const struct http2_call *call, enum grpc_status status, struct bytes text)
+{
+    if (status == GRPC_OK || call->failover != FAILS_OVER_IF_POSSIBLE) return false;
+    if (strcmp(call->method->path, "/etcdserverpb.Auth/Authenticate") != 0) return false;
+    if (status == GRPC_UNAVAILABLE) return !bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_NO_LEADER)));
+    return bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS)));
+}
+
 static void finish_grpc_call(struct http2_call *call, enum grpc_status status, struct bytes text)
 {
+    if (should_repeat_login(call, status, text)) {
+        call->client->clients->api->host->over_budget[API_BUDGET_LOGINS] += status != GRPC_UNAVAILABLE;
+        status = GRPC_UNAVAILABLE;
+        text = bytes_of_string(etcd_error_text(ETCD_ERROR_ELSEWHERE));
+    }
     if (status == GRPC_UNAVAILABLE && call->failover == FAILS_OVER_IF_POSSIBLE) text = text_for_failover(call, text);
     if (status != GRPC_OK) call->client->clients->failed++;
     if (status != GRPC_OK) audit_rejected_grpc(call->caller.audit, status, text);
@@ -570,6 +584,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
 {
     struct client_connection *client = call->client;
     struct credentials credentials = credentials_of(token);
+    credentials.connection_password = &client->flow.password;
     struct awaited_request request = {.wait = API_DONE};
     call->identifying = !authenticator_identify(client->clients->authenticator, &credentials,
                                                 connection_common_name(client), result, &call->caller, &request);

@@ -39,6 +39,7 @@ struct connections *connections_new(const struct server_config *config, const st
     clients->authenticator = authenticator;
     awaited_requests_init(&clients->awaited_requests, api, submit, user);
     TAILQ_INIT(&clients->with_events);
+    clients->awaited_requests.passwords = ports->passwords;
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->established);
     connections_update_budget(clients);
@@ -185,13 +186,21 @@ static void connections_on_drained(void *user)
     resume_if_possible(client);
 }
 
+/* A client that still wants the response half-closes right behind its request. One that does so later has timed out. */
+static bool has_given_up_login(const struct client_connection *client)
+{
+    const struct client_http1 *http1 = client->http1;
+    if (http1->pending.number == 0 || !http1->pending.is_password) return false;
+    return connection_now(client) > http1->call.began + TIME_NS_PER_S / 2;
+}
+
 /* The client has half-closed the connection, but might still wait for responses. */
 static void connections_on_ended(void *user)
 {
     struct client_connection *client = user;
     client->ended = true;
-    if (client->http1 != NULL && connection_http1_is_endless(client)) {
-        /* The response is an unbounded stream, such as a watch, so assume that the client is gone. The stream might
+    if (client->http1 != NULL && (connection_http1_is_endless(client) || has_given_up_login(client))) {
+        /* If the response is an unbounded stream, such as a watch, assume that the client is gone. The stream might
            never send again, and then no failed write would reveal that the client has disconnected. */
         connection_drop(client);
         return;

@@ -45,8 +45,8 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     struct forwarded_client forwarded = connection_forwarded_client(client, request->headers, request->header_count);
     uint64_t origin = connection_origin(client, &forwarded);
     struct awaited_request awaited_request = {.wait = API_DONE, .caller.origin = origin};
-    bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client), result,
-                                                caller, &awaited_request);
+    bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client),
+                                                &client->flow, result, caller, &awaited_request);
     if (!is_known) {
         if (call->functions->hold(call, request)) {
             call->functions->submit(call, &awaited_request);

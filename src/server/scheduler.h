@@ -44,6 +44,7 @@ struct flow {
     /* The user or client host that this connection and its memory are charged to (caller_owner). 0 until the connection
        is authenticated (see "guest" in connections.h). */
     uint64_t owner;
+    uint64_t password; /* for authenticator.c: a digest of the password that was last accepted here */
     enum flow_queue { FLOW_IDLE, FLOW_IS_LIGHT, FLOW_IS_BUSY, FLOW_IS_NEXT } queue;
 };
 

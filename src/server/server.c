@@ -126,18 +126,23 @@ static time_ns deadline_of(const struct server *server, time_ns wanted)
     return too_late || wanted == TIME_NS_NEVER ? 0 : wanted;
 }
 
-static void server_on_password(void *user, uint64_t number, enum error error, const char *hash)
+static void deliver_password_result(void *user, uint64_t number, enum error error, const char *hash)
 {
     struct server *server = user;
     struct kv_result result = {.request = number, .error = error};
-    if (error == ERR_BAD_PASSWORD) server->host.logins_rejected++;
-    if (error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_LOGINS]++;
     struct kv_outcome *outcome = result.outcome = mem_alloc_zero(sizeof *outcome);
     size_t size = strlen(hash);
     outcome->response.kind = TXN_NESTED;
     outcome->text = bytes_of(memcpy(arena_alloc(&outcome->arena, size), hash, size), size);
     connections_deliver_results(server->clients, &(struct kv_results){.items = &result, .count = 1});
     kv_outcome_free(result.outcome);
+}
+
+static void server_on_password(void *user, uint64_t number, enum error error, const char *hash)
+{
+    struct server *server = user;
+    if (error == ERR_BAD_PASSWORD) server->host.logins_rejected++;
+    deliver_password_result(server, number, error, hash);
 }
 
 static enum error send_to_passwords(struct server *server, uint64_t number, const struct awaited_request *request)
@@ -147,12 +152,11 @@ static enum error send_to_passwords(struct server *server, uint64_t number, cons
     const struct password_request question = {.password = request->password,
                                               .hash = request->hash,
                                               .origin = request->caller.origin,
-                                              .done = server_on_password,
+                                              .done =
+                                                  request->is_counted ? deliver_password_result : server_on_password,
                                               .user = server,
                                               .number = number};
-    enum error error = passwords_submit(server->ports.passwords, &question);
-    if (error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_LOGINS]++;
-    return error;
+    return passwords_submit(server->ports.passwords, &question);
 }
 
 /* Submits an awaited request that has passed authorization. */

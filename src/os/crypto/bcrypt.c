@@ -4,10 +4,12 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <pthread.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <sys/resource.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "os/thread.h"
@@ -15,26 +17,29 @@
 #define BCRYPT_BYTES_MAX 72u
 #define PRIORITY 10 /* a `nice` value */
 #define KEY_BYTES 32u
-#define DIGEST_BYTES 32u
-/* The size of the table that counts recent password hashes per user and per client host; a power of two. Two users
+#define DIGEST_BYTES 16u
+#define CACHE_SLOTS 32768u
+/* The size of the table that counts recent failures per user and per client host; a power of two. Two users
    might share a counter by chance. A counter's index depends on a secret, so an attacker can't deliberately share a
    victim's counter. */
 #define COUNTER_COUNT 4096u
-/* All counters of recent hashes are halved each time this many passwords have been hashed. */
+/* All counters are halved each time this many passwords have been hashed. */
 #define DECAY_INTERVAL_HASHES 1024u
+#define LEVEL_COUNT 63u /* see level_of_job */
 
 struct password_job {
     TAILQ_ENTRY(password_job) in_queue;
+    struct hash_link in_numbers;
+    unsigned level;                /* its index in os_passwords.waiting */
     uint32_t *of_user, *of_origin; /* the user's and the client host's entries in os_passwords.counters */
-    uint8_t digest[DIGEST_BYTES];
     passwords_done done;
     void *user;
     uint64_t number;
     enum error error;
     bool compares; /* compares the password with `hash`; if false, makes a new hash */
     char hash[PASSWORD_HASH_BYTES];
-    size_t password_bytes;
-    char password[]; /* NUL-terminated */
+    bool has_nul;                        /* which no password may contain */
+    char password[BCRYPT_BYTES_MAX + 1]; /* bcrypt ignores the rest; padded with zeros, like `hash` */
 };
 
 TAILQ_HEAD(password_jobs, password_job);
@@ -47,13 +52,13 @@ struct os_passwords {
     pthread_t threads[PASSWORDS_THREADS];
     size_t thread_count;
     uint8_t key[KEY_BYTES];
-    uint8_t cache[PASSWORDS_REMEMBERED][DIGEST_BYTES];
-    size_t cache_next;
 
     pthread_mutex_t mutex; /* protects all that follows */
     pthread_cond_t submitted;
-    struct password_jobs waiting, finished;
-    size_t waiting_count;
+    struct password_jobs waiting[LEVEL_COUNT], finished;
+    struct hash_table numbers; /* the waiting jobs */
+    bool takes_newest;
+    uint8_t cache[CACHE_SLOTS][DIGEST_BYTES];
     uint32_t counters[COUNTER_COUNT];
     uint32_t hashes_since_decay;
     bool stopping;
@@ -68,28 +73,44 @@ static uint32_t *hash_counter_of(struct os_passwords *passwords, uint64_t who)
     return &passwords->counters[random_mix(who ^ secret) % COUNTER_COUNT];
 }
 
-static uint64_t recent_hash_count(const struct password_job *job)
+/* Lower levels go first. The level rises each time the failures of the user, or of the host, double. */
+static unsigned level_of_job(const struct password_job *job)
 {
-    return (uint64_t)*job->of_user + *job->of_origin;
+    return (unsigned)(62 - __builtin_clz(*job->of_user | 1) - __builtin_clz(*job->of_origin | 1));
 }
 
-/* Returns the job whose user and client host have had the fewest recent password hashes. Ties go to the oldest job. */
-static struct password_job *highest_priority_job(struct os_passwords *passwords)
+static uint64_t hash_of_job(const struct hash_link *link, uint64_t seed)
 {
-    struct password_job *next = TAILQ_FIRST(&passwords->waiting), *job;
-    TAILQ_FOREACH (job, &passwords->waiting, in_queue) {
-        if (recent_hash_count(job) < recent_hash_count(next)) next = job;
-    }
-    return next;
+    return random_mix(CONTAINER_OF(link, struct password_job, in_numbers)->number ^ seed);
 }
 
-static struct password_job *lowest_priority_job(struct os_passwords *passwords)
+static void enqueue_password_job(struct os_passwords *passwords, struct password_job *job)
 {
-    struct password_job *last = TAILQ_FIRST(&passwords->waiting), *job;
-    TAILQ_FOREACH (job, &passwords->waiting, in_queue) {
-        if (recent_hash_count(job) >= recent_hash_count(last)) last = job;
+    job->level = level_of_job(job);
+    TAILQ_INSERT_TAIL(&passwords->waiting[job->level], job, in_queue);
+    hash_table_insert(&passwords->numbers, &job->in_numbers, hash_of_job, 0);
+}
+
+static void dequeue_password_job(struct os_passwords *passwords, struct password_job *job)
+{
+    TAILQ_REMOVE(&passwords->waiting[job->level], job, in_queue);
+    hash_table_remove(&passwords->numbers, &job->in_numbers, random_mix(job->number));
+}
+
+/* Returns NULL if no job waits. A job whose level has risen while it waited queues again. */
+static struct password_job *take_password_job(struct os_passwords *passwords)
+{
+    passwords->takes_newest = !passwords->takes_newest;
+    for (unsigned level = 0; level < LEVEL_COUNT; level++) {
+        struct password_jobs *jobs = &passwords->waiting[level];
+        while (!TAILQ_EMPTY(jobs)) {
+            struct password_job *job = passwords->takes_newest ? TAILQ_LAST(jobs, password_jobs) : TAILQ_FIRST(jobs);
+            dequeue_password_job(passwords, job);
+            if (level_of_job(job) <= level) return job;
+            enqueue_password_job(passwords, job);
+        }
     }
-    return last;
+    return NULL;
 }
 
 static void count_hash(struct os_passwords *passwords, const struct password_job *job)
@@ -98,41 +119,16 @@ static void count_hash(struct os_passwords *passwords, const struct password_job
         for (size_t i = 0; i < COUNTER_COUNT; i++) passwords->counters[i] /= 2;
         passwords->hashes_since_decay = 0;
     }
-    ++*job->of_user;
-    ++*job->of_origin;
-}
-
-/* ---- the cache of verified passwords ---- */
-
-/* Only verifications are cached, and only for passwords that bcrypt doesn't truncate. */
-static bool is_cacheable(const struct password_job *job)
-{
-    return job->compares && job->password_bytes <= BCRYPT_BYTES_MAX;
-}
-
-static void compute_cache_digest(const struct os_passwords *passwords, struct password_job *job)
-{
-    uint8_t text[PASSWORD_HASH_BYTES + BCRYPT_BYTES_MAX];
-    memcpy(text, job->hash, PASSWORD_HASH_BYTES); /* padded with zeros */
-    memcpy(text + PASSWORD_HASH_BYTES, job->password, job->password_bytes);
-    CHECK(HMAC(EVP_sha256(), passwords->key, KEY_BYTES, text, PASSWORD_HASH_BYTES + job->password_bytes, job->digest,
-               NULL) != NULL);
-    explicit_bzero(text, sizeof text);
-}
-
-static bool is_password_cached(const struct os_passwords *passwords, const struct password_job *job)
-{
-    for (size_t i = 0; i < PASSWORDS_REMEMBERED; i++) {
-        if (memcmp(passwords->cache[i], job->digest, DIGEST_BYTES) == 0) return true;
-    }
-    return false;
+    /* New hashes can't be cached either. They share the counter of the empty hash. */
+    *job->of_user += job->error != ERR_OK || !job->compares;
+    *job->of_origin += job->error != ERR_OK;
 }
 
 /* ---- hashing ---- */
 
 static void wipe_and_free_job(struct password_job *job)
 {
-    explicit_bzero(job->password, job->password_bytes);
+    explicit_bzero(job->password, sizeof job->password);
     mem_free(job);
 }
 
@@ -140,9 +136,7 @@ static enum error run_bcrypt(struct password_job *job, unsigned cost)
 {
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
     bool is_unknown_user = strcmp(job->hash, "*") == 0, compares = job->compares && !is_unknown_user;
-    if (strlen(job->password) < job->password_bytes) return ERR_BAD_PASSWORD; /* passwords can't contain NUL */
-    /* bcrypt ignores the bytes beyond this limit, and crypt rejects very long passwords. */
-    if (job->password_bytes > BCRYPT_BYTES_MAX) job->password[BCRYPT_BYTES_MAX] = 0;
+    if (job->has_nul) return ERR_BAD_PASSWORD;
     if (!compares && crypt_gensalt_rn("$2b$", cost, NULL, 0, setting, (int)sizeof setting) == NULL) return ERR_INTERNAL;
     enum error error = ERR_INTERNAL;
     struct crypt_data *data = mem_alloc_zero(sizeof *data);
@@ -160,11 +154,30 @@ static enum error run_bcrypt(struct password_job *job, unsigned cost)
     return error;
 }
 
-static void complete_password_job(struct os_passwords *passwords, struct password_job *job, enum error error)
+static void compute_cache_digest(const struct os_passwords *passwords, const struct password_job *job,
+                                 uint8_t out[static EVP_MAX_MD_SIZE])
 {
-    job->error = error;
-    TAILQ_INSERT_TAIL(&passwords->finished, job, in_queue);
-    CHECK(uv_async_send(&passwords->finished_async) == 0);
+    uint8_t text[sizeof job->hash + sizeof job->password];
+    memcpy(mempcpy(text, job->hash, sizeof job->hash), job->password, sizeof job->password);
+    CHECK(HMAC(EVP_sha256(), passwords->key, KEY_BYTES, text, sizeof text, out, NULL) != NULL);
+    explicit_bzero(text, sizeof text);
+}
+
+/* Sets job->error. Releases the mutex while it computes. */
+static void run_password_job(struct os_passwords *passwords, struct password_job *job)
+{
+    uint8_t digest[EVP_MAX_MD_SIZE];
+    pthread_mutex_unlock(&passwords->mutex);
+    compute_cache_digest(passwords, job, digest);
+    pthread_mutex_lock(&passwords->mutex);
+    uint8_t *slot = passwords->cache[get_u64(digest + DIGEST_BYTES) % CACHE_SLOTS];
+    if (!job->has_nul && memcmp(slot, digest, DIGEST_BYTES) == 0) return;
+
+    pthread_mutex_unlock(&passwords->mutex);
+    job->error = run_bcrypt(job, passwords->cost);
+    pthread_mutex_lock(&passwords->mutex);
+    count_hash(passwords, job);
+    if (job->compares && job->error == ERR_OK) memcpy(slot, digest, DIGEST_BYTES);
 }
 
 static void *password_thread_main(void *user)
@@ -173,36 +186,17 @@ static void *password_thread_main(void *user)
     setpriority(PRIO_PROCESS, 0, PRIORITY); /* on Linux this affects only the calling thread; errors are ignored */
     pthread_mutex_lock(&passwords->mutex);
     while (!passwords->stopping) {
-        struct password_job *job = highest_priority_job(passwords);
+        struct password_job *job = take_password_job(passwords);
         if (job == NULL) {
             pthread_cond_wait(&passwords->submitted, &passwords->mutex);
             continue;
         }
-        TAILQ_REMOVE(&passwords->waiting, job, in_queue);
-        passwords->waiting_count--;
-        count_hash(passwords, job);
-        pthread_mutex_unlock(&passwords->mutex);
-        enum error error = run_bcrypt(job, passwords->cost);
-        pthread_mutex_lock(&passwords->mutex);
-        complete_password_job(passwords, job, error);
+        run_password_job(passwords, job);
+        TAILQ_INSERT_TAIL(&passwords->finished, job, in_queue);
+        CHECK(uv_async_send(&passwords->finished_async) == 0);
     }
     pthread_mutex_unlock(&passwords->mutex);
     return NULL;
-}
-
-/* Completes all queued jobs that check the same password against the same hash as the job that has just succeeded. Such
-   duplicates occur because clients retry when a login is slow. */
-static void complete_identical_jobs(struct os_passwords *passwords, const struct password_job *right)
-{
-    pthread_mutex_lock(&passwords->mutex);
-    for (struct password_job *job = TAILQ_FIRST(&passwords->waiting), *next; job != NULL; job = next) {
-        next = TAILQ_NEXT(job, in_queue);
-        if (!is_cacheable(job) || memcmp(job->digest, right->digest, DIGEST_BYTES) != 0) continue;
-        TAILQ_REMOVE(&passwords->waiting, job, in_queue);
-        passwords->waiting_count--;
-        complete_password_job(passwords, job, ERR_OK);
-    }
-    pthread_mutex_unlock(&passwords->mutex);
 }
 
 static void passwords_finished(uv_async_t *async)
@@ -215,30 +209,9 @@ static void passwords_finished(uv_async_t *async)
     os_loop_note_event(passwords->loop);
     for (struct password_job *job; (job = TAILQ_FIRST(&finished)) != NULL;) {
         TAILQ_REMOVE(&finished, job, in_queue);
-        if (job->error == ERR_OK && is_cacheable(job) && !is_password_cached(passwords, job)) {
-            memcpy(passwords->cache[passwords->cache_next], job->digest, DIGEST_BYTES);
-            passwords->cache_next = (passwords->cache_next + 1) % PASSWORDS_REMEMBERED;
-            complete_identical_jobs(passwords, job);
-        }
         job->done(job->user, job->number, job->error, job->hash);
         wipe_and_free_job(job);
     }
-}
-
-/* Queues the job. If the queue is full, evicts a job of lower priority to make space. Returns false if the queue is
-   full and has no such job. */
-static bool enqueue_password_job(struct os_passwords *passwords, struct password_job *job)
-{
-    if (passwords->waiting_count == PASSWORDS_WAITING_MAX) {
-        struct password_job *last = lowest_priority_job(passwords);
-        if (recent_hash_count(last) <= recent_hash_count(job)) return false;
-        TAILQ_REMOVE(&passwords->waiting, last, in_queue);
-        complete_password_job(passwords, last, ERR_OVERLOADED);
-    } else {
-        passwords->waiting_count++;
-    }
-    TAILQ_INSERT_TAIL(&passwords->waiting, job, in_queue);
-    return true;
 }
 
 static enum error passwords_port_ask(struct passwords *port, const struct password_request *question)
@@ -246,30 +219,41 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     struct os_passwords *passwords = CONTAINER_OF(port, struct os_passwords, port);
     struct bytes password = question->password, hash = question->hash;
     if (hash.size >= PASSWORD_HASH_BYTES) return ERR_INTERNAL;
-    struct password_job *job = mem_alloc_zero(sizeof *job + password.size + 1);
+    struct password_job *job = mem_alloc_zero(sizeof *job);
     job->done = question->done;
     job->user = question->user;
     job->number = question->number;
-    job->password_bytes = password.size;
-    if (password.size > 0) memcpy(job->password, password.data, password.size);
+    job->has_nul = password.size > 0 && memchr(password.data, 0, password.size) != NULL;
+    if (password.size > 0) memcpy(job->password, password.data, MIN(password.size, BCRYPT_BYTES_MAX));
     if (hash.size > 0) memcpy(job->hash, hash.data, hash.size);
     job->compares = hash.size > 0;
     job->of_user =
         /* The stored password hash identifies the user; all unknown users share one counter. */
         hash_counter_of(passwords, name_hash(job->hash));
     job->of_origin = hash_counter_of(passwords, question->origin);
-    if (is_cacheable(job)) compute_cache_digest(passwords, job);
-    bool is_known = is_cacheable(job) && is_password_cached(passwords, job);
     pthread_mutex_lock(&passwords->mutex);
-    if (is_known) complete_password_job(passwords, job, ERR_OK);
-    bool enqueued = is_known || enqueue_password_job(passwords, job);
+    enqueue_password_job(passwords, job);
     pthread_mutex_unlock(&passwords->mutex);
-    if (!enqueued) wipe_and_free_job(job);
     pthread_cond_signal(&passwords->submitted);
-    return enqueued ? ERR_OK : ERR_OVERLOADED;
+    return ERR_OK;
 }
 
-static const struct passwords_operations operations = {.submit = passwords_port_ask};
+static void passwords_port_cancel(struct passwords *port, uint64_t number)
+{
+    struct os_passwords *passwords = CONTAINER_OF(port, struct os_passwords, port);
+    pthread_mutex_lock(&passwords->mutex);
+    for (struct hash_link *link = hash_table_chain(&passwords->numbers, random_mix(number)); link != NULL;
+         link = link->next) {
+        struct password_job *job = CONTAINER_OF(link, struct password_job, in_numbers);
+        if (job->number != number) continue;
+        dequeue_password_job(passwords, job);
+        wipe_and_free_job(job);
+        break;
+    }
+    pthread_mutex_unlock(&passwords->mutex);
+}
+
+static const struct passwords_operations operations = {.submit = passwords_port_ask, .cancel = passwords_port_cancel};
 
 struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost)
 {
@@ -279,7 +263,7 @@ struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost)
     passwords->loop = loop;
     passwords->cost = cost;
     loop_entropy(os_loop_port(loop), passwords->key, sizeof passwords->key);
-    TAILQ_INIT(&passwords->waiting);
+    for (unsigned i = 0; i < LEVEL_COUNT; i++) TAILQ_INIT(&passwords->waiting[i]);
     TAILQ_INIT(&passwords->finished);
     CHECK(pthread_mutex_init(&passwords->mutex, NULL) == 0);
     CHECK(pthread_cond_init(&passwords->submitted, NULL) == 0);
@@ -317,7 +301,8 @@ void os_passwords_free(struct os_passwords *passwords)
     for (size_t i = 0; i < passwords->thread_count; i++) {
         CHECK(pthread_join(passwords->threads[i], NULL) == 0);
     }
-    free_password_jobs(&passwords->waiting);
+    for (unsigned i = 0; i < LEVEL_COUNT; i++) free_password_jobs(&passwords->waiting[i]);
+    hash_table_free(&passwords->numbers);
     free_password_jobs(&passwords->finished);
     pthread_mutex_destroy(&passwords->mutex);
     pthread_cond_destroy(&passwords->submitted);

@@ -4,11 +4,13 @@
  * A client that guesses passwords doesn't delay other clients:
  *
  * - The threads are few and have a low priority, so other requests aren't delayed.
- * - The next job is the one whose user and client host have had the fewest recent hashes. So guesses against other
- *   users, or from other hosts, don't delay a login.
- * - The last PASSWORDS_REMEMBERED verified passwords are cached, as HMACs under a per-process key. A cache hit
- *   completes immediately, and so do identical jobs that are already queued. The HMAC covers the stored hash, so a
- *   password change invalidates the entry. A wrong password always costs a full hash.
+ * - Jobs whose user and client host have had the fewest recent failures go first. So guesses against other users, or
+ *   from other hosts, don't delay a login.
+ * - Among those, the oldest and the newest job take turns. So nobody starves, an operator passes a crowd, and if the
+ *   queue is longer than the clients' timeout, some clients are still served in time.
+ * - Verified passwords are cached, as HMACs under a per-process key. The HMAC covers the stored hash, so a password
+ *   change invalidates the entry. A job consults the cache only when it is its turn, and can't be canceled from then on.
+ *   So whoever learns that a password is wrong has paid for a full hash, and `done` reports it.
  */
 #ifndef CORACLE_OS_CRYPTO_BCRYPT_H
 #define CORACLE_OS_CRYPTO_BCRYPT_H
@@ -17,9 +19,6 @@
 #include "port/crypto.h"
 
 #define PASSWORDS_THREADS 2u
-/* The queue limit. Beyond it, the job with the lowest priority fails with ERR_OVERLOADED. */
-#define PASSWORDS_WAITING_MAX 1024u
-#define PASSWORDS_REMEMBERED 1024u
 /* The range of bcrypt's cost, the base-2 logarithm of its rounds. Raising the cost by one doubles the hashing time. */
 #define PASSWORDS_COST_MIN 4u
 #define PASSWORDS_COST_MAX 31u

@@ -5,13 +5,16 @@
 
 #include "../unit.h"
 
+#define GUESS_COUNT 1024u
+#define CROWD_COUNT 20000u
+
 static struct os_loop *loop;
 static struct os_passwords *passwords;
 static struct {
     enum error error;
     char hash[PASSWORD_HASH_BYTES];
     unsigned position; /* position among all completed requests */
-} results[2 * PASSWORDS_WAITING_MAX];
+} results[CROWD_COUNT];
 static unsigned done_count, expected;
 
 static int begin(void **state)
@@ -94,17 +97,18 @@ TEST_WITH(hashes_of_other_implementations_are_understood, begin, finish)
     assert_int_equal(results[1].error, ERR_BAD_PASSWORD);
 }
 
-/* Submits guesses from `origin_count` hosts until no more are accepted, and returns their number. Some have failed by
+/* Submits guesses from `origin_count` hosts, and returns their number. Some have failed by
    then, which identifies their origins as guessers. */
 static unsigned guess(uint64_t origin_min, uint64_t origin_count, const char *hash)
 {
     unsigned taken = 0;
     done_count = 0;
-    for (int i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < 2; i++) {
         if (i > 0) wait_for(10);
-        while (submit_from(origin_min + taken % origin_count, taken, "guess", hash) == ERR_OK) taken++;
+        for (; taken < 10 + i * GUESS_COUNT; taken++) {
+            assert_int_equal(submit_from(origin_min + taken % origin_count, taken, "guess", hash), ERR_OK);
+        }
     }
-    assert_in_range(taken, PASSWORDS_WAITING_MAX, ARRAY_COUNT(results) - 3);
     return taken;
 }
 
@@ -116,7 +120,7 @@ static bool has_overtaken(unsigned login, unsigned guesses)
     for (unsigned i = 0; i < guesses; i++) {
         count += results[i].position > results[login].position && results[i].error == ERR_BAD_PASSWORD;
     }
-    return count > PASSWORDS_WAITING_MAX * 3 / 4;
+    return count > GUESS_COUNT * 3 / 4;
 }
 
 static void make_hash(const char *password, char hash[PASSWORD_HASH_BYTES])
@@ -153,8 +157,7 @@ TEST_WITH(guesses_at_a_user_do_not_delay_her_on_another_machine, begin, finish)
     assert_int_equal(submit(0, "secret", ""), ERR_OK); /* in progress at the end; its result is dropped */
 }
 
-/* Without the password cache, this request would complete last, because the same host has guessed this user's
-   password. */
+/* The cache confirms only the same password for the same hash. */
 TEST_WITH(a_correct_password_is_cached, begin, finish)
 {
     char alices[PASSWORD_HASH_BYTES], newer[PASSWORD_HASH_BYTES];
@@ -171,21 +174,57 @@ TEST_WITH(a_correct_password_is_cached, begin, finish)
     assert_int_equal(results[200].error, ERR_OK);
     assert_int_equal(results[201].error, ERR_OK);
     assert_int_equal(results[202].error, ERR_BAD_PASSWORD);
-    assert_true(results[200].position < results[199].position);
 }
 
-/* An impatient client sends the same password again and again. */
-TEST_WITH(a_password_that_waits_twice_is_hashed_once, begin, finish)
+/* If each took a hash at this cost, the alarm would end the test. */
+TEST_WITH(a_crowd_with_one_password_waits_for_one_hash, begin, finish)
 {
     char alices[PASSWORD_HASH_BYTES];
+    os_passwords_free(passwords);
+    passwords = os_passwords_new(loop, 10);
     make_hash("alice's", alices);
+    for (unsigned i = 0; i < CROWD_COUNT; i++) assert_int_equal(submit_from(i, i, "alice's", alices), ERR_OK);
+    wait_for(CROWD_COUNT);
+    for (unsigned i = 0; i < CROWD_COUNT; i++) assert_int_equal(results[i].error, ERR_OK);
+}
+
+/* Otherwise a guesser would only need to see which guess gets a prompt response. */
+TEST_WITH(a_cached_password_does_not_overtake_guesses, begin, finish)
+{
+    char alices[PASSWORD_HASH_BYTES], bobs[PASSWORD_HASH_BYTES];
+    make_hash("alice's", alices);
+    make_hash("bob's", bobs);
     assert_int_equal(submit(0, "alice's", alices), ERR_OK);
-    for (unsigned i = 1; i < 200; i++) assert_int_equal(submit(i, "alice'S", alices), ERR_OK);
-    assert_int_equal(submit(200, "alice's", alices), ERR_OK);
+    for (unsigned i = 1; i <= 256; i++) assert_int_equal(submit_from(7, i, "guess", alices), ERR_OK);
+    wait_for(257);
+
+    for (unsigned i = 0; i < 200; i++) assert_int_equal(submit_from(8, i, "guess", bobs), ERR_OK);
+    assert_int_equal(submit_from(7, 200, "alice's", alices), ERR_OK);
+    unsigned first = done_count;
     wait_for(201);
-    for (unsigned i = 1; i < 200; i++) assert_int_equal(results[i].error, ERR_BAD_PASSWORD);
     assert_int_equal(results[200].error, ERR_OK);
-    assert_true(results[200].position < results[150].position);
+    assert_true(results[200].position > first + 150);
+}
+
+static void stop_loop(void *user, uint64_t number, enum error error, const char *hash)
+{
+    (void)user, (void)number, (void)error, (void)hash;
+    loop_stop(os_loop_port(loop));
+}
+
+TEST_WITH(a_canceled_login_is_not_hashed, begin, finish)
+{
+    struct passwords *port = os_passwords_port(passwords);
+    expected = 0;
+    for (unsigned i = 0; i < CROWD_COUNT; i++) {
+        assert_int_equal(submit(i, "guess", "*"), ERR_OK);
+        if (i != CROWD_COUNT / 2) continue;
+        struct password_request kept = {.hash = bytes_of_string("*"), .done = stop_loop, .number = CROWD_COUNT};
+        assert_int_equal(passwords_submit(port, &kept), ERR_OK);
+    }
+    for (unsigned i = 0; i < CROWD_COUNT; i++) passwords_cancel(port, i);
+    os_loop_run(loop);
+    assert_true(done_count < CROWD_COUNT / 4);
 }
 
 TEST_WITH(long_passwords_are_compared_as_bcrypt_does, begin, finish)

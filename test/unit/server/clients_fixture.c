@@ -157,7 +157,13 @@ static time_ns on_now(struct loop *loop)
     return CONTAINER_OF(loop, struct clients_fixture, loop)->now;
 }
 
-static const struct loop_operations loop_operations = {.now = on_now};
+static void on_loop_entropy(struct loop *loop, void *data, size_t size)
+{
+    (void)loop;
+    memset(data, 1, size);
+}
+
+static const struct loop_operations loop_operations = {.entropy = on_loop_entropy, .now = on_now};
 
 /* ---- the replog ---- */
 

@@ -135,7 +135,7 @@ TEST_WITH(many_tokens_evict_no_other_users_token, begin, finish)
     struct buffer anns = token;
     token = (struct buffer){0};
     now += TTL / 2;
-    for (unsigned i = 0; i < 30000; i++) {
+    for (unsigned i = 0; i < 240000; i++) {
         /* There is a new token each second. These come from a member whose clock is ahead. */
         now += i * TIME_NS_PER_S;
         make_token("root");
@@ -183,12 +183,15 @@ TEST_WITH(a_token_from_the_future_needs_a_read_barrier, begin, finish)
     assert_int_equal(awaited_request.wait, API_READ);
 }
 
+static uint64_t *connection_password;
+
 /* Returns false if a hash must be computed. Also completes the preceding read barrier. */
 static bool identify_by_password(const char *both, const struct kv_result *requested, struct caller *caller)
 {
     struct buffer encoded = {0};
     base64_encode(text(both), &encoded);
-    struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = buffer_bytes(&encoded)};
+    struct credentials credentials = {
+        .kind = CREDENTIALS_PASSWORD, .text = buffer_bytes(&encoded), .connection_password = connection_password};
     bool known = authenticator_identify(authenticator, &credentials, NULL, requested, caller, &awaited_request);
     if (!known && requested == NULL) {
         const struct kv_result confirmed = {.error = ERR_OK};
@@ -222,6 +225,39 @@ TEST_WITH(a_password_is_checked_once_in_a_while, begin, finish)
     assert_true(identify_by_password("ann:ann's", &good, &caller));
     change(USER_PASSWORD, "ann", "", "another hash");
     assert_false(identify_by_password("ann:ann's", NULL, &caller));
+}
+
+static bool is_cached_for(uint64_t *connection, const char *both)
+{
+    struct caller caller;
+    connection_password = connection;
+    bool is_cached = identify_by_password(both, NULL, &caller);
+    connection_password = NULL;
+    return is_cached;
+}
+
+TEST_WITH(the_cache_tests_no_guesses, begin, finish)
+{
+    const struct kv_result good = {.error = ERR_OK};
+    uint64_t honest = 0, proxy = 0, guesser = 0;
+    struct caller caller;
+    assert_false(identify_by_password("ann:ann's", NULL, &caller));
+    assert_true(identify_by_password("ann:ann's", &good, &caller));
+    assert_true(is_cached_for(&honest, "ann:ann's"));
+    assert_true(is_cached_for(&proxy, "ann:ann's"));
+
+    assert_false(is_cached_for(&guesser, "ann:first guess"));
+    assert_true(awaited_request.is_counted);
+    assert_int_equal(fixture.api.host->logins_rejected, 1);
+    assert_true(is_cached_for(&honest, "ann:ann's"));
+    assert_false(is_cached_for(&guesser, "ann:ann's"));
+
+    assert_false(is_cached_for(&proxy, "ann:second guess"));
+    assert_false(awaited_request.is_counted);
+    assert_false(is_cached_for(&proxy, "ann:ann's"));
+
+    now += 10 * TIME_NS_PER_S;
+    assert_true(is_cached_for(&proxy, "ann:ann's"));
 }
 
 TEST_WITH(an_unknown_name_takes_as_long, begin, finish)

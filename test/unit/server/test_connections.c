@@ -4,6 +4,7 @@
 
 #include "../http/http2_frames.h"
 #include "../unit.h"
+#include "api/etcd/etcd.h"
 #include "base/protobuf_wire.h"
 #include "clients_fixture.h"
 #include "codec/base64.h"
@@ -979,4 +980,24 @@ TEST_WITH(test_more_requests_than_the_budget_allows, NULL, close_fixture)
     for (const char *at = (const char *)lines.data; (at = strstr(at, "grpc-status=0")) != NULL; at++) good++;
     assert_int_equal(good, 500);
     buffer_free(&lines);
+}
+
+TEST(test_a_go_client_can_repeat_a_login_that_is_turned_away)
+{
+    static const enum error errors[] = {ERR_OVERLOADED, ERR_TIMEOUT};
+    for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
+        struct buffer frames = {0};
+        clients_open(&fixture, 64u * 1024 * 1024);
+        fixture.node.error = errors[i];
+        frame_append_preface(&frames);
+        frame_append_call(&frames, 1, "/etcdserverpb.Auth/Authenticate", "client-api-version: 3.7");
+        frame_append_message(&frames, 1, bytes_of_string("\n\3ann\22\1y"), true);
+        struct client_socket *socket = clients_connect(&fixture);
+        socket_send(socket, buffer_bytes(&frames));
+        clients_settle(&fixture);
+        size_t method = etcd_method_number(etcd_method_of(bytes_of_string("/etcdserverpb.Auth/Authenticate")));
+        assert_int_equal(fixture.node.api.host->calls[method].handled[GRPC_UNAVAILABLE], 1);
+        buffer_free(&frames);
+        clients_close(&fixture);
+    }
 }

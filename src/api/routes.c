@@ -161,10 +161,11 @@ static bool is_origin_of(struct bytes origin, struct bytes host)
            bytes_equal(bytes_of(host_at - separator.size, separator.size), separator);
 }
 
-/* Returns true for a browser's cross-origin request with an unsafe method (Fetch Metadata §2.3, RFC 6454 §7). */
-static bool is_cross_origin_write(const struct http1_request *request)
+/* Returns true for a browser's cross-origin request that may read or change data (Fetch Metadata §2.3, RFC 6454 §7). */
+static bool is_cross_origin_access(const struct http1_request *request)
 {
-    if (METHOD(request->method) & (READS | METHOD(HTTP1_OPTIONS))) return false;
+    bool is_rest = request->path.size >= 4 && memcmp(request->path.data, "/v1/", 4) == 0;
+    if (request->method == HTTP1_OPTIONS || (METHOD(request->method) & READS && !is_rest)) return false;
     struct bytes site = http1_request_header(request, "sec-fetch-site");
     if (site.size > 0)
         return !bytes_equal(site, bytes_of_string("same-origin")) && !bytes_equal(site, bytes_of_string("none"));
@@ -255,7 +256,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     init_call(api, call, request, out);
     bool is_gateway = etcd_is_json_path(request->path);
     if (call->only_checks && !api_is_check(request->path)) return api_fail(call, ERR_NO_ROUTE, NULL);
-    if (is_cross_origin_write(request)) {
+    if (is_cross_origin_access(request)) {
         if (!is_gateway) return api_fail(call, ERR_CROSS_ORIGIN, NULL);
         etcd_json_reject(call, ERR_CROSS_ORIGIN);
         return API_DONE;

@@ -34,7 +34,8 @@
  * Retry-After.
  *
  * CSRF protection: any website can make a browser send requests, even to a node that only the browser's host can reach.
- * So a cross-origin request other than GET, HEAD or OPTIONS is rejected with 403. Browsers indicate this in
+ * So a cross-origin request other than GET, HEAD or OPTIONS is rejected with 403. So is a read below /v1/, since a page
+ * can see whether it failed, and thus whether a key exists. Browsers indicate the origin in
  * Sec-Fetch-Site, or else by an Origin that differs from Host. Other clients send neither header.
  * server/host_header_check.c prevents DNS rebinding.
  */

@@ -81,7 +81,7 @@
     X(ERR_LEARNER,                "is_a_learner",            "a learner cannot serve this request; send it to a voter",             409,  9, true,  SCOPE_REQUEST) \
     X(ERR_REMOVED,                "member_removed",          "this node was removed from the cluster",                              410,  9, false, SCOPE_NODE) \
     /* browsers */ \
-    X(ERR_CROSS_ORIGIN,           "cross_origin",            "cross-origin write requests are not allowed",                         403,  7, false, SCOPE_REQUEST) \
+    X(ERR_CROSS_ORIGIN,           "cross_origin",            "cross-origin requests are not allowed",                               403,  7, false, SCOPE_REQUEST) \
     /* alarms */ \
     X(ERR_QUOTA,                  "quota_exceeded",          "the storage quota is exceeded; puts are rejected",                    507,  8, false, SCOPE_REQUEST) \
     /* releases */ \

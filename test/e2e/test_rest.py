@@ -389,7 +389,8 @@ class RestTest(e2e.TestCase):
                     self.assert_json_error(node.request("DELETE", "/v1/data/page", None, page), 403, "cross_origin")
                     response = node.request("POST", "/v3/kv/put", etcd_pair, page)
                     self.assertEqual((response.status, response.json()["code"]), (403, 7))
-                    self.assertEqual(node.request("GET", "/v1/data/page", None, page).status, 404)
+                    self.assert_json_error(node.request("GET", "/v1/data/page", None, page), 403, "cross_origin")
+                    self.assertEqual(node.request("GET", "/v1/data/page").status, 404)
             for page in ({"Origin": own}, {"Origin": own, "Sec-Fetch-Site": "same-origin"}, {"Sec-Fetch-Site": "none"}):
                 with self.subTest(node=node.name, page=page):
                     self.assertEqual(node.request("POST", "/v1/data", pair, page).status, 200)

@@ -190,7 +190,7 @@ TEST_WITH(test_pages_of_other_origins, setup, teardown)
 {
     static const struct {
         const char *line, *body;
-        bool writes;
+        bool is_protected;
     } requests[] = {
         {"POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}", true},
         {"PUT /v1/data/a", "1", true},
@@ -199,8 +199,8 @@ TEST_WITH(test_pages_of_other_origins, setup, teardown)
         {"POST /v1/snapshot", "", true},
         {"POST /v3/kv/put", "{\"key\":\"YQ==\",\"value\":\"MQ==\"}", true},
         {"POST /v3/kv/deleterange", "{\"key\":\"YQ==\"}", true},
-        {"GET /v1/data/a", "", false},
-        {"HEAD /v1/data/a", "", false},
+        {"GET /v1/data/a", "", true},
+        {"HEAD /v1/data/a", "", true},
         {"GET /version", "", false},
         {"OPTIONS /v1/data", "", false},
     };
@@ -213,12 +213,13 @@ TEST_WITH(test_pages_of_other_origins, setup, teardown)
             buffer_append_format(&request, "Content-Length: %zu\r\n\r\n%s", strlen(requests[i].body), requests[i].body);
             const char *response = fixture_send(&fixture, buffer_bytes(&request));
             bool rejected = fixture_status(&fixture) == 403;
-            if (rejected != (requests[i].writes && sample->rejected))
+            if (rejected != (requests[i].is_protected && sample->rejected))
                 fail_msg("%s, %s: %s", requests[i].line, sample->headers, response);
             if (rejected) {
                 assert_int_equal(fixture.wait, API_DONE);
                 assert_int_equal(fixture.proposed, 0);
-                assert_non_null(strstr(response, "cross-origin write requests are not allowed"));
+                if (strncmp(requests[i].line, "HEAD", 4) != 0)
+                    assert_non_null(strstr(response, "cross-origin requests are not allowed"));
             }
             buffer_free(&request);
         }

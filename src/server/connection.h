@@ -15,6 +15,7 @@
 #include <sys/queue.h>
 
 #include "api/audit/audit.h"
+#include "base/hash_table.h"
 #include "base/mem.h"
 #include "base/shares.h"
 #include "base/timer.h"
@@ -142,12 +143,6 @@ struct client_listener {
     bool only_checks; /* serves only health checks and metrics */
 };
 
-/* See connection_shedding.c. */
-struct ticket {
-    uint64_t origin;
-    time_ns shed_since, expires_at;
-};
-
 struct connections {
     const struct server_config *config;
     const struct server_ports *ports;
@@ -176,9 +171,8 @@ struct connections {
     bool leader_is_away; /* no leader for one election timeout: new calls that require a leader are rejected */
     bool leader_is_lost; /* no leader for three election timeouts: open streams that require a leader are aborted */
     bool is_impaired;    /* at the last tick, this member was shedding clients, or was unavailable */
-    struct timer failover_timer; /* the first failover_check_deadline */
-    struct ticket *tickets;
-    uint32_t ticket_count, ticket_capacity;
+    struct timer failover_timer;   /* the first failover_check_deadline */
+    struct hash_table shed_rounds; /* by address */
     struct staying_clients staying;
     struct timer staying_log;          /* set while this member sheds */
     struct timer sweep;                /* set while connections are open */
@@ -312,6 +306,8 @@ void connection_yield(struct client_connection *client);
 bool connections_shed(const struct connections *clients);
 /* Call it with each new connection. */
 void connection_park_if_shed(struct client_connection *client);
+/* Frees the rounds that no longer matter at this time; all of them at TIME_NS_NEVER. */
+void connections_forget_shed_rounds(struct connections *clients, time_ns now);
 /* Continues the failover check, and acts on its verdict. Call it after input, and at each sweep. */
 void connection_review_shedding(struct client_connection *client);
 /* Does that for the checks that can't wait for the next sweep. */

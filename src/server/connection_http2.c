@@ -972,7 +972,7 @@ static void sweep_call(struct http2_call *call, time_ns now)
 static void shed_streams(struct client_connection *client, time_ns now)
 {
     struct client_http2 *http2 = client->http2;
-    bool may_try = http2->failover.verdict == FAILOVER_UNKNOWN && http2->stream_round_count < STREAM_ROUNDS_MAX &&
+    bool may_try = http2->failover.verdict != FAILOVER_NONE && http2->stream_round_count < STREAM_ROUNDS_MAX &&
                    !client->is_on_loopback;
     bool has_tried = false;
     struct http2_call *call;

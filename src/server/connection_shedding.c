@@ -6,14 +6,21 @@
  * process is slow to reject, too. Its connection gets a GOAWAY instead. The client reconnects at once, and that
  * connection is *parked*: it doesn't get the server's preface, so it never becomes ready.
  *
- * Only the address tells who is reconnecting. So each GOAWAY leaves one *ticket*, which parks one connection from that
- * address within three seconds. Other connections from there are served, as is one that sends a request anyway.
+ * Only the address tells who is reconnecting, and clients may share one. So an address gets its GOAWAYs in short
+ * *rounds*, and exactly as many connections must arrive from it in each. One more or one fewer means that the wrong
+ * client may be parked. All connections from that address are then served, and it gets no more GOAWAYs: only the
+ * checks go on, which reject each client's calls on its own connection. The same holds for unauthenticated clients.
  */
 #include "base/mem.h"
 #include "base/probe.h"
+#include "base/random.h"
 #include "server/connection.h"
 
-#define TICKET_LIFETIME (3 * TIME_NS_PER_S)
+/* A round sends GOAWAYs only at its beginning. Otherwise a client could hide a mismatch behind ever new ones. */
+#define ROUND_SENDING_TIME (1 * TIME_NS_PER_S)
+#define ROUND_TIME (4 * TIME_NS_PER_S)
+/* How long a mismatch is remembered, if the member stays slow. */
+#define MISMATCH_TIME (600 * TIME_NS_PER_S)
 /* grpc-go gives up after 20 s, and then backs off, so a parked connection is replaced before that. */
 #define PARKED_TIME (15 * TIME_NS_PER_S)
 /* After this time, the client is checked again. It may have lost its other endpoints. */
@@ -22,42 +29,82 @@
 #define LEAVING_TIME (7 * TIME_NS_PER_S)
 #define STAYING_LOG_INTERVAL (300 * TIME_NS_PER_S)
 
+struct shed_round {
+    struct hash_link in_rounds;
+    uint64_t origin;
+    time_ns began, shed_since;
+    uint32_t awaited_count; /* GOAWAYs that no new connection has followed yet */
+    bool has_surplus;
+};
+
 bool connections_shed(const struct connections *clients)
 {
     const struct replog *replog = clients->api->replog;
     return replog != NULL && replog_current(replog)->sheds && !clients->stopped;
 }
 
-static void drop_expired_tickets(struct connections *clients, time_ns now)
+static uint64_t hash_of_round(const struct hash_link *link, uint64_t seed)
 {
-    for (uint32_t i = clients->ticket_count; i-- > 0;) {
-        if (now >= clients->tickets[i].expires_at) clients->tickets[i] = clients->tickets[--clients->ticket_count];
+    return random_mix(CONTAINER_OF(link, struct shed_round, in_rounds)->origin ^ seed);
+}
+
+/* Returns the last round of the client's address, or NULL. */
+static struct shed_round *round_of(const struct client_connection *client)
+{
+    struct hash_link *link = hash_table_chain(&client->clients->shed_rounds, random_mix(client->flow.origin));
+    for (; link != NULL; link = link->next) {
+        struct shed_round *round = CONTAINER_OF(link, struct shed_round, in_rounds);
+        if (round->origin == client->flow.origin) return round;
     }
+    return NULL;
+}
+
+static bool has_mismatch(const struct shed_round *round, time_ns now)
+{
+    return round != NULL && (round->has_surplus || (round->awaited_count > 0 && now >= round->began + ROUND_TIME));
+}
+
+void connections_forget_shed_rounds(struct connections *clients, time_ns now)
+{
+    struct hash_cursor cursor = {0};
+    for (struct hash_link *link; (link = hash_table_next(&clients->shed_rounds, &cursor)) != NULL;) {
+        struct shed_round *round = CONTAINER_OF(link, struct shed_round, in_rounds);
+        if (now < round->began + (has_mismatch(round, now) ? MISMATCH_TIME : ROUND_TIME)) continue;
+        hash_table_remove(&clients->shed_rounds, link, random_mix(round->origin));
+        mem_free(round);
+    }
+    hash_table_shrink(&clients->shed_rounds);
 }
 
 void connection_park_if_shed(struct client_connection *client)
 {
-    struct connections *clients = client->clients;
+    struct shed_round *round = round_of(client);
     time_ns now = connection_now(client);
-    drop_expired_tickets(clients, now);
-    for (uint32_t i = 0; i < clients->ticket_count && connections_shed(clients); i++) {
-        if (clients->tickets[i].origin != client->flow.origin) continue;
-        PROBE(CONNECTION_PARKED);
-        client->http2->shed_since = clients->tickets[i].shed_since;
-        timer_set(&client->http2->parked, now + PARKED_TIME);
-        clients->tickets[i] = clients->tickets[--clients->ticket_count];
-        return;
-    }
+    if (round == NULL || now >= round->began + ROUND_TIME || !connections_shed(client->clients)) return;
+    round->has_surplus |= round->awaited_count == 0;
+    if (round->has_surplus) return;
+
+    PROBE(CONNECTION_PARKED);
+    round->awaited_count--;
+    client->http2->shed_since = round->shed_since;
+    timer_set(&client->http2->parked, now + PARKED_TIME);
 }
 
+/* Does nothing if the round of the client's address doesn't allow it now. */
 static void send_away(struct client_connection *client, time_ns shed_since)
 {
-    struct connections *clients = client->clients;
+    struct shed_round *round = round_of(client);
     time_ns now = connection_now(client);
-    drop_expired_tickets(clients, now);
-    MEM_GROW(clients->tickets, clients->ticket_count, clients->ticket_capacity);
-    clients->tickets[clients->ticket_count++] =
-        (struct ticket){.origin = client->flow.origin, .shed_since = shed_since, .expires_at = now + TICKET_LIFETIME};
+    if (round == NULL) {
+        round = mem_alloc(sizeof *round);
+        *round = (struct shed_round){.origin = client->flow.origin, .began = now, .shed_since = now};
+        hash_table_insert(&client->clients->shed_rounds, &round->in_rounds, hash_of_round, 0);
+    }
+    if (round->has_surplus || now >= round->began + ROUND_SENDING_TIME) return;
+
+    round->awaited_count++;
+    if (shed_since < round->shed_since) round->shed_since = shed_since;
+    timer_stop(&client->http2->parked);
     client->http2->is_sent_away = true;
     http2_shutdown(client->http2->grpc);
 }
@@ -69,16 +116,16 @@ void connection_review_shedding(struct client_connection *client)
     bool sheds = connections_shed(client->clients);
     if (http2->parked.is_set) {
         bool stays_away = sheds && !http2->had_request && now < http2->shed_since + RECHECK_INTERVAL;
-        if (stays_away && timer_is_running(http2->parked, now)) return;
-        timer_stop(&http2->parked);
-        if (stays_away) send_away(client, http2->shed_since);
+        if (!stays_away || has_mismatch(round_of(client), now)) timer_stop(&http2->parked);
+        if (timer_has_expired(http2->parked, now)) send_away(client, http2->shed_since);
         return;
     }
 
     if (failover_check_poll(&http2->failover, http2_awaits_ping(http2->grpc), now)) http2_ping(http2->grpc);
     time_ns due = failover_check_deadline(&http2->failover);
     if (due > now && due != TIME_NS_NEVER) timer_set_earliest(&client->clients->failover_timer, due);
-    if (sheds && http2->failover.verdict == FAILOVER_OTHERS && !http2->is_sent_away) send_away(client, now);
+    bool may_leave = http2->failover.verdict == FAILOVER_OTHERS && client->flow.owner != 0;
+    if (sheds && may_leave && !http2->is_sent_away) send_away(client, now);
 }
 
 void connections_continue_failover_checks(struct connections *clients, time_ns now)
@@ -98,6 +145,7 @@ void connections_count_staying(struct connections *clients, time_ns now)
 {
     struct staying_clients *staying = &clients->staying;
     *staying = (struct staying_clients){0};
+    connections_forget_shed_rounds(clients, connections_shed(clients) ? now : TIME_NS_NEVER);
     if (!connections_shed(clients)) {
         timer_stop(&clients->staying_log);
         return;

@@ -515,7 +515,7 @@ void connections_free(struct connections *clients)
     connection_http2_free_spares(clients);
     shares_free(&clients->owners);
     mem_free(clients->dirty);
-    mem_free(clients->tickets);
+    connections_forget_shed_rounds(clients, TIME_NS_NEVER);
     mem_free(clients);
 }
 

@@ -8,6 +8,7 @@ server_tests = [
     'permissions',
     'snapshot_download',
     'scheduler',
+    'shedding',
     'trusted_proxies',
 ]
 test_support += files('clients_fixture.c')

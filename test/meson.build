@@ -34,7 +34,7 @@ if unit_tests
     python_tests = {
         'unit/layers': ['cycles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
-        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'migration', 'suite', 'users', 'wire'],
+        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'fleet', 'migration', 'suite', 'users', 'wire'],
         'compat/etcd-releases': ['newest'],
         'explore': ['bounds', 'mutants'],
         'compat/grpc': ['grpc'],

@@ -87,10 +87,11 @@ static bool have_moved_apart(const struct admission_rules *rules, const struct o
 }
 
 /* Clones and originals both keep changing their configurations, so each side may find the other's newer than its
-   committed one. The side that has forgotten the other asks for more. */
+   committed one. The side that has forgotten the other asks for more: the peer must have committed at least up to this
+   node's latest configuration. That is then no news to the peer, so the two never both believe each other. */
 static bool is_listed_by_newer(const struct admission_rules *rules, const struct peer_hello *hello, bool is_forgotten)
 {
-    if (is_forgotten && hello->cluster.members_index <= rules->latest->index) return false;
+    if (is_forgotten && hello->cluster.members_index < rules->latest->index) return false;
     return hello->listed_index > rules->committed->index;
 }
 

@@ -204,9 +204,12 @@ static void configure(struct script_node *node)
     config->snapshot_directory = "/data/snapshot";
     config->lock_file = "/data/lock";
 
+    const char *hosts = option("hosts=") != NULL ? option("hosts=") : script.initial_members;
+    CHECK(strlen(hosts) == strlen(script.initial_members));
     for (const char *at = script.initial_members; *at != 0; at++) {
         char listed[2] = {*at};
-        const char *host = *at == name[0] ? own_host : listed;
+        char listed_host[2] = {hosts[at - script.initial_members]};
+        const char *host = *at == name[0] ? own_host : listed_host;
         if (*at != ',' && option("via=") == NULL) list_member(&config->members, listed, host);
     }
     if (option("via=") != NULL) list_member(&config->members, "contact", option("via="));

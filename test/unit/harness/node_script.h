@@ -7,9 +7,9 @@
  *
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
- *     start HOST… [as=NAME] [join [via=HOST]] [token] [secret=none] [follows] [alone]
+ *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [follows] [alone]
  *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
- *                               or only the node at `via`;
+ *                               or only the node at `via`; `hosts`: they list the initial members at these hosts;
  *                               `token`: with the join token of the last `add`; `follows`: member_config.follows_moves;
  *                               `alone`: member_config.force_new_cluster
  *     crash HOST… | wipe HOST | copy FROM TO          `wipe` and `copy` replace the disk of a host that is down

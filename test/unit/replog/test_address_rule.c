@@ -136,6 +136,27 @@ TEST_WITH(a_member_without_an_address_must_have_moved, begin, NULL)
     assert_string_equal(expected(peer), "b");
 }
 
+/* Returns true if a node believes a peer to have news. Each has the indexes {committed, latest}. */
+static bool believes_news(const raft_index node[2], const raft_index other[2], bool has_forgotten)
+{
+    committed.index = node[0];
+    latest.index = node[1];
+    latest.items[1].peer_urls.items[0] = has_forgotten ? member_url_unknown : at("b");
+    struct peer_identity *peer = claiming(B, "new-b", false);
+    peer->hello.cluster.members_index = other[0];
+    peer->hello.listed_index = other[1];
+    return address_rule_match(&rules, &own, peer, &dialed) == ADDRESS_MISSED_UPDATE;
+}
+
+TEST_WITH(a_clone_and_a_forgotten_original_never_both_have_news, begin, NULL)
+{
+    static const raft_index indexes[][2] = {{1, 1}, {1, 2}, {1, 3}, {2, 2}, {2, 3}, {3, 3}};
+    for (size_t i = 0; i < ARRAY_COUNT(indexes); i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(indexes); j++)
+            assert_false(believes_news(indexes[i], indexes[j], true) && believes_news(indexes[j], indexes[i], false));
+    }
+}
+
 TEST_WITH(members_may_swap_addresses, begin, NULL)
 {
     dialed.items[0] = (struct dial_record){.url = at("b"), .key = {{77}}};

@@ -170,7 +170,7 @@ static void apply_jump(struct kv *kv, time_ns wall_clock, store_revision distanc
                     "revision=%" PRId64 " remedy=\"%s\"", store_current_revision(kv->store),
                     "give that restore a --bump-revision that takes it past this cluster's last revision");
     }
-    watch_registry_store_jumped(kv->watch_registry);
+    watch_release_history(kv->watch_registry);
     revision_times_compact(&kv->times, store_compacted_revision(kv->store));
     kv->compaction_pending = true;
 }

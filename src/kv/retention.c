@@ -137,6 +137,9 @@ static void retention_propose_budget(struct kv *kv, struct replog_effects *effec
 void retention_flush(struct kv *kv, struct replog_effects *effects)
 {
     bool held = watch_holds_compacted(kv->watch_registry);
+    /* Watchers that lag this far would soon hold up all writes. They end as compacted instead, as they would in etcd. */
+    if (held && !kv->writes_snapshot && kv->time->memory.retained_percent >= RETAINED_PERCENT_HOLDS_ALL / 2)
+        watch_release_history(kv->watch_registry);
     if (kv->compaction_held && !held) kv->compaction_pending = true;
     kv->compaction_held = held;
     kv_expire_views(kv);

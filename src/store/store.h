@@ -152,7 +152,7 @@ enum error store_compact(struct store *store, store_revision revision);
  * even in Lua, which prints 14 digits, and no time_ns takes them to 2^53.
  *
  * If the store is ahead of that clock, the revision advances by `distance`, which is at least 2, and the result is
- * false. No transaction may be open. The caller must call watch_registry_store_jumped.
+ * false. No transaction may be open. The caller must call watch_release_history.
  */
 bool store_jump(struct store *store, time_ns wall_clock, store_revision distance);
 #define STORE_JUMP_REVISIONS_PER_S 100000

@@ -330,10 +330,13 @@ void watch_gather_live(struct watch_registry *registry)
 {
     watch_batch_begin(registry, WATCH_PHASE_LIVE, NULL);
     /* End the batch before the first revision at which a watcher is waiting to start. That watcher must join the live
-       watchers first, and it can do so only between batches. */
+       watchers first, and it can do so only between batches. But under overload, each batch costs a send to every
+       client. Such a watcher then catches up afterward, unless a compaction would cancel it. */
     store_revision last = store_current_revision(registry->store);
     const struct watch_cursor *future = watch_cursor_from(registry, registry->live_revision + 1);
-    if (future && future->revision <= last) last = future->revision - 1;
+    store_revision start_max = registry->has_waited ? store_compacted_revision(registry->store) : last;
+    if (future && future->revision <= start_max) last = future->revision - 1;
+    registry->has_waited = false;
 
     registry->targets.count = FEW_TARGETS + 1;
     /* Previous versions are readable, because the registry has pinned the live revision. */

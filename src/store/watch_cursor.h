@@ -189,6 +189,7 @@ struct watch_registry {
     struct watcher *removed;
 
     bool is_held;             /* see watch_hold_batches */
+    bool has_waited;          /* it was held since the latest live batch began */
     bool was_live;            /* the phase of the latest batch */
     uint32_t catch_up_credit; /* loop iterations in which watchers that are behind go before new changes */
     uint64_t records_budget;

@@ -469,6 +469,7 @@ void watch_iteration_begin(struct watch_registry *registry)
 void watch_hold_batches(struct watch_registry *registry, bool is_held)
 {
     registry->is_held = is_held;
+    registry->has_waited |= is_held;
 }
 
 /* Returns the oldest cursor if the revision that it needs is compacted, and otherwise NULL. */
@@ -619,7 +620,7 @@ void watch_registry_store_replaced(struct watch_registry *registry, struct store
     watch_schedule_parked(registry, &missed);
 }
 
-void watch_registry_store_jumped(struct watch_registry *registry)
+void watch_release_history(struct watch_registry *registry)
 {
     watch_unpin(registry);
     if (registry->gathering_pin != PIN_NONE) store_unpin(registry->store, registry->gathering_pin);

@@ -160,8 +160,8 @@ bool watcher_is_synced(const struct watcher *watcher);
 /* Switches to a new store after a snapshot was installed. The old store isn't accessed, and may already be freed. A
    batch in progress is aborted, and each watcher resumes after its last complete delivery. */
 void watch_registry_store_replaced(struct watch_registry *registry, struct store *store);
-/* Call it after store_jump. Every watcher is then canceled, as by a compaction, unless it starts after the jump. */
-void watch_registry_store_jumped(struct watch_registry *registry);
+/* Drops the pins, so that live watchers are canceled too if they need a compacted revision. Call it after store_jump. */
+void watch_release_history(struct watch_registry *registry);
 
 uint32_t watch_watcher_count(const struct watch_registry *registry);
 /* Returns the number of watchers that are behind or parked. etcd calls them slow watchers. */

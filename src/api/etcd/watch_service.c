@@ -787,10 +787,11 @@ static bool encode_delivery(const struct api *api, const struct watch_registry *
     if (!delivery->is_last) return false;
     /* Choose the header's revision as etcd does: that of the last event for a watcher that is up to date, and the
        current revision for a watcher that catches up. But some clients take it for the revision up to which they have
-       all events, so only the last part of a backlog may have the current one. */
+       all events, so only the last part of a backlog may have it, and only as far as live watchers have got. */
     const struct watch_event *last = watch_event(registry, delivery->events[delivery->event_count - 1]);
     bool ends_backlog = !watcher_is_synced(delivery->watcher) && !delivery->is_behind;
-    struct etcd_header header = ends_backlog ? etcd_header_now(api) : etcd_header_at(api, last->record->mod_revision);
+    struct etcd_header header =
+        etcd_header_at(api, ends_backlog ? watch_live_revision(registry) : last->record->mod_revision);
     etcd_append_header(&message->header, &header);
     message->revision = last->record->mod_revision;
     message->sent_revision = header.revision;

@@ -121,6 +121,24 @@ static void expect_nothing(void)
 
 /* ---- events for each watcher ---- */
 
+TEST_WITH(new_watchers_split_no_batch_under_overload, begin, end)
+{
+    struct watcher *old = watch_all(0);
+    watch_hold_batches(registry, true);
+    put("a", "1");
+    struct watcher *new = watch_all(0);
+    put("b", "2");
+    watch_iteration_begin(registry);
+    expect_nothing();
+
+    watch_hold_batches(registry, false);
+    expect(old, "+a=1@2 +b=2@3");
+    expect(new, "+b=2@3");
+    expect_nothing();
+    watch_remove(registry, old);
+    watch_remove(registry, new);
+}
+
 /* Each iteration has a new change, and time for only one delivery. */
 TEST_WITH(a_watcher_catches_up_under_overload, begin, end)
 {
@@ -570,7 +588,7 @@ TEST_WITH(a_jump_cancels_even_those_that_are_ahead, begin, end)
     expect_nothing();
 
     store_jump(store, 0, STORE_RECOVERY_DISTANCE);
-    watch_registry_store_jumped(registry);
+    watch_release_history(registry);
     watch_iteration_begin(registry);
     expect(live, "compacted 10000000002");
     expect(ahead, "compacted 10000000002");

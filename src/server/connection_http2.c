@@ -100,7 +100,8 @@ static struct buffer *scratch_buffer(struct connections *clients)
    the connection from being evicted: further requests are rejected instead. */
 static size_t request_bytes_max(const struct client_connection *client)
 {
-    return client->clients->api->memory.budget_bytes / 4;
+    return MAX(client_memory_buffer_bytes_max(&client->clients->api->memory) / 4,
+               client->clients->api->memory.floor_bytes / 2);
 }
 
 /* A single request may exceed the limit, so that one of the maximum size can always run. */

@@ -159,11 +159,9 @@ void connection_update_owner(struct client_connection *client)
     if (client->dead || client->owner == owner) return;
 
     uint32_t max = clients->config->connections_max;
-    if (client->owner != 0) {
-        assign_connection(client, owner, owner != 0 ? client->reserved_bytes : 0);
-    } else if (clients->owners.taken < max - max / GUESTS_SHARE && may_reserve(client, idle_bytes(client))) {
+    if (client->owner != 0) assign_connection(client, 0, 0);
+    if (owner != 0 && clients->owners.taken < max - max / GUESTS_SHARE && may_reserve(client, idle_bytes(client)))
         assign_connection(client, owner, idle_bytes(client));
-    }
 }
 
 void connection_update_reservation(struct client_connection *client)
@@ -175,6 +173,23 @@ void connection_update_reservation(struct client_connection *client)
 }
 
 /* ---- buffers ---- */
+
+/* Returns true if the connection awaits a result that will arrive soon, such as that of a login. */
+static bool awaits_response(const struct client_connection *client)
+{
+    if (client->http2 != NULL) return client->http2->waiting_bytes > 0;
+    return client->http1 != NULL && client->http1->pending.number != 0;
+}
+
+/* Returns the least recently used guest, but skips up to EVICTION_SCAN_MAX that await a response. NULL if there is none. */
+static struct client_connection *find_oldest_guest(const struct connections *clients)
+{
+    struct client_connection *client = TAILQ_FIRST(&clients->guests);
+    for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL && awaits_response(client); i++) {
+        client = TAILQ_NEXT(client, in_queue);
+    }
+    return client != NULL ? client : TAILQ_FIRST(&clients->guests);
+}
 
 static bool buffers_are_full(const struct connections *clients, size_t margin_bytes)
 {
@@ -201,10 +216,15 @@ static void drop_greediest(struct connections *clients)
         if (shares_of(&buffers, client->owner) >= greedy_bytes)
             large_bytes = MAX(large_bytes, client->buffer_bytes / 4 * 3);
     }
-    for (client = TAILQ_FIRST(queue); client != NULL && buffers_are_full(clients, memory->floor_bytes / 32);
-         client = next) {
+
+    /* If no guest is greedy, size says nothing: a silent socket is smaller than a client that logs in. */
+    bool goes_by_age = is_guests && large_bytes < GUEST_BYTES;
+    for (next = TAILQ_FIRST(queue); buffers_are_full(clients, memory->floor_bytes / 32);) {
+        client = goes_by_age ? find_oldest_guest(clients) : next;
+        if (client == NULL) break;
         next = TAILQ_NEXT(client, in_queue);
-        if (shares_of(&buffers, client->owner) < greedy_bytes || client->buffer_bytes < large_bytes) continue;
+        bool is_greedy = shares_of(&buffers, client->owner) >= greedy_bytes && client->buffer_bytes >= large_bytes;
+        if (!goes_by_age && !is_greedy) continue;
         clients->api->host->over_budget[API_BUDGET_MEMORY]++;
         connection_drop(client);
     }
@@ -264,23 +284,6 @@ static bool is_idle(const struct client_connection *client)
 {
     if (client->http2 != NULL) return http2_stream_count(client->http2->grpc) == 0;
     return client->http1 == NULL || !connection_http1_is_waiting(client);
-}
-
-/* Returns true if the connection awaits a result that will arrive soon, such as that of a login. */
-static bool awaits_response(const struct client_connection *client)
-{
-    if (client->http2 != NULL) return client->http2->waiting_bytes > 0;
-    return client->http1 != NULL && client->http1->pending.number != 0;
-}
-
-/* Returns the least recently used guest, but skips up to EVICTION_SCAN_MAX that await a response. NULL if there is none. */
-static struct client_connection *find_oldest_guest(const struct connections *clients)
-{
-    struct client_connection *client = TAILQ_FIRST(&clients->guests);
-    for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL && awaits_response(client); i++) {
-        client = TAILQ_NEXT(client, in_queue);
-    }
-    return client != NULL ? client : TAILQ_FIRST(&clients->guests);
 }
 
 /* Returns an established connection that must give way to one of `owner`, or NULL. That is a silent one, or one of an

@@ -20,8 +20,8 @@
  *
  *      no slot is free     A new connection evicts the least recently used guest. If that one has an owner, it rather
  *                          takes the slot of a connection that has long been silent, or whose owner has far more.
- *      buffers are full    If guests have more than 1/16 of them, the largest guests are reset. Otherwise the largest
- *                          connections of the owners with the most buffers are.
+ *      buffers are full    If guests have more than 1/16 of them, greedy guests are reset, or else the oldest. Otherwise
+ *                          the largest connections of the owners with the most buffers are.
  */
 #ifndef CORACLE_SERVER_CONNECTIONS_H
 #define CORACLE_SERVER_CONNECTIONS_H

@@ -762,6 +762,15 @@ TEST_WITH(test_a_fleet_that_does_not_fit, NULL, close_fixture)
     connections_check_invariants(fixture.clients);
 }
 
+TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fixture)
+{
+    open_fixture_with_users(4 * MIB, 10000);
+    while (fixture.node.host.over_budget[API_BUDGET_MEMORY] == 0) clients_connect(&fixture);
+    struct client_socket *honest = connect_silent();
+    for (uint32_t i = 0; i < 60; i++) clients_connect(&fixture);
+    assert_true(honest->open);
+}
+
 /* All slots can be used. Beyond that, newcomers displace each other, and the fleet only for another user. */
 TEST_WITH(test_a_fleet_that_takes_all_slots, NULL, close_fixture)
 {

@@ -909,7 +909,7 @@ struct net *os_net_secured_port(struct os_net *net, struct connection_security *
     struct os_port *port = mem_alloc(sizeof *port);
     *port = (struct os_port){.port.operations = &operations,
                              .port.secured = true,
-.port.stream_bytes = TLS_STREAM_BYTES,
+                             .port.stream_bytes = TLS_STREAM_BYTES,
                              .net = net,
                              .dialed = handshakes_new(net->loop, net->logger, security, HANDSHAKES_DIALED),
                              .accepted = handshakes_new(net->loop, net->logger, security, HANDSHAKES_ACCEPTED)};

@@ -291,7 +291,6 @@ static void cut_handshake_short(struct tls_handshake *handshake, const char *why
     struct handshakes *all = handshake->all;
     if (handshake->state != REJECTED) {
         all->security->closed_handshake_count += all->accepts;
-        all->grace_ms = MAX(all->grace_ms - GRACE_LOST_MS, GRACE_MS_MIN);
         log_handshake_failure(handshake, why);
         handshake->done(handshake->user,
                         &(struct handshake_outcome){.step = CONNECTION_FAILED, .peer = handshake->peer, .why = why});
@@ -301,6 +300,8 @@ static void cut_handshake_short(struct tls_handshake *handshake, const char *why
 
 static void evict_handshake(struct tls_handshake *handshake)
 {
+    struct handshakes *all = handshake->all;
+    if (handshake->state != REJECTED) all->grace_ms = MAX(all->grace_ms - GRACE_LOST_MS, GRACE_MS_MIN);
     cut_handshake_short(handshake, "too many handshakes are in progress; evicted this one for a new connection");
 }
 

@@ -456,4 +456,3 @@ TEST(a_body_is_not_buffered_while_its_head_waits)
     assert_false(socket->paused);
     clients_close(&fixture);
 }
-

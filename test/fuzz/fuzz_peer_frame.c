@@ -86,6 +86,7 @@ static void check_values(const struct peer_message *ours, const Coracle__Peer__M
     CHECK(ours->total == theirs->total && ours->entry_count == theirs->entry_count);
     CHECK(ours->disk_full == theirs->disk_full && ours->budget == theirs->budget);
     CHECK(ours->requester == theirs->requester && ours->held_index == theirs->held_index);
+    CHECK(ours->owner == theirs->owner);
     CHECK(ours->wanted_index == theirs->wanted_index && ours->urgent == theirs->urgent);
     CHECK(ours->priority == theirs->priority && ours->open == theirs->open);
     CHECK(ours->memory_level == theirs->memory_level && ours->compact_to == theirs->compact_to);

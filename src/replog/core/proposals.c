@@ -221,7 +221,8 @@ static void proposal_forward(struct replog *replog, struct proposal *write, memb
                                    .term = write->term,
                                    .context = write->sequence,
                                    .incarnation = replog->config.incarnation,
-                                   .requester = write->requester};
+                                   .requester = write->requester,
+                                   .owner = write->owner};
     message.entries = mem_alloc(sizeof message.entries[0]);
     message.entries[0] = entry_ref(write->entry);
     message.entry_count = 1;
@@ -394,7 +395,7 @@ static enum error proposal_accept_forward(struct replog *replog, const struct pe
                                 .requester = message->requester,
                                 .deadline = TIME_NS_NEVER,
                                 .expires = replog->current.now + replog->config.request_timeout,
-                                .owner = message->requester,
+                                .owner = message->owner != 0 ? message->owner : message->requester,
                                 .term = message->term};
     struct raft_status status = raft_status(replog->raft);
     bool is_next = replog->write_queue.count == 0 || proposal.owner == 0;
@@ -639,7 +640,14 @@ void proposals_expire(struct replog *replog)
         }
     }
     proposals_expire_waiting(replog);
+
+    /* The queue may be very long, so its scans take only a small part of the time, however often deadlines pass. */
+    if (timer_is_running(replog->queue_scan_pause, replog->current.now)) {
+        timer_set_earliest(&replog->writes_timer, replog->queue_scan_pause.at);
+        return;
+    }
     proposals_fail_queued(replog, replog->current.now, ERR_TIMEOUT);
+    timer_set(&replog->queue_scan_pause, replog->current.now + replog->write_queue.count / 1000 * TIME_NS_PER_MS);
 }
 
 void proposals_limit_deadlines(struct replog *replog, time_ns deadline)

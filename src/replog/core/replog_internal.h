@@ -234,8 +234,9 @@ struct replog {
     struct waiting_proposals waiting_proposals;
     struct fair_queue write_queue; /* of struct queued_proposal */
     raft_index queue_served_at;    /* the applied index when write_queue was last served */
-    struct shares waiting_shares;  /* the commands in waiting_proposals and write_queue, by owner */
-    struct replog_cost backlog;    /* the worst case of the entries that this member has appended, up to backlog_end */
+    struct timer queue_scan_pause;
+    struct shares waiting_shares; /* the commands in waiting_proposals and write_queue, by owner */
+    struct replog_cost backlog;   /* the worst case of the entries that this member has appended, up to backlog_end */
     struct log_position backlog_end;
     struct timer writes_timer; /* no later than the first deadline of any command */
     uint64_t next_sequence;

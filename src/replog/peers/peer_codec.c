@@ -134,7 +134,8 @@ static inline uint8_t *put_message_field(uint8_t *at, uint32_t tag, uint64_t val
     FIELD(32, VARINT, memory_level)                                                                                    \
     FIELD(33, VARINT, compact_to)                                                                                      \
     FIELD(34, VARINT, received_index)                                                                                  \
-    FIELD(35, VARINT, unsaved)
+    FIELD(35, VARINT, unsaved)                                                                                         \
+    FIELD(36, VARINT, owner)
 
 #define WRITE(number, form, name)                                                                                      \
     at = put_message_field(at, PROTOBUF_TAG(number, PROTOBUF_##form), (uint64_t)from->name);

@@ -83,17 +83,17 @@ struct passwords_operations {
     /* Queues the request. The queue has no limit, so cancel what nobody waits for. Returns ERR_INTERNAL, and never calls
        `done`, if the hash is too long. */
     enum error (*submit)(struct passwords *passwords, const struct password_request *request);
-    /* Drops the request with this number without calling `done`, unless work on it has begun. May be NULL. */
-    void (*cancel)(struct passwords *passwords, uint64_t number);
+    /* Drops the request with this number without calling `done`. Returns false if it no longer waits. May be NULL. */
+    bool (*cancel)(struct passwords *passwords, uint64_t number);
 };
 
 static inline enum error passwords_submit(struct passwords *passwords, const struct password_request *request)
 {
     return passwords->operations->submit(passwords, request);
 }
-static inline void passwords_cancel(struct passwords *passwords, uint64_t number)
+static inline bool passwords_cancel(struct passwords *passwords, uint64_t number)
 {
-    if (passwords->operations->cancel != NULL) passwords->operations->cancel(passwords, number);
+    return passwords->operations->cancel != NULL && passwords->operations->cancel(passwords, number);
 }
 
 #endif

@@ -70,7 +70,8 @@ void awaited_requests_cancel(struct awaited_requests *requests, struct pending *
     uint32_t number = (uint32_t)(pending->number & SLOT_MASK);
     struct request_slot *slot = &requests->slots[number];
     CHECK(slot->pending == pending);
-    if (pending->is_password && requests->passwords != NULL) passwords_cancel(requests->passwords, pending->number);
+    if (pending->is_password && requests->passwords != NULL)
+        requests->api->host->over_budget[API_BUDGET_LOGINS] += passwords_cancel(requests->passwords, pending->number);
     slot->pending = NULL;
     slot->next_free = requests->first_free;
     requests->first_free = number;

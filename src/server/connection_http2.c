@@ -402,7 +402,6 @@ static bool should_repeat_login(const struct http2_call *call, enum grpc_status 
 static void finish_grpc_call(struct http2_call *call, enum grpc_status status, struct bytes text)
 {
     if (should_repeat_login(call, status, text)) {
-        call->client->clients->api->host->over_budget[API_BUDGET_LOGINS] += status != GRPC_UNAVAILABLE;
         status = GRPC_UNAVAILABLE;
         text = bytes_of_string(etcd_error_text(ETCD_ERROR_ELSEWHERE));
     }

@@ -218,6 +218,8 @@ class BudgetsTest(e2e.TestCase):
             self.kept.append(anonymous.socket)
             anonymous.send("/v3/auth/authenticate", guess, count=50)
         self.tokens["bob"] = self.login("bob")
+        self.kept.pop(len(self.kept) // 2).close()
+        e2e.wait_until(lambda: self.node.metrics()['coracle_over_budget_total{budget="logins"}'] > 0, "its guesses are dropped")
         return "root", "bob"
 
     def test_each_row_of_the_table(self):

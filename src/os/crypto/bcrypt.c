@@ -238,19 +238,21 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     return ERR_OK;
 }
 
-static void passwords_port_cancel(struct passwords *port, uint64_t number)
+static bool passwords_port_cancel(struct passwords *port, uint64_t number)
 {
     struct os_passwords *passwords = CONTAINER_OF(port, struct os_passwords, port);
     pthread_mutex_lock(&passwords->mutex);
+    struct password_job *job = NULL;
     for (struct hash_link *link = hash_table_chain(&passwords->numbers, random_mix(number)); link != NULL;
          link = link->next) {
-        struct password_job *job = CONTAINER_OF(link, struct password_job, in_numbers);
-        if (job->number != number) continue;
-        dequeue_password_job(passwords, job);
-        wipe_and_free_job(job);
-        break;
+        struct password_job *other = CONTAINER_OF(link, struct password_job, in_numbers);
+        if (other->number == number) job = other;
     }
+    if (job != NULL) dequeue_password_job(passwords, job);
     pthread_mutex_unlock(&passwords->mutex);
+    if (job == NULL) return false;
+    wipe_and_free_job(job);
+    return true;
 }
 
 static const struct passwords_operations operations = {.submit = passwords_port_ask, .cancel = passwords_port_cancel};

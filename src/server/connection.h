@@ -153,8 +153,9 @@ struct connections {
     LIST_HEAD(, client_connection) all;                    /* the newest first */
     /* LRU queues. A connection counts as used when it is accepted, and at each request. */
     struct client_queue guests, established;
-    struct shares owners;   /* the number of established connections of each owner */
-    uint64_t largest_owner; /* in `owners`; may be out of date until the next sweep */
+    struct shares owners;      /* the number of established connections of each owner */
+    struct shares guest_hosts; /* the number of guests of each host */
+    uint64_t largest_owner;    /* in `owners`; may be out of date until the next sweep */
     struct client_connection **dirty;
     uint32_t dirty_count, dirty_capacity;
     /* Connections that have only watch events to send. They are flushed in order, as the budget allows. */

@@ -26,6 +26,8 @@
 #define HTTP1_BYTES (6u * 1024)
 #define HTTP2_BYTES (32u * 1024)
 #define STREAM_BYTES (2u * 1024)
+/* No connection counts less. That keeps the kernel's part within what a full heap leaves free (os/overflow.h). */
+#define CONNECTION_BYTES_MIN (24u * 1024)
 
 /* Memory returns to the system once clients have freed half of theirs, and at least this much. */
 #define RELEASE_BYTES_MIN (16u * 1024 * 1024)
@@ -33,7 +35,7 @@
 /* An established connection that has had no request for this long may lose its slot to a newcomer. */
 #define SILENCE_TIME (60 * TIME_NS_PER_S)
 /* The maximum number of connections that are inspected to find one to evict. */
-#define EVICTION_SCAN_MAX 1000u
+#define EVICTION_SCAN_MAX 256u
 
 static struct client_queue *queue_of(struct client_connection *client)
 {
@@ -76,7 +78,9 @@ static void assign_connection(struct client_connection *client, uint64_t owner, 
     if (owner != client->owner) {
         TAILQ_REMOVE(queue_of(client), client, in_queue);
         if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
+        if (client->owner == 0) shares_release(&clients->guest_hosts, client->flow.origin, 1);
         client->owner = owner;
+        if (owner == 0) shares_charge(&clients->guest_hosts, client->flow.origin, 1);
         if (owner != 0) shares_charge(&clients->owners, owner, 1);
         TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
     }
@@ -97,6 +101,7 @@ void connection_mark_dead(struct client_connection *client)
     assign_connection(client, 0, 0);
     set_buffer_bytes(client, 0);
     TAILQ_REMOVE(&clients->guests, client, in_queue);
+    shares_release(&clients->guest_hosts, client->flow.origin, 1);
     CHECK(clients->open_count > 0);
     clients->open_count--;
     if (client->http2 != NULL) http2_abandon(client->http2->grpc);
@@ -141,7 +146,7 @@ static size_t transport_bytes(const struct client_connection *client)
 
 static size_t idle_bytes(const struct client_connection *client)
 {
-    if (client->http2 == NULL) return transport_bytes(client) + HTTP1_BYTES;
+    if (client->http2 == NULL) return MAX(transport_bytes(client) + HTTP1_BYTES, CONNECTION_BYTES_MIN);
     return transport_bytes(client) + HTTP2_BYTES + (size_t)http2_stream_count(client->http2->grpc) * STREAM_BYTES;
 }
 
@@ -181,14 +186,19 @@ static bool awaits_response(const struct client_connection *client)
     return client->http1 != NULL && client->http1->pending.number != 0;
 }
 
-/* Returns the least recently used guest, but skips up to EVICTION_SCAN_MAX that await a response. NULL if there is none. */
+/* Returns the least recently used guest of the host that has the most, or NULL if there are no guests. One that awaits a
+   response is spared, unless its host has far more. */
 static struct client_connection *find_oldest_guest(const struct connections *clients)
 {
-    struct client_connection *client = TAILQ_FIRST(&clients->guests);
-    for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL && awaits_response(client); i++) {
-        client = TAILQ_NEXT(client, in_queue);
+    struct client_connection *oldest = NULL, *client = TAILQ_FIRST(&clients->guests);
+    uint64_t weight_max = 0;
+    for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL; i++, client = TAILQ_NEXT(client, in_queue)) {
+        uint64_t weight = shares_of(&clients->guest_hosts, client->flow.origin) * (awaits_response(client) ? 1 : 16);
+        if (weight <= weight_max) continue;
+        weight_max = weight;
+        oldest = client;
     }
-    return client != NULL ? client : TAILQ_FIRST(&clients->guests);
+    return oldest;
 }
 
 static bool buffers_are_full(const struct connections *clients, size_t margin_bytes)
@@ -211,14 +221,16 @@ static void drop_greediest(struct connections *clients)
     struct client_connection *client, *next;
     TAILQ_FOREACH (client, queue, in_queue) shares_charge(&buffers, client->owner, client->buffer_bytes);
 
-    size_t greedy_bytes = shares_of(&buffers, shares_largest_owner(&buffers)) / 4 * 3, large_bytes = 0;
+    size_t greedy_bytes = shares_of(&buffers, shares_largest_owner(&buffers)) / 4 * 3, large_bytes = 0,
+           surplus_bytes = 0;
     TAILQ_FOREACH (client, queue, in_queue) {
+        surplus_bytes += client->buffer_bytes - MIN(GUEST_BYTES, client->buffer_bytes);
         if (shares_of(&buffers, client->owner) >= greedy_bytes)
             large_bytes = MAX(large_bytes, client->buffer_bytes / 4 * 3);
     }
 
-    /* If no guest is greedy, size says nothing: a silent socket is smaller than a client that logs in. */
-    bool goes_by_age = is_guests && large_bytes < GUEST_BYTES;
+    /* Unless large guests are the cause, size says nothing: a silent socket is smaller than a login or a scrape. */
+    bool goes_by_age = is_guests && surplus_bytes < memory->floor_bytes / 8;
     for (next = TAILQ_FIRST(queue); buffers_are_full(clients, memory->floor_bytes / 32);) {
         client = goes_by_age ? find_oldest_guest(clients) : next;
         if (client == NULL) break;
@@ -249,6 +261,7 @@ void connection_count_memory(struct client_connection *client)
         bytes += sizeof *http2 + http2_memory_bytes(http2->grpc);
         bytes += http2->calls_bytes + http2->waiting_bytes + http2->kept_bytes;
     }
+    bytes = MAX(bytes, CONNECTION_BYTES_MIN);
     set_buffer_bytes(client, bytes - MIN(client->reserved_bytes, bytes));
 
     const struct client_memory *memory = &clients->api->memory;

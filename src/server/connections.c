@@ -20,6 +20,8 @@
 #define GATHERED_BYTES_MAX (4u * 1024 * 1024)
 /* The network layer sends at most this much after a connection was closed, since no budget counts it. */
 #define CLOSING_BYTES_MAX (16u * 1024)
+/* Nor does one count the kernel's send buffer, which would take megabytes for a client that doesn't read. */
+#define UNSENT_BYTES_MAX (32u * 1024)
 /* A connection is reset if its nonempty send queue makes no progress for this long. */
 #define STALL_TIME_MAX (60 * TIME_NS_PER_S)
 /* The time limit for receiving a request, measured from its first byte. The limit grows by one second for every
@@ -258,6 +260,7 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     client->is_trusted_proxy = trusted_proxies_contain(&clients->config->trusted_proxies, address);
     client->only_checks = listener->only_checks;
     TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);
+    shares_charge(&clients->guest_hosts, origin, 1);
     LIST_INSERT_HEAD(&clients->all, client, in_all);
     client->active = client->used_at = client->taken_at = loop_now(clients->ports->loop);
     clients->open_count++;
@@ -267,6 +270,7 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
         connections_update_budget(clients);
     }
     net_attach(clients->ports->net, stream, &stream_handler, client);
+    net_limit_unsent(clients->ports->net, stream, UNSENT_BYTES_MAX);
     connection_count_memory(client);
 }
 
@@ -514,6 +518,7 @@ void connections_free(struct connections *clients)
     awaited_requests_free(&clients->awaited_requests);
     connection_http2_free_spares(clients);
     shares_free(&clients->owners);
+    shares_free(&clients->guest_hosts);
     mem_free(clients->dirty);
     connections_forget_shed_rounds(clients, TIME_NS_NEVER);
     mem_free(clients);
@@ -690,6 +695,7 @@ void connections_check_invariants(const struct connections *clients)
     CHECK(open_count == clients->open_count && open_count <= clients->config->connections_max);
     const struct client_memory *memory = &clients->api->memory;
     CHECK(buffer_bytes == memory->buffer_bytes && buffer_bytes <= clients->config->connection_memory_max);
+    CHECK(clients->guest_hosts.taken == open_count - owned_count);
     CHECK(guest_bytes == clients->guest_bytes && reserved_bytes <= memory->reserved.taken);
     CHECK(open_count == 0 || clients->sweep.is_set); /* or no timeout would fire */
 }

@@ -18,7 +18,7 @@
  * one of 15/16 of the slots (connections_max). Guests are served too, so probes and `doctor` reach a full node. But they
  * give way first:
  *
- *      no slot is free     A new connection evicts the least recently used guest. If that one has an owner, it rather
+ *      no slot is free     A new connection evicts an old guest of the host with the most. If it has an owner, it rather
  *                          takes the slot of a connection that has long been silent, or whose owner has far more.
  *      buffers are full    If guests have more than 1/16 of them, greedy guests are reset, or else the oldest. Otherwise
  *                          the largest connections of the owners with the most buffers are.

@@ -769,6 +769,13 @@ TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fix
     struct client_socket *honest = connect_silent();
     for (uint32_t i = 0; i < 60; i++) clients_connect(&fixture);
     assert_true(honest->open);
+
+    /* On another host, it outlasts any number of them. */
+    fixture.peer_address = "192.0.2.1:1";
+    honest = connect_silent();
+    fixture.peer_address = "client";
+    for (uint32_t i = 0; i < 500; i++) clients_connect(&fixture);
+    assert_true(honest->open);
 }
 
 /* All slots can be used. Beyond that, newcomers displace each other, and the fleet only for another user. */

@@ -17,7 +17,7 @@
 #include "replog/core/replog_internal.h"
 
 /* Waiting commands may take this many times raft_config.unapplied_bytes_max. */
-#define WAITING_PER_UNAPPLIED_BYTE 4u
+#define WAITING_PER_UNAPPLIED_BYTE 8u
 /* A command that fills half of a loop iteration counts as 1/EXPENSIVE_WAITING_MAX of that. Thousands of them would keep
    the cluster busy long after their client has gone. */
 #define EXPENSIVE_WAITING_MAX 64u

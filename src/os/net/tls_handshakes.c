@@ -201,16 +201,23 @@ static void dequeue_handshake(struct tls_handshake *handshake)
     if (!TAILQ_EMPTY(&source->hellos)) TAILQ_INSERT_TAIL(&all->turns, source, in_turns);
 }
 
+/* A hostile peer can make a started handshake take 150 KiB, so a port with little memory has fewer slots. */
+static size_t slot_count(const struct handshakes *all)
+{
+    size_t max = all->security->handshakes_max;
+    return max == 0 ? HANDSHAKES_MAX : MIN(MAX(max / 32, HANDSHAKES_MIN), HANDSHAKES_MAX);
+}
+
 static bool has_slot_for(const struct handshakes *all, const struct handshake_source *source)
 {
-    return !all->accepts || source->started_count + all->started_count < HANDSHAKES_MAX;
+    return !all->accepts || source->started_count + all->started_count < slot_count(all);
 }
 
 /* Returns the handshake to start next, or NULL if none may start. */
 static struct tls_handshake *next_hello(const struct handshakes *all)
 {
     struct tls_handshake *newest = TAILQ_LAST(&all->hellos, handshake_list);
-    if (newest == NULL || (all->accepts && all->started_count == HANDSHAKES_MAX)) return NULL;
+    if (newest == NULL || (all->accepts && all->started_count >= slot_count(all))) return NULL;
     if (all->starts_newest && has_slot_for(all, newest->source)) return newest;
 
     const struct handshake_source *source;

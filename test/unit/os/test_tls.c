@@ -750,7 +750,7 @@ static void begin_crowd(SSL *crowd[static CROWD_COUNT], uint32_t host_count)
     struct net_listener *listener;
     os_raise_open_files_limit();
     tls_fixture_begin(&server, NULL);
-    os_tls_security(server_tls)->handshakes_max = CROWD_COUNT;
+    os_tls_security(server_tls)->handshakes_max = SIZE_MAX;
     crowd_accepted_count = 0;
     assert_int_equal(net_listen(test.net, "127.0.0.1", 0, &handler, NULL, &listener), ERR_OK);
 

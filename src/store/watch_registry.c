@@ -144,15 +144,14 @@ static void watcher_schedule(struct watch_registry *registry, struct watcher *wa
     cursor_reinsert(registry, cursor);
 }
 
-/* Updates the watchers with a future start revision, after the live revision has advanced. Those that start at the next
-   revision become live. Those whose start revision has already passed must catch up from the history. */
+/* Updates the watchers with a future start revision, after a live batch has begun or ended. Those that start right
+   after it become live once it has ended. Those whose start revision has already passed must catch up from the history. */
 static void watch_activate_future_cursors(struct watch_registry *registry, store_revision live_revision_before)
 {
-    CHECK(registry->phase != WATCH_PHASE_LIVE);
     store_revision from = live_revision_before + 1;
     for (;;) {
         struct watch_cursor *cursor = watch_cursor_from(registry, from);
-        if (!cursor || cursor->revision > registry->live_revision + 1) return;
+        if (!cursor || cursor->revision > watch_live_boundary(registry) + 1) return;
         from = cursor->revision + 1;
         /* Skip a cursor that is already catching up. It was created during the live batch that has just finished. */
         if (cursor->state == WATCHER_BEHIND) continue;
@@ -490,6 +489,7 @@ static bool watch_begin_next_batch(struct watch_registry *registry)
     if (TAILQ_EMPTY(&registry->catch_up_queue)) registry->catch_up_credit = 0;
     if (registry->catch_up_credit == 0 && registry->live_revision < store_current_revision(registry->store)) {
         watch_gather_live(registry);
+        watch_activate_future_cursors(registry, registry->live_revision);
         return true;
     }
     watch_update_pin(registry);

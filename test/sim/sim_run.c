@@ -679,6 +679,23 @@ static bool draw_slow_only(const struct sim_world *world, const struct sim_run_o
 /* Share of the seeds that end with sim_crowd.h. */
 #define CROWD_PER_MILLE 50u
 
+static void run_crowd(const struct sim_run_options *options, struct sim_log_counts *logged,
+                      struct sim_run_report *report)
+{
+    struct sim_world *world = mem_alloc_zero(sizeof *world);
+    sim_world_init(world, options->seed);
+    world->trace = options->trace;
+    sim_world_note(world, SIM_NO_PROCESS, "fault, on a new cluster: %s", sim_fault_text(SIM_FAULT_CROWD));
+    if (!sim_crowd_run(world, options->node_count, logged, report->text, sizeof report->text))
+        report->outcome = SIM_RUN_VIOLATED;
+
+    report->trace_hash ^= world->trace_hash;
+    report->events += world->event_count;
+    report->faults[SIM_FAULT_CROWD]++;
+    sim_world_free(world);
+    mem_free(world);
+}
+
 static bool draw_crowd(const struct sim_world *world, const struct sim_run_options *options)
 {
     struct random random;
@@ -1125,5 +1142,5 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_free(&run->world);
     mem_free(run);
     sim_overflow_end();
-    if (has_crowd && report->outcome == SIM_RUN_CLEAN) sim_crowd_run(&options, logged, report);
+    if (has_crowd && report->outcome == SIM_RUN_CLEAN) run_crowd(&options, logged, report);
 }

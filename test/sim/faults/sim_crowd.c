@@ -52,7 +52,7 @@ struct backlog_sample {
 };
 
 struct crowd {
-    struct sim_world world;
+    struct sim_world *world;
     struct sim_net network;
     struct sim_cluster cluster;
     struct random random;
@@ -190,7 +190,7 @@ static void crowd_arrive(struct sim_event *event)
         if (!one->is_watching) crowd_watch(one);
         if (!one->is_calling) crowd_call(one);
     }
-    sim_world_schedule(&crowd->world, event, crowd->world.now + RETRY_INTERVAL);
+    sim_world_schedule(crowd->world, event, crowd->world->now + RETRY_INTERVAL);
 }
 
 /* ---- the greedy client ---- */
@@ -224,7 +224,7 @@ static void greedy_burst(struct sim_event *event)
     for (unsigned i = 0; i < GREEDY_COPIES; i++)
         crowd_send(one, ETCD_PUT, &request.base, &handler, (1 + (time_ns)i) * TIME_NS_PER_MS);
     if (crowd->burst_count % GREEDY_BURSTS != 0)
-        sim_world_schedule(&crowd->world, event, crowd->world.now + sim_up_to(&crowd->random, TIME_NS_PER_S));
+        sim_world_schedule(crowd->world, event, crowd->world->now + sim_up_to(&crowd->random, TIME_NS_PER_S));
 }
 
 /* Nothing is compacted in these runs, so the store's size shows what the entries have added. */
@@ -271,7 +271,7 @@ static void crowd_host_init(struct crowd *crowd, struct crowd_host *host, unsign
     bool is_greedy = host == &crowd->greedy;
     uint16_t process = (uint16_t)(SIM_NODES_MAX + is_greedy);
     struct net *net = sim_net_host(&crowd->network, process, is_greedy ? "greedy" : "crowd");
-    sim_loop_init(&host->loop, &crowd->world, process);
+    sim_loop_init(&host->loop, crowd->world, process);
     host->next = (struct sim_event){
         .run = is_greedy ? greedy_burst : crowd_arrive, .kind = SIM_EVENT_CLIENT, .process = process};
     host->count = count;
@@ -285,7 +285,7 @@ static void crowd_host_init(struct crowd *crowd, struct crowd_host *host, unsign
 
 static void crowd_host_free(struct crowd *crowd, struct crowd_host *host)
 {
-    sim_world_cancel(&crowd->world, &host->next);
+    sim_world_cancel(crowd->world, &host->next);
     sim_loop_detach(&host->loop);
     for (unsigned i = 0; i < host->count; i++) client_free(host->clients[i].client);
 }
@@ -294,8 +294,8 @@ static void crowd_host_free(struct crowd *crowd, struct crowd_host *host)
 
 static void crowd_pass(struct crowd *crowd, time_ns duration)
 {
-    time_ns until = crowd->world.now + duration;
-    while (!crowd->cluster.checker.violated && sim_world_step(&crowd->world, until)) continue;
+    time_ns until = crowd->world->now + duration;
+    while (!crowd->cluster.checker.violated && sim_world_step(crowd->world, until)) continue;
 }
 
 static bool crowd_is_served(const struct crowd *crowd)
@@ -315,16 +315,16 @@ static bool crowd_is_served(const struct crowd *crowd)
 static void crowd_begin_wave(struct crowd *crowd, enum crowd_step first)
 {
     for (unsigned i = 0; i < crowd->fleet.count; i++) crowd->fleet.clients[i].step = first;
-    sim_world_schedule(&crowd->world, &crowd->fleet.next, crowd->world.now);
-    sim_world_schedule(&crowd->world, &crowd->greedy.next, crowd->world.now);
+    sim_world_schedule(crowd->world, &crowd->fleet.next, crowd->world->now);
+    sim_world_schedule(crowd->world, &crowd->greedy.next, crowd->world->now);
 }
 
 static bool crowd_await_served(struct crowd *crowd)
 {
     struct sim_checker *checker = &crowd->cluster.checker;
-    time_ns end = crowd->world.now + SERVED_WITHIN;
+    time_ns end = crowd->world->now + SERVED_WITHIN;
     while (!checker->violated && !crowd_is_served(crowd)) {
-        if (crowd->world.now >= end) sim_checker_violated(checker, "a client of the crowd still waits");
+        if (crowd->world->now >= end) sim_checker_violated(checker, "a client of the crowd still waits");
         crowd_pass(crowd, RETRY_INTERVAL);
     }
     return !checker->violated;
@@ -361,9 +361,9 @@ static void crowd_init_cluster(struct crowd *crowd, unsigned node_count, struct 
     config.member.segment_bytes = 1u << 20;
     if (random_chance(&crowd->random, 500)) config.root_password = PASSWORD;
 
-    sim_net_init(&crowd->network, &crowd->world);
+    sim_net_init(&crowd->network, crowd->world);
     crowd->network.peer_port = SIM_RPC_PORT;
-    sim_cluster_init(&crowd->cluster, &crowd->world, &crowd->network, &config, node_count, logged);
+    sim_cluster_init(&crowd->cluster, crowd->world, &crowd->network, &config, node_count, logged);
     crowd->cluster.root_password = config.root_password;
     crowd->cluster.hooks = &hooks;
     crowd->cluster.hooks_user = crowd;
@@ -371,33 +371,26 @@ static void crowd_init_cluster(struct crowd *crowd, unsigned node_count, struct 
     for (unsigned i = 0; i < node_count; i++) crowd->cluster.nodes[i].queue.latency_max = latency;
 }
 
-void sim_crowd_run(const struct sim_run_options *options, struct sim_log_counts *logged, struct sim_run_report *report)
+bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_counts *logged, char *text,
+                   size_t text_bytes)
 {
     struct crowd *crowd = mem_alloc_zero(sizeof *crowd);
-    struct sim_world *world = &crowd->world;
-    sim_world_init(world, options->seed);
-    world->trace = options->trace;
+    crowd->world = world;
     sim_world_random(world, "crowd", 0, &crowd->random);
-    sim_world_note(world, SIM_NO_PROCESS, "fault, on a new cluster: %s", sim_fault_text(SIM_FAULT_CROWD));
-    crowd_init_cluster(crowd, options->node_count, logged);
+    crowd_init_cluster(crowd, node_count, logged);
     crowd_host_init(crowd, &crowd->fleet, (unsigned)random_between(&crowd->random, CLIENTS_MAX / 4, CLIENTS_MAX));
-    crowd_host_init(crowd, &crowd->greedy, options->node_count);
+    crowd_host_init(crowd, &crowd->greedy, node_count);
 
     crowd_run_waves(crowd);
     world->trace = NULL;
-    report->trace_hash ^= world->trace_hash;
-    report->events += world->event_count;
-    report->faults[SIM_FAULT_CROWD]++;
-    if (crowd->cluster.checker.violated) {
-        report->outcome = SIM_RUN_VIOLATED;
-        text_format(report->text, sizeof report->text, "%s", crowd->cluster.checker.text);
-    }
+    bool is_clean = !crowd->cluster.checker.violated;
+    if (!is_clean) text_format(text, text_bytes, "%s", crowd->cluster.checker.text);
 
     sim_cluster_free(&crowd->cluster);
     crowd_host_free(crowd, &crowd->fleet);
     crowd_host_free(crowd, &crowd->greedy);
     sim_net_free(&crowd->network);
-    sim_world_free(world);
     arena_free(&crowd->arena);
     mem_free(crowd);
+    return is_clean;
 }

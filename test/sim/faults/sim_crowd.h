@@ -17,9 +17,10 @@
 #ifndef CORACLE_SIM_FAULTS_SIM_CROWD_H
 #define CORACLE_SIM_FAULTS_SIM_CROWD_H
 
-#include "test/sim/sim_run.h"
+#include "test/sim/sim_cluster.h"
 
-/* Uses the seed, the number of nodes and the trace of `options`, and adds to the report of a clean run. */
-void sim_crowd_run(const struct sim_run_options *options, struct sim_log_counts *logged, struct sim_run_report *report);
+/* Runs in a new `world`, which is borrowed. Returns false, and describes the violation in `text`, if a check fails. */
+bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_counts *logged, char *text,
+                   size_t text_bytes);
 
 #endif

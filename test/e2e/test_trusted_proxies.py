@@ -7,7 +7,7 @@ import test_audit
 import test_budgets
 
 GRANT = json.dumps({"TTL": 600}).encode()
-LEASES = 16  # what one host gets of the 32 leases that fit into this quota
+LEASES = 28  # what one host gets of the 32 leases that fit into this quota
 SETTINGS = {"quota-bytes": "32KiB"}
 
 

@@ -405,7 +405,10 @@ static void interfere(struct run *run, const struct watch_delivery *delivery)
 /* Runs one loop iteration. Returns true if it wasn't interrupted. */
 static bool run_iteration(struct run *run, bool interferes)
 {
+    /* As under overload, where clients wait in line for their sends. */
+    watch_hold_batches(run->registry, interferes && random_chance(&run->random, 200));
     watch_iteration_begin(run->registry);
+    watch_hold_batches(run->registry, false);
     struct watch_delivery delivery;
     while (watch_next(run->registry, &delivery)) {
         check_delivery(run, &delivery);

@@ -6,7 +6,7 @@
  * least a sixteenth of the limit. With a limit of 1 GiB and a store of 200 MiB, that is 568 MiB. They use it in two ways:
  *
  *      reservations   What idle connections, streams and watches take. A reservation is granted if the owner's share has
- *                     room (base/shares.h), and is never revoked. If the store grows afterward, it overflows.
+ *                     capacity (base/shares.h), and is never revoked. If the store grows afterward, it overflows.
  *      buffers        All else: requests and responses in flight, and connections without a reservation. They get the
  *                     rest of the budget, and again at least a sixteenth of the limit. Above a quarter of that, lists
  *                     and events are sent in smaller parts. Above all of it, the greediest connections are closed.

@@ -32,7 +32,7 @@
 /* Memory returns to the system once clients have freed half of theirs, and at least this much. */
 #define RELEASE_BYTES_MIN (16u * 1024 * 1024)
 
-/* An established connection that has had no request for this long may lose its slot to a newcomer. */
+/* An established connection that has had no request for this long may lose its slot to a new client. */
 #define SILENCE_TIME (60 * TIME_NS_PER_S)
 /* The maximum number of connections that are inspected to find one to evict. */
 #define EVICTION_SCAN_MAX 256u

@@ -9,7 +9,7 @@
  * Only the address tells who is reconnecting, and clients may share one. So an address gets its GOAWAYs in short
  * *rounds*, and exactly as many connections must arrive from it in each. One more or one fewer means that the wrong
  * client may be parked. All connections from that address are then served, and it gets no more GOAWAYs: only the
- * checks go on, which reject each client's calls on its own connection. The same holds for unauthenticated clients.
+ * checks continue, which reject each client's calls on its own connection. The same holds for unauthenticated clients.
  */
 #include "base/mem.h"
 #include "base/probe.h"

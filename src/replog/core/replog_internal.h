@@ -361,7 +361,7 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
 bool proposals_entry_is_valid(const struct entry *entry);
 /* Retries the commands that wait for a leader. Called at the end of a loop iteration. */
 void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects);
-/* Lets the queued commands go on that now fit. Called at the end of a loop iteration. */
+/* Lets the queued commands continue that now fit. Called at the end of a loop iteration. */
 void proposals_serve_queue(struct replog *replog, struct replog_effects *effects);
 /* Lets the commands in flight time out no later than `deadline`. */
 void proposals_limit_deadlines(struct replog *replog, time_ns deadline);

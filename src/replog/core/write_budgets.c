@@ -5,7 +5,7 @@
  *     window    a member's slots for commands in flight       the client has its response      the command waits
  *     backlog   the leader's unapplied entries, with the      the entries are applied, or      the command waits
  *               work and growth that they may cause           a later term has replaced them
- *     waiting   the memory of waiting commands                they go on, or expire            ERR_OVERLOADED
+ *     waiting   the memory of waiting commands                they continue, or expire         ERR_OVERLOADED
  *
  * The backlog knows nothing of requests, so no deadline, closed connection or forwarding member can release it. A command
  * is appended while the backlog is below its limits, which it thus exceeds by at most one command.

@@ -618,7 +618,7 @@ TEST_WITH(test_too_many, open_calls, close_calls)
     assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
     assert_false(first.finished);
 
-    /* A newcomer has no watches to lose, and gets an error that its client retries. */
+    /* A new client has no watches to lose, and gets an error that its client retries. */
     assert_int_equal(create_all(&second), 0);
     wait_in_vain(&second);
     assert_int_equal(second.status, GRPC_UNAVAILABLE);

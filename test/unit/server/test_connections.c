@@ -778,7 +778,7 @@ TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fix
     assert_true(honest->open);
 }
 
-/* All slots can be used. Beyond that, newcomers displace each other, and the fleet only for another user. */
+/* All slots can be used. Beyond that, new clients displace each other, and the fleet only for another user. */
 TEST_WITH(test_a_fleet_that_takes_all_slots, NULL, close_fixture)
 {
     open_fixture_with_users(64 * MIB, 64);

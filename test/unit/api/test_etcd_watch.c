@@ -579,6 +579,27 @@ TEST_WITH(test_authentication_is_switched_on, open_calls, close_calls)
     assert_string_equal(next(&first), "nothing");
 }
 
+/* Under overload, a watcher catches up before the newest changes are delivered. Clients resume after the header. */
+TEST_WITH(test_a_backlog_names_no_revision_that_is_still_to_come, open_calls, close_calls)
+{
+    struct watch_registry *registry = kv_watch_registry(fixture.kv);
+    create(&first, (struct create_options){.key = "a"});
+    put("a", "1");
+    pump();
+    watch_hold_batches(registry, true);
+    create(&second, (struct create_options){.key = "a", .start_revision = 2});
+    assert_true(take(&second)->created);
+    put("a", "2");
+    for (int i = 0; i < 3; i++) pump();
+
+    watch_hold_batches(registry, false);
+    pump();
+    const Etcdserverpb__WatchResponse *backlog = take(&second);
+    assert_int_equal(backlog->n_events, 1);
+    assert_int_equal(backlog->header->revision, 2);
+    assert_int_equal(take(&second)->header->revision, 3);
+}
+
 /* Creates watches until one has to wait. Returns how many were created. */
 static unsigned create_all(struct fake_carrier *carrier)
 {

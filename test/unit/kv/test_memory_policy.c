@@ -218,6 +218,24 @@ TEST(test_history_that_an_archive_lacks_goes_last)
     requests_end(harness);
 }
 
+/* The server is too busy to deliver any event, while three times the memory is written. */
+TEST(test_a_lagging_watcher_holds_up_no_write)
+{
+    struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
+    struct watch_registry *registry = kv_watch_registry(harness->members[1].kv);
+    struct watch_owner owner;
+    struct watcher *watcher;
+    watch_owner_init(&owner);
+    assert_int_equal(watch_add(registry, &(struct watch_options){.key = key_of(0), .owner = &owner}, &watcher), ERR_OK);
+    for (unsigned i = 0; i < 300; i++) assert_int_equal(put(harness, 1, 0, VALUE_BYTES), ERR_OK);
+
+    struct watch_delivery delivery;
+    assert_true(watch_next(registry, &delivery));
+    assert_true(delivery.compact_revision > 0);
+    watch_remove(registry, watcher);
+    requests_end(harness);
+}
+
 TEST(test_an_overflow_neither_compacts_nor_rejects)
 {
     struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});

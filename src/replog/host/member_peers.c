@@ -205,9 +205,11 @@ static void member_advance_verification(struct member *member)
     }
     if (membership->stale && member->replog != NULL) {
         struct peer_survey survey = peers_survey(member->peers);
-        membership->stale = replog_current(member->replog)->leader == 0 &&
-                            !startup_verification_has_queried_all(verification, &survey, replog_members(member->replog),
-                                                                  member->state.member);
+        /* If this node has moved, the others may have too, so it says nothing who is at their listed addresses. */
+        bool has_queried_all = peers_own_location(member->peers).state == LOCATION_LISTED &&
+                               startup_verification_has_queried_all(
+                                   verification, &survey, replog_members(member->replog), member->state.member);
+        membership->stale = replog_current(member->replog)->leader == 0 && !has_queried_all;
     }
 
     bool has_notice = timer_is_running(member->removal_notice.lifetime, member_now(member));

@@ -627,7 +627,10 @@ static void receive_first_hello(struct peer_connection *connection, const struct
 static void receive_located(struct peer_connection *connection, const struct peer_located *located)
 {
     connection->has_received_located = true;
-    connection->identity.has_us_in_settings = located->is_in_settings;
+    /* A cached address may lead here under the name that this node has left. A clone's settings have that name, too. */
+    bool is_old_name = located->is_cached &&
+                       !member_urls_contain(&member_config_self(connection->peers->config)->peer_urls, &located->url);
+    connection->identity.has_us_in_settings = located->is_in_settings && !is_old_name;
     if (!located->is_cached) location_found_self(connection->peers, &located->url);
     continue_locating(connection);
 }

@@ -35,6 +35,7 @@ void location_record_found(const struct peer_connection *connection)
     if (connection->identity.hello.incarnation != 0 || !public_key_equal(&record->key, &connection->evidence.key)) {
         record->incarnation = connection->identity.hello.incarnation;
         record->member = connection->identity.hello.member;
+        record->is_by_cache = !public_key_is_none(&connection->cached_key);
     }
     record->key = connection->evidence.key;
     record->found_at = record->dialed_at = peers_now(connection->peers);
@@ -149,7 +150,7 @@ bool location_find_peer(struct peer_connection *connection)
     for (uint32_t i = 0; i < expected.count; i++) {
         if (!was_found_at(peers, peer, &expected.items[i])) continue;
         peer->found_at = expected.items[i];
-        peer->is_found_by_cache = dial_records_find(&peers->dialed, &peer->found_at)->name != NAME_RESOLVES;
+        peer->is_found_by_cache = dial_records_find(&peers->dialed, &peer->found_at)->is_by_cache;
         return true;
     }
 

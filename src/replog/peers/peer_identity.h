@@ -53,6 +53,7 @@ struct dial_record {
     struct public_key key; /* all zero if nobody has responded yet */
     uint64_t incarnation;  /* 0 if no Hello followed */
     member_id member;      /* from the same Hello */
+    bool is_by_cache;      /* that peer was found at a cached address, whatever the name has resolved to since */
     time_ns found_at, dialed_at;
     enum name_state name;
     struct timer backoff; /* no dial-back while it runs */

@@ -16,6 +16,7 @@
 #define BROKEN_LINK_FLOOR (500 * TIME_NS_PER_MS)
 #define DISK_FLOOR (100 * TIME_NS_PER_MS)
 #define LAG_FLOOR TIME_NS_PER_S
+#define SATURATED_LOAD (8 * TIME_NS_PER_MS)
 
 /* ---- windows ---- */
 
@@ -85,6 +86,11 @@ time_ns health_window_highest(const struct health_window *window, enum health_sp
 time_ns health_window_recent(const struct health_window *window)
 {
     return peak_of_rank(window, 3, 1);
+}
+
+bool health_is_saturated(const struct health_window *load)
+{
+    return health_window_recent(load) >= SATURATED_LOAD;
 }
 
 /* ---- comparing ---- */

@@ -68,6 +68,9 @@ struct health_figure health_window_figure(const struct health_window *window, en
 time_ns health_window_highest(const struct health_window *window, enum health_span span);
 /* Returns the highest of the last three peaks. */
 time_ns health_window_recent(const struct health_window *window);
+/* Returns true if clients have recently filled whole loop iterations. The disk then looks slow, since a large write
+   takes many of them. */
+bool health_is_saturated(const struct health_window *load);
 
 /* What is known about one member, over one span. All zero if nothing is. Sets and arrays are indexed like the configuration. */
 struct health_report {

@@ -30,8 +30,6 @@
 /* A snapshot shares the disk with the log. While one is written, only a write that takes this long counts
    against this member. Each counts as a reference for the others, or the first to finish its snapshot would be slow. */
 #define HANGING_TIME (2 * TIME_NS_PER_S)
-/* The same holds while iterations have this much work for clients, since a large write takes many iterations. */
-#define SATURATED_LOAD (8 * TIME_NS_PER_MS)
 /* The least time between two changes of leader that this member takes part in. If they keep coming for the same cause,
    they don't help, as when all links lose packets. Then it doubles, until no leader has been slow for SERIES_GAP. */
 #define HANDOVER_PAUSE (4 * TIME_NS_PER_S)
@@ -62,16 +60,11 @@ static time_ns monitor_write_age(const struct replog *replog)
     return replog->log_write_began != 0 ? replog->current.now - replog->log_write_began : 0;
 }
 
-bool monitor_is_saturated(const struct replog *replog)
-{
-    return health_window_recent(&replog->health.load) >= SATURATED_LOAD;
-}
-
 void monitor_measure_disk(struct replog *replog)
 {
     time_ns age = monitor_write_age(replog);
     bool is_shared = replog->snapshot_active || replog->log_bytes_at_begin > 0 || replog->loading;
-    is_shared |= monitor_is_saturated(replog);
+    is_shared |= health_is_saturated(&replog->health.load);
     health_window_add(&replog->health.disk, replog->current.now, age);
     health_window_add(&replog->health.unshared_disk, replog->current.now, is_shared && age < HANGING_TIME ? 0 : age);
 }

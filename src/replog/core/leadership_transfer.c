@@ -306,7 +306,7 @@ static bool leadership_leave_memory(struct replog *replog, struct replog_effects
 static bool has_slow_disk(const struct replog *replog, const struct raft_status *status)
 {
     return status->undurable_bytes > status->unapplied_bytes + replog->config.raft.unapplied_bytes_max / 2 &&
-           !monitor_is_saturated(replog);
+           !health_is_saturated(&replog->health.load);
 }
 
 static bool leadership_leave_disk(struct replog *replog, struct replog_effects *effects)

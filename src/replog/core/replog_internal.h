@@ -490,8 +490,6 @@ bool monitor_receive(struct replog *replog, const struct peer_message *message, 
                      struct replog_effects *effects);
 /* Call it when a WAL write has completed, before log_write_began is reset. */
 void monitor_measure_disk(struct replog *replog);
-/* Returns true if clients have recently filled whole loop iterations, which makes the disk look slow. */
-bool monitor_is_saturated(const struct replog *replog);
 /* Call it when this member has stepped down. */
 void monitor_lose_leadership(struct replog *replog);
 /* Returns true if another voter has just said that it has a leader. */

@@ -357,11 +357,11 @@ TEST(test_what_waits_is_bounded)
     struct harness *harness = new_harness(3);
     harness_start(harness, 1);
     const size_t value_bytes = 1024 * 1024;
-    enum error errors[32] = {ERR_OK};
+    enum error errors[48] = {ERR_OK};
     for (uint64_t i = 0; i < ARRAY_COUNT(errors); i++) put_until(harness, 1, i, value_bytes, 0);
     take_errors(harness, 1, errors);
     for (uint64_t i = 0; i < ARRAY_COUNT(errors); i++) {
-        bool fits = (i + 1) * (value_bytes + 1024) <= REPLOG_WAITING_BYTES_MIN;
+        bool fits = (i + 1) * (value_bytes + 1024) <= 8 * harness->members[1].config.raft.unapplied_bytes_max;
         assert_int_equal(errors[i], fits ? ERR_OK : ERR_OVERLOADED);
     }
     harness_free(harness);

@@ -256,7 +256,12 @@ class MissedChangeTest(IdentityCase):
         away.stop()
         self.add(first, "first", [one, two])
         self.command(one, "member", "remove", two.name, "--force")
-        self.command(one, "move-leader", "first")
+        # Only the leader can transfer leadership, and either of the two may have won the election.
+        e2e.wait_until(
+            lambda: any(e2e.coracle("move-leader", "first", f"--endpoints={node.endpoint()}").returncode == 0 for node in (one, first)),
+            "first leads",
+            interval=0.2,
+        )
         self.add(second, "second", [first, one])
         self.command(one, "member", "remove", "first", "--force")
         self.put(second, "owner", "without first")

@@ -216,7 +216,7 @@ class Watches(Replay):
         self.assertEqual(events, expected)
 
     def test_starved_watchers(self):
-        """Many watchers share a stream that nobody reads, and the history that they need is compacted."""
+        """Many watchers share a stream that is hardly read, and the history that they need is compacted."""
         (node,) = self.begin(1, PATIENT)
         watchers = range(1, 21)
         watch = Watch(self, node, *(Watch.of("w", watch_id=number, prev_kv=True) for number in watchers))
@@ -224,9 +224,11 @@ class Watches(Replay):
             self.assertTrue(watch.next()["created"])
         revisions = [put(node, "w/key", "x" * 20_000) for _ in range(100)]
         self.assertGreater(node.metrics()["etcd_debugging_mvcc_slow_watcher_total"], 0)
-        call(node, "kv/compaction", revision=revisions[-1])
-        seen, canceled = collections.defaultdict(list), set()
+        seen, canceled, is_compacted = collections.defaultdict(list), set(), False
         while len(canceled) < len(watchers):
+            if not is_compacted and sum(map(len, seen.values())) > 200:  # so watchers have been parked and resumed
+                call(node, "kv/compaction", revision=revisions[-1])
+                is_compacted = True
             message = watch.next()
             number = int(message["watch_id"])
             seen[number] += [revision for revision, _, _ in Watch.events(message)]

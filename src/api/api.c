@@ -159,6 +159,27 @@ bool api_response_fits(const struct api *api, const struct txn_response *respons
     return response_bytes_fit(api, response_bytes(response));
 }
 
+void api_append_peer_response(struct buffer *responses, member_id member, struct bytes response)
+{
+    buffer_append_u64(responses, member);
+    buffer_append_u32(responses, (uint32_t)response.size);
+    buffer_append(responses, response.data, response.size);
+}
+
+bool api_peer_response(const struct kv_result *result, member_id member, struct bytes *out)
+{
+    if (result->outcome == NULL) return false;
+    struct reader reader = reader_of(result->outcome->text);
+    while (reader_left(&reader) > 0) {
+        member_id from = reader_u64(&reader);
+        struct bytes response = reader_bytes(&reader, reader_u32(&reader));
+        if (from != member) continue;
+        *out = response;
+        return true;
+    }
+    return false;
+}
+
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait)
 {
     struct awaited_request awaited_request = *from;

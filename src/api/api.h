@@ -169,6 +169,9 @@ struct api {
     bool (*reaches_quorum)(void *user); /* see member_reaches_quorum; may be NULL, which means true */
     /* Updates host->log and log_peers. Called before each response that uses them. Requires a replog. */
     void (*refresh_log)(void *user);
+    /* Appends the response to another member's API_ASK_PEERS, at most PEER_QUESTION_REPLY_BYTES_MAX. The store may be
+       released (api_has_store). If this is NULL, the response is empty. */
+    void (*respond_to_peer)(struct api *api, struct bytes question, struct buffer *out);
     void *user;
     const struct api_snapshots *snapshots;
     void *snapshots_host;
@@ -245,6 +248,7 @@ enum api_wait {
     API_MOVE_LEADER,    /* a leadership transfer */
     API_HASH_PASSWORD,  /* a password hash, returned in outcome->text */
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
+    API_ASK_PEERS,      /* the other data members' responses to the question in `key`; see api_peer_response */
     API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
     API_STREAM,         /* nothing: the response is streamed through call->carrier */
 };
@@ -293,6 +297,12 @@ bool api_response_fits(const struct api *api, const struct txn_response *respons
 /* Encodes the membership change as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. The errors
    that the proposal can fail with are in replog/core/membership_change.c. */
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change);
+/* Finds a member's response in the result of API_ASK_PEERS; `out` borrows from the result. Returns false if the member
+   wasn't asked, or didn't respond in time (server/peer_questions.h). The result's error is ERR_OK even then. It is
+   ERR_OVERLOADED if too many calls ask at once, and ERR_WITNESS on a witness. */
+bool api_peer_response(const struct kv_result *result, member_id member, struct bytes *out);
+/* Builds the text of such a result's outcome. */
+void api_append_peer_response(struct buffer *responses, member_id member, struct bytes response);
 /* Moves the awaited request out of `from`, so that the server can submit it. `wait` is the value that the handler
    returned. */
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait);

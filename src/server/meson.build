@@ -10,6 +10,7 @@ server_sources = files(
     'host_header_check.c',
     'http_call.c',
     'jwt.c',
+    'peer_questions.c',
     'scheduler.c',
     'server.c',
     'server_config.c',

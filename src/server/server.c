@@ -20,6 +20,7 @@
 #include "replog/host/member.h"
 #include "server/authenticator.h"
 #include "server/connections.h"
+#include "server/peer_questions.h"
 #include "server/server_config.h"
 #include "server/snapshot_download.h"
 
@@ -83,6 +84,7 @@ struct server {
     struct kv *kv;
     struct member *member; /* its state machine is `kv` */
     struct kv_results results;
+    struct peer_questions questions;
     struct connections *clients;
     struct authenticator *authenticator;
     struct timer refresh_pause; /* the operating system's stats aren't read again while it runs */
@@ -183,6 +185,8 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     if (request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD) {
         return send_to_passwords(server, number, request);
     }
+    if (request->wait == API_ASK_PEERS)
+        return peer_questions_add(&server->questions, number, request->key, now_of(server));
     enum error unavailable = replog_unavailable_error(server->api.replog);
     if (unavailable != ERR_OK) {
         if (request->command != NULL) entry_unref(request->command);
@@ -338,6 +342,15 @@ static void deliver_kv_results(struct server *server)
     connections_deliver_results(server->clients, &server->results);
 }
 
+static void deliver_peer_responses(struct server *server)
+{
+    struct kv_result result;
+    while (peer_questions_poll(&server->questions, now_of(server), &result)) {
+        connections_deliver_results(server->clients, &(struct kv_results){.items = &result, .count = 1});
+        kv_outcome_free(result.outcome);
+    }
+}
+
 /* Sends watch events and all buffered responses. Events beyond EVENTS_WORK_MAX are sent in the next iteration. */
 static void flush_clients(struct server *server)
 {
@@ -394,8 +407,30 @@ static void server_on_report(void *user, struct buffer *out)
     if (server->api.kv != NULL) api_report_member(&server->api, out);
 }
 
-static const struct member_handler member_handler = {
-    .report = server_on_report, .has_users = server_has_users, .joined = server_on_joined, .worked = server_on_worked};
+static uint32_t server_ask_peers(void *user, uint64_t number, struct bytes question, member_id *asked)
+{
+    struct server *server = user;
+    return member_ask_peers(server->member, number, question, asked);
+}
+
+static void server_on_question(void *user, struct bytes question, struct buffer *out)
+{
+    struct server *server = user;
+    if (server->api.respond_to_peer != NULL) server->api.respond_to_peer(&server->api, question, out);
+}
+
+static void server_on_response(void *user, uint64_t number, member_id from, struct bytes response)
+{
+    struct server *server = user;
+    peer_questions_receive(&server->questions, number, from, response);
+}
+
+static const struct member_handler member_handler = {.report = server_on_report,
+                                                     .has_users = server_has_users,
+                                                     .joined = server_on_joined,
+                                                     .worked = server_on_worked,
+                                                     .respond = server_on_question,
+                                                     .responded = server_on_response};
 
 /* ---- shutdown ---- */
 
@@ -442,6 +477,7 @@ static void server_set_timer(struct server *server, bool at_once)
 {
     time_ns deadline = member_deadline(server->member), clients = connections_deadline(server->clients);
     if (clients < deadline) deadline = clients;
+    deadline = time_earlier(deadline, MAX(peer_questions_deadline(&server->questions), now_of(server)));
     if (server->phase == SERVER_STOPPING && server->stop_deadline < deadline) deadline = server->stop_deadline;
     if (timer_is_running(server->root_retry, now_of(server))) deadline = MIN(deadline, server->root_retry.at);
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
@@ -579,6 +615,7 @@ static void server_on_iteration_end(void *user)
     }
     serve_deferred_requests(server);
     connections_resume_postponed(server->clients);
+    deliver_peer_responses(server);
     server_run_effects(server);
     const char *failure = member_failure(server->member);
     if (failure != NULL) {
@@ -680,6 +717,7 @@ struct server *server_new(const struct server_config *config, const struct serve
     if (ports->client_net != NULL) server->client_ports.net = ports->client_net;
     server->handler = handler;
     server->user = user;
+    server->questions = (struct peer_questions){.send = server_ask_peers, .user = server};
     server->host = (struct api_host){.version = server->config.member.version,
                                      .node_id = server->config.member.node_id,
                                      .platform = config->platform,
@@ -780,6 +818,7 @@ void server_free(struct server *server)
     member_free(server->member);
     audit_free(server->api.audit);
     kv_results_free(&server->results);
+    peer_questions_free(&server->questions);
     kv_free(server->kv);
     mem_free(server);
 }

@@ -135,6 +135,7 @@ static void check_message(const struct peer_frame *frame)
         return;
     }
     check_entries(&message);
+    CHECK(message.type != PEER_QUESTION || message.data.size <= PEER_QUESTION_BYTES_MAX);
     struct buffer first = {0}, second = {0};
     peer_message_encode(&message, &first);
     struct peer_frame again;

@@ -43,6 +43,10 @@ struct member_handler {
     void (*joined)(void *user);
     /* Called after replog_step, with the amount of work that it did (base/work.h). */
     void (*worked)(void *user, uint64_t work);
+    /* The two ends of member_ask_peers; both may be NULL, and borrow their arguments. `respond` appends this member's
+       response, which is dropped if it exceeds PEER_QUESTION_REPLY_BYTES_MAX. `responded` gets that of a peer. */
+    void (*respond)(void *user, struct bytes question, struct buffer *out);
+    void (*responded)(void *user, uint64_t number, member_id from, struct bytes response);
 };
 
 /* `ports` is copied. All other arguments are borrowed for the member's lifetime. The member clears the one-time
@@ -101,6 +105,9 @@ void member_transfer_leadership(struct member *member);
 bool member_can_transfer_leadership(const struct member *member);
 /* Returns true if this member and its connected peers form a quorum. member_replog must not be NULL. */
 bool member_reaches_quorum(const struct member *member);
+/* Sends a question of at most PEER_QUESTION_BYTES_MAX to the other data members (peers_may_exchange_questions), outside
+   consensus. Returns their number, and their IDs in `asked`, which has MEMBERS_MAX elements. A response may never come. */
+uint32_t member_ask_peers(struct member *member, uint64_t number, struct bytes question, member_id *asked);
 /* Begins a clean shutdown: sends PEER_GOODBYE to the peers, and starts no new work. */
 void member_close(struct member *member);
 /* Returns true once the clean shutdown is durably recorded. Poll it after member_close. If files were deleted or are

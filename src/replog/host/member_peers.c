@@ -507,11 +507,54 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
     member_step(member, &event);
 }
 
+uint32_t member_ask_peers(struct member *member, uint64_t number, struct bytes question, member_id *asked)
+{
+    if (member->replog == NULL) return 0;
+    const struct configuration *members = replog_members(member->replog);
+    struct peer_message message = {
+        .type = PEER_QUESTION, .from = member->state.member, .context = number, .data = question};
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        message.to = members->items[i].id;
+        if (!peers_may_exchange_questions(member->peers, message.to)) continue;
+        peers_send(member->peers, &message);
+        asked[count++] = message.to;
+    }
+    return count;
+}
+
+static void member_respond_to_question(struct member *member, const struct peer_message *question)
+{
+    if (member->is_witness || member->handler->respond == NULL) return;
+    if (!peers_may_exchange_questions(member->peers, question->from)) return;
+
+    struct buffer response = {0};
+    member->handler->respond(member->user, question->data, &response);
+    struct peer_message reply = {.type = PEER_QUESTION_REPLY,
+                                 .from = question->to,
+                                 .to = question->from,
+                                 .context = question->context,
+                                 .is_bulk = true,
+                                 .data = buffer_bytes(&response)};
+    if (response.size <= PEER_QUESTION_REPLY_BYTES_MAX) peers_send(member->peers, &reply);
+    buffer_free(&response);
+}
+
 static void member_on_peer_message(void *user, const struct peer_message *message)
 {
     struct member *member = user;
     if (member->replog == NULL || member->failed || member->started_removed) return;
     if (timer_is_running(member->removal_notice.abstention, member_now(member))) return;
+    if (message->type == PEER_QUESTION) {
+        member_respond_to_question(member, message);
+        return;
+    }
+    if (message->type == PEER_QUESTION_REPLY) {
+        if (member->handler->responded != NULL)
+            member->handler->responded(member->user, message->context, message->from, message->data);
+        return;
+    }
+
     struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
     member->effects.snapshot_chunk = false;
     member_step(member, &event);

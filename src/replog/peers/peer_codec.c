@@ -163,7 +163,7 @@ void peer_fragment_frame_append(struct bytes fragment, struct buffer *out)
 
 static bool carries_data(enum peer_message_type type)
 {
-    return type == PEER_SNAPSHOT || type == PEER_HEALTH;
+    return type == PEER_SNAPSHOT || type == PEER_HEALTH || type == PEER_QUESTION || type == PEER_QUESTION_REPLY;
 }
 
 static bool carries_entries(enum peer_message_type type)
@@ -221,6 +221,8 @@ static enum error decode_trailer(struct bytes trailer, uint32_t entry_count, str
 {
     if (out->type == PEER_SNAPSHOT && (out->offset > out->total || trailer.size > out->total - out->offset))
         return ERR_BAD_FRAME;
+    if (out->type == PEER_QUESTION && trailer.size > PEER_QUESTION_BYTES_MAX) return ERR_BAD_FRAME;
+    if (out->type == PEER_QUESTION_REPLY && trailer.size > PEER_QUESTION_REPLY_BYTES_MAX) return ERR_BAD_FRAME;
     if (carries_data(out->type)) {
         out->data = trailer;
         return entry_count == 0 ? ERR_OK : ERR_BAD_FRAME;

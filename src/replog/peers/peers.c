@@ -3,10 +3,14 @@
  */
 #include "base/mem.h"
 #include "base/probe.h"
+#include "base/release.h"
 #include "replog/peers/handshake.h"
 #include "replog/peers/peers_internal.h"
 
 #include <stdio.h>
+
+/* Earlier releases close the connection if they receive a PEER_QUESTION. */
+#define FIRST_RELEASE_WITH_QUESTIONS 7
 
 static const struct net_stream_handler stream_handler;
 
@@ -394,6 +398,18 @@ void peers_send(struct peers *peers, const struct peer_message *message)
     bool is_queued = must_queue_as_bulk(peer, message);
     if (is_queued) PROBE(BULK_QUEUED);
     peer_message_encode(message, is_queued ? &peer->connection->bulk : &peer->connection->out);
+}
+
+bool peers_may_exchange_questions(struct peers *peers, member_id member)
+{
+    const struct peer *peer = peers_find(peers, member);
+    if (peer == NULL || peer->guest || peer->member.witness) return false;
+    const struct peer_connection *connection = peer->connection;
+    if (connection == NULL || connection->state != HANDSHAKE_ESTABLISHED) return false;
+    if (release_of(connection->identity.hello.version) < FIRST_RELEASE_WITH_QUESTIONS) return false;
+
+    size_t waiting_bytes = connection->out.size + connection->bulk.size - connection->bulk_sent;
+    return waiting_bytes + net_queued_bytes(peers->ports->net, connection->stream) < PEERS_QUESTION_BACKLOG_BYTES;
 }
 
 void peers_flush(struct peers *peers)

@@ -119,6 +119,10 @@ void peers_refresh(struct peers *peers);
    borrowed. */
 void peers_send(struct peers *peers, const struct peer_message *message);
 void peers_flush(struct peers *peers);
+/* Returns true if a question, or the reply to one, may be sent to this peer. It must be a connected data member of a
+   release that knows these messages, and less than PEERS_QUESTION_BACKLOG_BYTES may be waiting for it. */
+#define PEERS_QUESTION_BACKLOG_BYTES (4u * PEER_QUESTION_REPLY_BYTES_MAX)
+bool peers_may_exchange_questions(struct peers *peers, member_id member);
 
 /* Sends PEER_GOODBYE on every connection, then closes the connections and the listeners. */
 void peers_stop(struct peers *peers);

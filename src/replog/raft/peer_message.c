@@ -26,6 +26,8 @@ static const char *const type_names[PEER_MESSAGE_TYPE_END] = {
     [PEER_MACHINE_REPLY] = "machine_reply",
     [PEER_PING] = "ping",
     [PEER_HEALTH] = "health",
+    [PEER_QUESTION] = "question",
+    [PEER_QUESTION_REPLY] = "question_reply",
 };
 
 const char *peer_message_type_name(enum peer_message_type type)

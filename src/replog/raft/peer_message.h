@@ -53,8 +53,14 @@ enum peer_message_type {
     /* These two are described in core/health_monitor.c. */
     PEER_PING,   /* context: the time of sending; total: the number of zeros that follow on the wire */
     PEER_HEALTH, /* context: echoed from a PEER_PING, or 0; offset: how long that has waited, in ns; data: a report */
+    /* These two bypass Raft (member_ask_peers). */
+    PEER_QUESTION,       /* context: identifies the question; data: opaque */
+    PEER_QUESTION_REPLY, /* context: echoed from the PEER_QUESTION; data: opaque */
     PEER_MESSAGE_TYPE_END,
 };
+
+#define PEER_QUESTION_BYTES_MAX 256u
+#define PEER_QUESTION_REPLY_BYTES_MAX (512u * 1024)
 
 struct peer_message {
     enum peer_message_type type;

@@ -208,6 +208,30 @@ TEST(test_raft_messages_are_sent_only_when_established)
     }
 }
 
+TEST(test_questions_are_only_for_data_members_that_know_them_and_keep_up)
+{
+    enum { FIT, NOT_ESTABLISHED, OLD_RELEASE, WITNESS, REMOVED, BACKLOGGED };
+    static uint8_t backlog[PEERS_QUESTION_BACKLOG_BYTES];
+    for (int kind = FIT; kind <= BACKLOGGED; kind++) {
+        begin(&sim_keys);
+        fixture.verdict = kind == NOT_ESTABLISHED ? HANDSHAKE_COMPARING : HANDSHAKE_ESTABLISHED;
+        struct fake_script script = member;
+        text_format(script.hello.version, sizeof script.hello.version, "0.%d.0", kind == OLD_RELEASE ? 6 : 7);
+        assert_non_null(connect_and_settle(&script)->stream);
+
+        struct configuration members = fixture.members;
+        members.items[HOST_OTHER].witness = kind == WITNESS;
+        if (kind == REMOVED) members.count--;
+        peers_set_members(fixture.peers, members.items[HOST_SELF].id, &members, false);
+        struct peer_message chunk = {
+            .type = PEER_SNAPSHOT, .to = script.hello.member, .data = bytes_of(backlog, sizeof backlog)};
+        if (kind == BACKLOGGED) peers_send(fixture.peers, &chunk);
+
+        assert_int_equal(peers_may_exchange_questions(fixture.peers, script.hello.member), kind == FIT);
+        peer_fixture_free(&fixture);
+    }
+}
+
 /* Returns the type of the next message that the fake peer has received outside of fragments, or 0 if there is none. The
    fragments before it are appended to `fragments`. */
 static enum peer_message_type take_message(struct bytes *received, struct buffer *fragments)

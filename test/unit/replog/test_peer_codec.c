@@ -496,3 +496,22 @@ TEST(test_random_contents)
     }
     assert_in_range(taken, 5000, 19000);
 }
+
+TEST(test_questions_and_their_replies_have_size_limits)
+{
+    static uint8_t data[PEER_QUESTION_REPLY_BYTES_MAX + 1];
+    for (enum peer_message_type type = PEER_QUESTION; type <= PEER_QUESTION_REPLY; type++) {
+        size_t limit = type == PEER_QUESTION ? PEER_QUESTION_BYTES_MAX : PEER_QUESTION_REPLY_BYTES_MAX;
+        for (size_t size = limit; size <= limit + 1; size++) {
+            struct peer_message message = {.type = type, .data = bytes_of(data, size)};
+            struct buffer encoded = {0};
+            struct peer_frame frame;
+            size_t frame_bytes;
+            peer_message_encode(&message, &encoded);
+            assert_int_equal(peer_frame_next(buffer_bytes(&encoded), &frame, &frame_bytes), ERR_OK);
+            assert_int_equal(peer_message_decode(&frame, &message), size == limit ? ERR_OK : ERR_BAD_FRAME);
+            assert_int_equal(message.data.size, size == limit ? size : 0);
+            buffer_free(&encoded);
+        }
+    }
+}

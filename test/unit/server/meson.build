@@ -3,6 +3,7 @@ server_tests = [
     'connections',
     'costs',
     'failover_check',
+    'peer_questions',
     'authenticator',
     'repair',
     'permissions',

@@ -54,6 +54,7 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
                 follower_record_contradiction(raft, index);
                 return false;
             }
+            if (index <= raft->verified) return false; /* a genuine leader never replaces its own entries */
             logger_info(raft->logger, "truncated conflicting entries at the end of the log",
                         "from_index=%" PRIu64 " last_index=%" PRIu64, index, log->last_index);
             PROBE(FOLLOWER_TRUNCATED_CONFLICT);

@@ -11,6 +11,7 @@
 
 #include "api/client_memory.h"
 #include "api/status/backup_status.h"
+#include "api/status/load.h"
 #include "base/duration_histogram.h"
 #include "base/shares.h"
 #include "http/http1.h"
@@ -163,6 +164,7 @@ struct api {
     bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */
+    struct load *load;   /* NULL while there is no struct connections, which owns it */
     /* Updates resident_bytes and similar stats. Called before /metrics and /v1/cluster. */
     void (*refresh_host)(void *user);
     void (*refresh_member)(void *user); /* cheap: updates only host->member and wall_clock */

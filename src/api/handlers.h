@@ -37,6 +37,7 @@ api_handler api_backups, api_backups_forget;          /* rest/rest_backups.c */
 api_handler api_quotas, api_quota_change;             /* rest/rest_quotas.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
 api_handler api_diagnostics;                          /* cluster_status.c */
+api_handler api_load;                                 /* load_report.c */
 api_handler api_usage;                                /* usage_report.c */
 api_handler api_metrics;                              /* metrics.c */
 

@@ -6,6 +6,7 @@
 void api_reply_head(const struct api_call *call, const struct http_response *response)
 {
     struct http_response head = *response;
+    if (!call->head) load_count(call->awaited_request.caller.load, LOAD_BYTES_SENT, head.body_bytes);
     if (!call->keep_alive) head.closes = true;
     if (call->response != NULL) {
         *call->response = head;
@@ -65,6 +66,9 @@ static enum api_wait write_error_response(const struct api_call *call, enum erro
                                           struct buffer *why)
 {
     audit_rejected(call->awaited_request.caller.audit, error);
+    /* In etcd's interface, a missing key and a failed condition are successes. */
+    if (error != ERR_NOT_FOUND && error != ERR_PRECONDITION)
+        load_count_error(call->awaited_request.caller.load, error_code(error));
     int status = error_http_status(error);
     struct http_response response = {
         .status = status,

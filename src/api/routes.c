@@ -100,6 +100,7 @@ static const struct route {
     {"/v1/backups", METHOD(HTTP1_DELETE), api_backups_forget, MAY_WAIT, {"target", "last_backup"}},
     {"/v1/cluster", READS, api_cluster, IS_STATUS, {NULL}},
     {"/v1/findings", READS, api_diagnostics, IS_STATUS | WITHOUT_LOG, {"hide_prefixes"}},
+    {"/v1/load", READS, api_load, IS_STATUS, {"since", "until", "client", "limit", "hide_prefixes"}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, 0, {NULL}},
     {"/v1/cluster/members", READS, api_members, 0, {NULL}},
     {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, 0, {NULL}},
@@ -266,6 +267,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     const struct route *route = find_route(request->path, METHOD(request->method));
     struct buffer why = {0};
     if (route == NULL) return reject_route(call, request->path);
+    load_set_method(call->awaited_request.caller.load, route->path, route->handler == api_watch);
     if (request->query.size > 0 && !rest_check_parameters(request, route->parameters, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }

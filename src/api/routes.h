@@ -12,6 +12,7 @@
  *      POST   /v1/txn             {"if":[…],"then":[…],"else":[…]}
  *                                 -> {"succeeded":true,"revision":4,"results":[…]}
  *      GET    /v1/usage           ?prefix=&separator=&limit=                -> {"keys":9,"bytes":80,…,"largest":[…]}
+ *      GET    /v1/load            who causes the load; ?since=&until=&client=&limit=&hide_prefixes=
  *      /v1/quotas                 GET: the quotas by prefix; PUT: ?prefix=&keys=&bytes=; DELETE: ?prefix=
  *      GET    /v1/audit           who wrote recent revisions through this node; ?from_revision=&to_revision=
  *      POST   /v1/snapshot        creates a snapshot on this node           -> {"index":9,"revision":7}

@@ -33,6 +33,7 @@ struct caller {
     bool unchecked;
     /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */
     struct audit_call *audit;
+    struct load_call *load; /* its record for `coracle top` (api/status/load.h), or NULL; borrowed likewise */
 };
 
 /* Returns the ID to which the caller's resource use is charged (base/shares.h): the user's ID, or that of the client's

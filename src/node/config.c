@@ -205,7 +205,7 @@ const struct setting settings_table[SETTING_COUNT] = {
         "node scans all connections at this interval."},
     [SETTING_SLOW_CALL] = {
         "slow_request_in_millis", "slow-request", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, HOUR_MS, NULL,
-        "Log gRPC calls that take at least this long as `request stats`, at most one per second. 0 disables this."},
+        "Log requests that take at least this long as `request stats`, at most one per second. 0 disables this."},
     [SETTING_CONSOLE] = {
         "console", "console", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
         "Serve the web console at /console/ on api_port. It has the permissions of the signed-in user."},

@@ -192,6 +192,20 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
     return reject_awaited_request(requests, request, error);
 }
 
+/* Counts what an accepted request costs outside its call. */
+static void count_submitted(const struct awaited_requests *requests, struct pending *pending, struct load_call *load,
+                            const struct awaited_request *request)
+{
+    if (load == NULL || request->wait == API_YIELD) return;
+    if (pending->is_password) {
+        load_count(load, LOAD_WORK, LOAD_PASSWORD_WORK);
+        return;
+    }
+    if (request->wait == API_PROPOSE) load_count(load, LOAD_WORK, LOAD_WRITE_WORK + request->work * WORK_KEY_VISIT);
+    load_enter_phase(load, LOAD_IN_CONSENSUS, loop_now(requests->loop));
+    pending->load = load;
+}
+
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request)
 {
@@ -203,9 +217,11 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
-    own.caller.audit = NULL; /* the request might outlive the client call, which owns the audit record */
+    own.caller.audit = NULL; /* the request might outlive the client call, which owns both records */
+    own.caller.load = pending->load = NULL;
     if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
+    if (now.error == ERR_OK) count_submitted(requests, pending, request->caller.load, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
     if (request->wait == API_YIELD || now.error != ERR_OK) {
         scheduler_postpone(&requests->scheduler, pending->flow, &now);
@@ -245,6 +261,7 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
     if (result->request & RECHECK_BIT && !finish_recheck(requests, result)) return;
     struct pending *pending = find_pending_request(requests, result->request);
     if (pending == NULL) return;
+    if (pending->load != NULL) load_enter_phase(pending->load, LOAD_IN_QUEUE, loop_now(requests->loop));
     if (scheduler_budget(&requests->scheduler, pending->flow) == 0) {
         scheduler_postpone(&requests->scheduler, pending->flow, result);
     } else {

@@ -16,6 +16,7 @@
 
 #include "api/api.h"
 #include "port/crypto.h"
+#include "port/loop.h"
 #include "server/scheduler.h"
 
 /* A request number that this module never allocates, so the server can use it for a request of its own. This module
@@ -32,7 +33,8 @@ struct pending {
     uint64_t number;
     struct bytes key; /* the first key to read, for prefetching; from awaited_request.key */
     struct flow *flow;
-    bool needs_store; /* the call may read the store once it has the result */
+    struct load_call *load; /* set while a call waits for the cluster */
+    bool needs_store;       /* the call may read the store once it has the result */
     bool is_password;
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
@@ -43,6 +45,7 @@ struct request_slot;
 struct awaited_requests {
     struct api *api;             /* borrowed */
     struct passwords *passwords; /* borrowed; if the owner sets it, canceled requests leave its queue */
+    struct loop *loop;           /* borrowed; the owner must set it if callers have a load_call */
     awaited_requests_handler submit;
     void *user;
     struct request_slot *slots;

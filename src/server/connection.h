@@ -7,6 +7,7 @@
  *     http_call.c          a plain (non-gRPC) request and its response, over either protocol
  *     host_header_check.c  the Host header check against DNS rebinding
  *     connection_shedding.c  sends the clients of a slow member to the others
+ *     connection_load.c    whose load a call is, and the log of slow requests
  *     connection_limits.c  limits on the number, memory and CPU time of connections
  */
 #ifndef CORACLE_SERVER_CONNECTION_H
@@ -50,6 +51,7 @@ struct http_call {
     struct http1_request *held;
     bool waits_for_node;
     time_ns began;
+    struct load_call load;
 };
 
 /* The state of a connection that speaks HTTP/1.1. */
@@ -107,7 +109,9 @@ struct client_connection {
     const struct client_listener *listener;
     bool is_on_loopback;
     bool is_trusted_proxy;              /* each request may name another client */
-    char *address;                      /* remote address, for the audit log; NULL if auditing is off */
+    char *address;                      /* the remote address */
+    struct load_client *identity;       /* who sent the last request; before the first, only the host is known */
+    uint64_t sender_hash;               /* of that request's user agent and forwarded address; 0 before the first */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
     uint8_t first_bytes;
     struct client_http1 *http1; /* once the protocol is known, exactly one of http1 and http2 is set */
@@ -181,13 +185,13 @@ struct connections {
     struct timer idle_grace;           /* during shutdown: idle connections are closed once it expires */
     bool stopped;
     uint64_t bytes_sent, bytes_received, requests_total, failed;
+    struct timer slow_log_pause;
+    uint64_t slow_unlogged;
     /* `scratch` and the following fields are used only by connection_http2.c. */
     struct buffer scratch;
     struct free_list spares; /* of struct http2_call */
     /* The length of `spares`, and its minimum length since the last connection_http2_trim. */
     uint32_t spare_count, spare_low_water;
-    struct timer slow_log_pause;
-    uint64_t slow_unlogged;
 };
 
 static inline time_ns connection_now(const struct client_connection *client)
@@ -315,6 +319,25 @@ void connection_review_shedding(struct client_connection *client);
 void connections_continue_failover_checks(struct connections *clients, time_ns now);
 /* Counts the clients that aren't shed, and logs why. Call it after each sweep. */
 void connections_count_staying(struct connections *clients, time_ns now);
+
+/* ---- connection_load.c ---- */
+/* Sets the identity of a new connection. */
+void connection_identify_host(struct client_connection *client);
+/* Returns a reference to the sender of a request with these headers. Its user is that of the previous request. */
+struct load_client *connection_identify_program(struct client_connection *client,
+                                                const struct forwarded_client *forwarded,
+                                                const struct http1_header *headers, size_t count);
+/* Corrects that user once the call is authenticated. `user_id` is 0 if there is none. */
+void connection_identify_user(struct client_connection *client, struct load_call *call, uint64_t user_id);
+/* Ends the record, if it is in use, and logs the call if it was slow. */
+void connection_end_load(const struct client_connection *client, struct load_call *call);
+
+/* Counts a response, or a part of one. */
+static inline void connection_count_sent(const struct client_connection *client, struct load_call *call, size_t bytes)
+{
+    load_count(call, LOAD_BYTES_SENT, bytes);
+    if (call->phase != LOAD_IN_SENDING) load_enter_phase(call, LOAD_IN_SENDING, connection_now(client));
+}
 
 /* ---- host_header_check.c ---- */
 /* Returns true if the connection from `peer_address` came in through a listener on a loopback address. */

@@ -45,6 +45,7 @@ static void http1_on_piece_sent(void *user)
     } else {
         buffer_append(&client->out, piece->data, piece->size);
     }
+    connection_count_sent(client, &http1->call.load, piece->size);
     buffer_clear(piece);
     if (piece->capacity > SPARE_BYTES_MAX) buffer_free(piece);
     connection_notify_message(client);
@@ -132,6 +133,8 @@ static void http1_on_response(struct http_call *call, struct buffer *out)
 {
     (void)out;
     struct client_connection *client = call->client;
+    connection_end_load(client, &call->load);
+    call->api.awaited_request.caller.load = NULL;
     client->active = connection_now(client);
     client->receiving = false;
     if (!client->dead) connection_touch(client);

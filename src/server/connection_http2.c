@@ -11,7 +11,6 @@
  */
 #include "api/etcd/stream.h"
 
-#include <inttypes.h>
 #include <sys/param.h>
 
 #include "api/routes.h"
@@ -22,8 +21,6 @@
 /* A grpc-timeout above this value (146 years) counts as no timeout, so that arithmetic on a deadline can't overflow. */
 #define TIMEOUT_MAX (TIME_NS_NEVER / 2)
 
-/* The shortest time between two log lines about slow calls. An overloaded node might have very many of them. */
-#define SLOW_INTERVAL (1 * TIME_NS_PER_S)
 /* The scratch buffer is freed if a large response has grown it beyond this size. */
 #define SCRATCH_BYTES_KEPT (256u * 1024)
 /* A pooled call struct keeps its message buffer up to this size. */
@@ -75,6 +72,9 @@ struct http2_call {
     enum failover_kind failover;
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
     size_t waiting_bytes, kept_bytes;
+    const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
+    size_t piece_offset;
+    struct load_call load; /* last, because load_call_begin clears it */
 };
 
 static struct http2 *http2_of(const struct client_connection *client)
@@ -135,25 +135,6 @@ static void forget_request(struct http2_call *call)
 
 /* ---- metrics ---- */
 
-/* Logs a slow unary call. Streams and lock calls aren't logged, because their duration depends on other clients. */
-static void log_if_slow(const struct http2_call *call, time_ns now, enum grpc_status status)
-{
-    struct connections *clients = call->client->clients;
-    time_ns duration = now - call->began, slow = clients->config->slow_call;
-    if (slow == 0 || call->method->stream != NULL) return;
-    /* Round the duration up to whole milliseconds before comparing it with the threshold. */
-    if (duration <= slow - TIME_NS_PER_MS) return;
-    if (timer_is_running(clients->slow_log_pause, now)) {
-        clients->slow_unlogged++;
-        return;
-    }
-    logger_warn(clients->ports->logger, "request stats", "method=%s time_spent_ms=%.3f status=%s others=%" PRIu64,
-                call->method->path, (double)duration / (double)TIME_NS_PER_MS, grpc_status_name(status),
-                clients->slow_unlogged);
-    timer_set(&clients->slow_log_pause, now + SLOW_INTERVAL);
-    clients->slow_unlogged = 0;
-}
-
 /* Counts the call as handled in the metrics, unless that was already done. */
 static void count_call_end(struct http2_call *call, enum grpc_status status)
 {
@@ -162,7 +143,8 @@ static void count_call_end(struct http2_call *call, enum grpc_status status)
     call->is_counted = false;
     call->calls->handled[status]++;
     duration_histogram_add(&call->calls->durations, now - call->began);
-    log_if_slow(call, now, status);
+    bool is_normal_end = status == GRPC_OK || (status == GRPC_CANCELLED && call->load.is_open_ended);
+    if (!is_normal_end) load_count_error(&call->load, grpc_status_name(status));
 }
 
 /* ---- call lifecycle ---- */
@@ -222,7 +204,7 @@ static void recycle_call(struct http2_call *call, struct buffer message)
     struct connections *clients = call->client->clients;
     if (message.capacity > SPARE_MESSAGE_BYTES_MAX) buffer_free(&message);
     buffer_clear(&message);
-    memset(call, 0, sizeof *call);
+    memset(call, 0, offsetof(struct http2_call, load));
     call->etcd.message = message;
     if (free_list_push(&clients->spares, call)) {
         clients->spare_count++;
@@ -270,6 +252,7 @@ static void http2_call_free(struct http2_call *call)
     call->etcd.message = (struct buffer){0};
     etcd_call_free(&call->etcd);
     audit_call_free(call->caller.audit);
+    connection_end_load(call->client, &call->load);
     buffer_free(&call->token);
     recycle_call(call, message);
 }
@@ -334,15 +317,24 @@ static void http2_on_report_memory(void *user, size_t bytes)
     notify_output(call->client);
 }
 
+static struct buffer *remember_piece(struct http2_call *call, struct buffer *piece)
+{
+    call->piece = piece;
+    call->piece_offset = piece->size;
+    return piece;
+}
+
 static struct buffer *http2_on_begin_message(void *user)
 {
-    return grpc_message_begin(((struct http2_call *)user)->http);
+    struct http2_call *call = user;
+    return remember_piece(call, grpc_message_begin(call->http));
 }
 
 static void http2_on_message_sent(void *user)
 {
     struct http2_call *call = user;
     call->calls->messages_sent++;
+    connection_count_sent(call->client, &call->load, call->piece->size - call->piece_offset);
     grpc_message_end(call->http);
     call_apply_backpressure(call);
 }
@@ -452,18 +444,19 @@ static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
 
 static struct buffer *http2_on_begin_piece(void *user)
 {
-    const struct http2_call *call = user;
+    struct http2_call *call = user;
     const struct api_call *api = &call->plain->call.api;
     if (!http2_stream_begun(call->http)) {
         struct http2_field type = {bytes_of_string("content-type"), bytes_of_string(api->content_type), true};
         http2_begin(call->http, api->status, &type, 1);
     }
-    return http2_send_buffer(call->http);
+    return remember_piece(call, http2_send_buffer(call->http));
 }
 
 static void http2_on_piece_sent(void *user)
 {
     struct http2_call *call = user;
+    connection_count_sent(call->client, &call->plain->call.load, call->piece->size - call->piece_offset);
     http2_send_commit(call->http);
     call_apply_backpressure(call);
 }
@@ -502,6 +495,7 @@ static void send_unary_response(struct http2_call *call, struct buffer *out)
     audit_responded(call->caller.audit);
     call->calls->messages_sent++;
     count_call_end(call, GRPC_OK);
+    connection_count_sent(call->client, &call->load, out->size);
     grpc_send(call->http, buffer_bytes(out));
     grpc_finish(call->http, GRPC_OK, (struct bytes){0});
     notify_output(call->client);
@@ -594,6 +588,8 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
         return false;
     }
     begin_audit(call, token);
+    call->caller.load = &call->load;
+    connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;
     if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* a transient error prevented authentication */
         fail_grpc_call(call, etcd_error_of(problem));
@@ -676,16 +672,22 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
     call->needs_leader = request->has_leader;
     call->forwarded = connection_forwarded_client(client, request->http->headers, request->http->header_count);
+    load_call_begin(
+        &call->load, clients->api->load,
+        connection_identify_program(client, &call->forwarded, request->http->headers, request->http->header_count),
+        call->began);
     call->method = etcd_method_of(request->path);
     http2_stream_set_user(http, call);
     if (call->method == NULL) {
         connection_audit_unreadable(client, &call->forwarded, ERR_NO_ROUTE);
+        load_count_error(&call->load, grpc_status_name(GRPC_UNIMPLEMENTED));
         struct buffer text = {0};
         etcd_describe_unknown(request->path, &text);
         finish_grpc_call(call, GRPC_UNIMPLEMENTED, buffer_bytes(&text));
         buffer_free(&text);
         return;
     }
+    load_set_method(&call->load, call->method->path, etcd_is_open_ended(call->method));
     call->failover = failover_kind_of(client, request->http);
     client->http2->is_go_client |= call->failover == FAILS_OVER_IF_POSSIBLE;
     call->fingerprint.timeout = request->timeout;
@@ -731,6 +733,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     struct http2_call *call = http2_stream_user(http);
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
+    load_count(&call->load, LOAD_BYTES_RECEIVED, message.size);
     if (call->stream != NULL) {
         /* Charge the connection to the call's user only once a message arrives. Merely opening a stream is too cheap to
            count as a request. */
@@ -741,7 +744,10 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     if (call->failover == FAILS_OVER_IF_POSSIBLE && reject_for_failover(call, message)) return;
     struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(client));
-    continue_unary_call(call, etcd_begin(clients->api, &call->etcd, call->method, message, out), message, out);
+    struct load_step step = load_step_begin(clients->api->load);
+    enum api_wait wait = etcd_begin(clients->api, &call->etcd, call->method, message, out);
+    load_step_end(&call->load, step);
+    continue_unary_call(call, wait, message, out);
 }
 
 static void http2_on_half_closed(void *user, struct http2_stream *http)
@@ -793,7 +799,9 @@ static void http2_on_result(struct pending *pending, const struct kv_result *res
     }
     struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(call->client));
+    struct load_step step = load_step_begin(clients->api->load);
     enum api_wait wait = etcd_finish(&call->etcd, result, out);
+    load_step_end(&call->load, step);
     continue_unary_call(call, wait, buffer_bytes(&call->etcd.message), out);
 }
 
@@ -817,6 +825,7 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
         buffer_clear(body);
         api_reject(&http_call->api, ERR_OVERLOADED, body);
     }
+    load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
     client->http2->preface_sent = true;
     notify_output(client);

@@ -42,6 +42,8 @@ struct connections *connections_new(const struct server_config *config, const st
     awaited_requests_init(&clients->awaited_requests, api, submit, user);
     TAILQ_INIT(&clients->with_events);
     clients->awaited_requests.passwords = ports->passwords;
+    clients->awaited_requests.loop = ports->loop;
+    api->load = load_new(loop_now(ports->loop), loop_wall_clock(ports->loop));
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->established);
     connections_update_budget(clients);
@@ -61,6 +63,7 @@ static void free_connection(struct client_connection *client)
     scheduler_remove(&clients->awaited_requests.scheduler, &client->flow);
     buffer_free(&client->held);
     buffer_free(&client->out);
+    load_client_unref(client->identity);
     mem_free(client->address);
     mem_free(client);
 }
@@ -253,7 +256,8 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     client->stream = stream;
     flow_init(&client->flow);
     client->flow.origin = origin;
-    if (clients->api->audit != NULL) client->address = mem_copy_string(address);
+    client->address = mem_copy_string(address);
+    connection_identify_host(client);
     client->resume = (struct pending){.flow = &client->flow, .on_result = connections_on_resume};
     client->listener = listener;
     client->is_on_loopback = host_check_is_loopback_listener(listener, address);
@@ -467,6 +471,7 @@ uint64_t connections_iteration_work(const struct connections *clients)
 
 bool connections_iteration_end(struct connections *clients)
 {
+    load_advance(clients->api->load, loop_now(clients->ports->loop));
     clients->iteration++;
     clients->event_send_count = 0;
     clients->flush_left = FLUSH_WORK_MAX;
@@ -521,6 +526,8 @@ void connections_free(struct connections *clients)
     shares_free(&clients->guest_hosts);
     mem_free(clients->dirty);
     connections_forget_shed_rounds(clients, TIME_NS_NEVER);
+    load_free(clients->api->load);
+    clients->api->load = NULL;
     mem_free(clients);
 }
 
@@ -600,6 +607,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
 
 void connections_tick(struct connections *clients, time_ns now)
 {
+    load_advance(clients->api->load, now);
     connections_continue_failover_checks(clients, now);
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);

@@ -44,7 +44,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     struct caller *caller = &call->api.awaited_request.caller;
     struct forwarded_client forwarded = connection_forwarded_client(client, request->headers, request->header_count);
     uint64_t origin = connection_origin(client, &forwarded);
-    struct awaited_request awaited_request = {.wait = API_DONE, .caller.origin = origin};
+    struct awaited_request awaited_request = {.wait = API_DONE, .caller = {.origin = origin, .load = &call->load}};
     bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client),
                                                 &client->flow, result, caller, &awaited_request);
     if (!is_known) {
@@ -55,6 +55,8 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         *caller = (struct caller){.problem = ERR_OVERLOADED};
     }
     caller->origin = origin;
+    caller->load = &call->load;
+    connection_identify_user(client, &call->load, caller->user);
     if (!api_is_check(request->path)) authenticator_set_owner(clients->authenticator, caller, &client->flow);
     if (clients->api->audit != NULL && is_audited(request)) {
         struct audit_client from =
@@ -62,8 +64,10 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         audit_begin_http(clients->api->audit, &from, request, caller);
     }
     struct buffer *out = call->functions->out(call);
+    struct load_step step = load_step_begin(clients->api->load);
     enum api_wait wait = host_check_allows(client, request) ? api_begin(clients->api, &call->api, request, out)
                                                             : api_reject_host(clients->api, &call->api, request, out);
+    load_step_end(&call->load, step);
     http_call_dispatch(call, wait, out);
 }
 
@@ -81,6 +85,14 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
     clients->requests_total++;
     end_audit(call); /* an earlier streamed response on this connection might have left its audit record open */
     call->began = connection_now(call->client);
+
+    struct forwarded_client forwarded =
+        connection_forwarded_client(call->client, request->headers, request->header_count);
+    load_call_begin(&call->load, clients->api->load,
+                    connection_identify_program(call->client, &forwarded, request->headers, request->header_count),
+                    call->began);
+    load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
+
     call->waits_for_node = api_should_wait(clients->api, request) && call->functions->hold(call, request);
     if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);
 }
@@ -94,7 +106,9 @@ void http_call_continue(struct http_call *call, const struct kv_result *result)
         return;
     }
     struct buffer *out = call->functions->out(call);
+    struct load_step step = load_step_begin(clients->api->load);
     enum api_wait wait = api_finish(&call->api, result, out);
+    load_step_end(&call->load, step);
     if (wait == API_DONE && result->error != ERR_OK) clients->failed++;
     http_call_dispatch(call, wait, out);
 }
@@ -118,6 +132,7 @@ void http_call_free(struct http_call *call)
 {
     api_stream_close(&call->api);
     end_audit(call);
+    connection_end_load(call->client, &call->load);
     api_call_free(&call->api);
     mem_free(call->held);
 }

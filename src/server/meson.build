@@ -4,6 +4,7 @@ server_sources = files(
     'connection_http1.c',
     'connection_http2.c',
     'connection_limits.c',
+    'connection_load.c',
     'connection_shedding.c',
     'connections.c',
     'failover_check.c',

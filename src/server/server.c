@@ -11,6 +11,7 @@
 #include "api/audit/audit.h"
 #include "api/etcd/watch_service.h"
 #include "api/status/cluster_status.h"
+#include "api/status/load_report.h"
 #include "api/status/usage_report.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -759,6 +760,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                                .refresh_host = server_refresh_host,
                                .refresh_member = server_refresh_member,
                                .reaches_quorum = server_reaches_quorum,
+                               .respond_to_peer = load_report_encode,
                                .refresh_log = refresh_log,
                                .entropy = server_entropy,
                                .issue_auth_token = server_issue_auth_token,

@@ -45,7 +45,7 @@ struct server_config {
     struct platform platform;
     bool has_console;       /* serve the web console's pages */
     bool serves_as_learner; /* as a learner, accept all requests, like a follower */
-    time_ns slow_call;      /* gRPC calls that take this long are logged; 0 disables that logging */
+    time_ns slow_call;      /* requests that take this long are logged; 0 disables that logging */
     time_ns token_ttl;      /* how long an auth token stays valid after its last use */
     bool audits_reads;      /* the audit log also records read-only requests */
     /* If not NULL, the node serves no data while authentication is off, and enables it with this password for root.

@@ -439,6 +439,7 @@ enum error store_get(const struct store *store, struct bytes key, store_revision
 {
     if (revision > store->revision) return ERR_FUTURE_REVISION;
     if (revision > 0 && revision < store->compacted_revision) return ERR_COMPACTED;
+    work_read_key_count++;
     const struct store_record *record = store_last_change(store, key, revision);
     if (!record || store_record_is_tombstone(record)) return ERR_NOT_FOUND;
     *out = record;
@@ -508,6 +509,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
             return count;
         }
         keys_left--;
+        work_read_key_count++;
         work_add_key_visits(1 + cursor->end.size / END_BYTES_PER_VISIT);
         /* When reading the current revision (`now`), the record is known to be live. Skip the tombstone check in that
            case, because reading the record would cost a cache miss. */

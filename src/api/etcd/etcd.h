@@ -59,6 +59,8 @@ bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method 
 bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum etcd_error *out);
 /* Returns true if a slow member may send the call to another one: it is about keys or leases, and not about this member. */
 bool etcd_is_sheddable(const struct etcd_method *method);
+/* Returns true if the duration of a call depends on others or on the size of the store, as with a lock or a snapshot. */
+bool etcd_is_open_ended(const struct etcd_method *method);
 /* Returns true if the method belongs to the gRPC health service. */
 bool etcd_is_check(const struct etcd_method *method);
 /* Returns the method's index, which is below API_METHODS_MAX. etcd_method_at is the inverse, and returns NULL past the

@@ -17,6 +17,7 @@ static enum api_wait reply_error(struct api_call *call, enum grpc_status status,
 {
     struct buffer body = {0};
     audit_rejected_grpc(call->awaited_request.caller.audit, status, text);
+    load_count_error(call->awaited_request.caller.load, grpc_status_name(status));
     etcd_error_write_json(status, text, &body);
     reply_json(call, etcd_error_http_status(status), &body);
     buffer_free(&body);
@@ -107,6 +108,7 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
 {
     const struct etcd_method *method = etcd_method_of_json(request->path);
     if (method == NULL) return reply_error(call, GRPC_NOT_FOUND, bytes_of_string("Not Found"));
+    load_set_method(call->awaited_request.caller.load, method->path, etcd_is_open_ended(method));
     if (request->method != HTTP1_POST)
         return reply_error(call, GRPC_UNIMPLEMENTED, bytes_of_string("Method Not Allowed"));
     enum etcd_error error;
@@ -189,6 +191,7 @@ static void text_stream_on_finish(void *user, int code, struct bytes problem)
     struct etcd_text_stream *text = user;
     enum grpc_status status = (enum grpc_status)code;
     struct api_call *call = text->call;
+    if (status != GRPC_OK) load_count_error(call->awaited_request.caller.load, grpc_status_name(status));
     if (status != GRPC_OK || !text->begun) {
         struct buffer *out = begin_piece(text, etcd_error_http_status(status));
         if (status != GRPC_OK) text->format->write_error(status, problem, out);

@@ -87,6 +87,7 @@ static void respond_to_range(struct etcd_call *call, const struct range_request 
     size_t bytes_max = found.record_count > 1 ? ETCD_INLINE_BYTES_MAX : SIZE_MAX;
     if (call->small_only || client_memory_is_short(&api->memory)) bytes_max = ETCD_SMALL_BYTES_MAX;
     call->too_large = !etcd_append_small_response(call->out, &header, &response, bytes_max);
+    if (!call->too_large) load_count(call->awaited_request.caller.load, LOAD_KEYS_RETURNED, found.record_count);
     range_result_free(&found);
 }
 
@@ -96,6 +97,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     struct range_request request;
     enum etcd_error error = etcd_read_range(call->received, &request);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
+    load_describe_range(call->awaited_request.caller.load, &request);
     if (!request.serializable && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (request.serializable && etcd_may_read_locally(api, request.revision)) {
         respond_to_range(call, &request);
@@ -122,6 +124,7 @@ static enum api_wait put_begin(struct etcd_call *call)
     struct put_request put;
     enum etcd_error error = etcd_read_put(call->received, &put);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
+    load_describe(call->awaited_request.caller.load, LOAD_PUT, put.key, bytes_of(NULL, 0));
     struct command command = {COMMAND_PUT, .put = put};
     if (is_too_large(call, &command)) return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     return api_propose(&call->awaited_request, &command);
@@ -137,6 +140,7 @@ static void respond_with_outcome(struct etcd_call *call, enum txn_op_kind kind, 
         etcd_fail_with(call, GRPC_UNKNOWN, "coracle: the request was executed, but its " API_RESPONSE_UNFIT_TEXT);
         return;
     }
+    if (result->outcome != NULL) load_count_response(call->awaited_request.caller.load, &result->outcome->response);
     struct txn_response plain = {.kind = kind, .count = result->count};
     struct etcd_header header = etcd_header_at(call->api, result->revision);
     etcd_append_response(call->out, &header, result->outcome != NULL ? &result->outcome->response : &plain);
@@ -160,6 +164,8 @@ static enum api_wait delete_range_begin(struct etcd_call *call)
     struct delete_request request;
     enum etcd_error error = etcd_read_delete(call->received, &request);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
+    load_describe(call->awaited_request.caller.load, request.range_end.size > 0 ? LOAD_DELETE_RANGE : LOAD_DELETE,
+                  request.key, request.range_end);
     if (is_too_large(call, &(struct command){COMMAND_DELETE, .delete = request})) {
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     }
@@ -221,6 +227,7 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
     if (response.too_large) return reject_over_limits(call);
     if (!api_response_fits(api, &response)) return reject_unfit_response(call);
+    load_count_response(call->awaited_request.caller.load, &response);
     audit_responded_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
     etcd_append_response(call->out, &header, &response);
@@ -249,6 +256,7 @@ static enum api_wait txn_begin(struct etcd_call *call)
     struct txn txn;
     enum etcd_error error = decode_call_txn(call, call->received, api_txn_total_ops_max(api), &txn);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
+    load_describe_txn(call->awaited_request.caller.load, &txn);
     call->number = txn_is_read_only(&txn) ? TXN_ONLY_READS : 0;
     if (call->number == 0 && is_too_large(call, &(struct command){COMMAND_TXN, .txn = txn})) {
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);

@@ -19,6 +19,7 @@ static enum api_wait lease_grant_begin(struct etcd_call *call)
     if (request->ttl > LESSOR_TTL_MAX_S) {
         return etcd_fail_at_apply(call, COMMAND_LEASE_GRANT, ETCD_ERROR_LEASE_TTL_TOO_LARGE);
     }
+    load_count(call->awaited_request.caller.load, LOAD_LEASES, 1);
     int64_t ttl_min = api->host->lease_ttl_min_s;
     call->number = request->ttl < ttl_min ? ttl_min : request->ttl;
     call->awaited_request.lease =
@@ -205,6 +206,8 @@ static void keep_alive_on_request(struct etcd_stream *stream, const void *reques
 {
     struct keep_alive *keep_alive = CONTAINER_OF(stream, struct keep_alive, stream);
     uint64_t lease = (uint64_t)((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
+    load_count_request(stream->caller.load);
+    load_count(stream->caller.load, LOAD_LEASES, 1);
     if (keep_alive->next - keep_alive->first == keep_alive->capacity)
         keep_alive_resize(keep_alive, 2 * keep_alive->capacity + 1);
 

@@ -351,6 +351,7 @@ static void waiter_begin(struct waiter *waiter, struct bytes name, int64_t lease
 {
     struct api *api = waiter->stream.api;
     wait_queue_prefix(name, &waiter->prefix);
+    load_describe(waiter->stream.caller.load, LOAD_OTHER, buffer_bytes(&waiter->prefix), bytes_of(NULL, 0));
     if (value.size > 0) buffer_append(&waiter->value, value.data, value.size);
     waiter_count_memory(waiter);
     waiter->lease = (uint64_t)lease;

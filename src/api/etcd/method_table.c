@@ -1,5 +1,5 @@
 /* method_table.c - the list of the etcd services, and the lookup of a method by its gRPC path or its JSON path. */
-#include "api/etcd/etcd.h"
+#include "api/etcd/stream.h"
 #include "base/check.h"
 #include "codec/json.h"
 
@@ -20,6 +20,11 @@ size_t etcd_method_number(const struct etcd_method *method)
         first += services[i]->count;
     }
     CHECK(false);
+}
+
+bool etcd_is_open_ended(const struct etcd_method *method)
+{
+    return method->stream != NULL && method->stream != &etcd_range_stream;
 }
 
 bool etcd_is_sheddable(const struct etcd_method *method)

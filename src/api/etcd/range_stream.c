@@ -174,6 +174,7 @@ static size_t select_next_records(struct range_call *call, const struct store *s
     while (call->at < call->record_count && bytes < part_bytes) {
         bytes += record_size(call, call->records[call->at++]);
     }
+    load_count(call->stream.caller.load, LOAD_KEYS_RETURNED, call->at - *first);
     work_add_key_visits(call->at - *first);
     work_add_bytes(bytes);
     return bytes;
@@ -426,6 +427,7 @@ static void range_stream_on_stream_message(struct etcd_stream *stream, struct by
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
     struct range_request *range = &call->range;
     if (!range_call_read_request(call, message)) return;
+    load_describe_range(stream->caller.load, range);
     if (range->order == RANGE_DESCENDING || (range->order == RANGE_ASCENDING && range->target != RANGE_BY_KEY)) {
         etcd_stream_finish(stream, GRPC_UNIMPLEMENTED, "RangeStream does not support custom sort orders");
     } else if (range_has_bounds(range)) {

@@ -90,7 +90,9 @@ void etcd_stream_message(struct etcd_stream *stream, struct bytes message)
         etcd_stream_report_memory(stream, stream->message.capacity);
         etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ});
     } else {
+        struct load_step step = load_step_begin(stream->api->load);
         deliver_stream_message(stream, message);
+        load_step_end(stream->caller.load, step);
     }
 }
 
@@ -114,16 +116,20 @@ void etcd_stream_half_closed(struct etcd_stream *stream)
 
 void etcd_stream_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
 {
+    struct load_step step = load_step_begin(stream->api->load);
     if (stream->awaits_recheck) {
         deliver_after_barrier(stream);
     } else if (stream->kind->result != NULL && reauthorize_stream(stream)) {
         stream->kind->result(stream, tag, result);
     }
+    load_step_end(stream->caller.load, step);
 }
 
 void etcd_stream_drained(struct etcd_stream *stream)
 {
+    struct load_step step = load_step_begin(stream->api->load);
     if (stream->kind->drained != NULL && reauthorize_stream(stream)) stream->kind->drained(stream);
+    load_step_end(stream->caller.load, step);
 }
 
 void etcd_stream_full(struct etcd_stream *stream)
@@ -142,6 +148,7 @@ void etcd_stream_tick(struct etcd_stream *stream, time_ns now)
 {
     if (etcd_ends_when_unavailable(stream->api, stream->method)) etcd_stream_send_away(stream, ETCD_ERROR_ELSEWHERE);
     if (!stream->finished && stream->kind->tick != NULL) stream->kind->tick(stream, now);
+    load_call_flush(stream->caller.load);
 }
 
 /* ---- functions for the method ---- */

@@ -24,6 +24,8 @@
 #define MESSAGE_EVENTS_BYTES_MAX (1000u * 1024 * 1024)
 /* A new watcher waits for memory during this many ticks. */
 #define MEMORY_WAIT_TICKS 5u
+/* `coracle top` divides a stream's open watches among the prefixes of this many of them. */
+#define SAMPLED_WATCHES_MAX 8u
 
 /* A client's watcher. */
 struct stream_watch {
@@ -119,6 +121,39 @@ static void watch_stream_remove(struct watch_stream *stream, struct stream_watch
     mem_free(watch);
 }
 
+/* ---- accounting ---- */
+
+static void describe_watch(const struct watch_stream *stream, const struct stream_watch *watch)
+{
+    struct bytes key, range_end;
+    watcher_range(watch->watcher, &key, &range_end);
+    load_describe(stream->stream.caller.load, LOAD_WATCH, key, range_end);
+}
+
+static void count_open_watches(const struct watch_stream *stream)
+{
+    uint64_t seconds = load_watch_sample_s(stream->stream.caller.load), left = stream->watches.count;
+    struct hash_cursor cursor = {0};
+    for (uint64_t samples = min_u64(left, SAMPLED_WATCHES_MAX); seconds > 0 && samples > 0; samples--) {
+        describe_watch(stream, next_watch(stream, &cursor));
+        load_count(stream->stream.caller.load, LOAD_WATCH_SECONDS, left / samples * seconds);
+        left -= left / samples;
+    }
+}
+
+/* Watchers share their search of the history, so each is charged in advance for what it would take alone. */
+static void count_catch_up(const struct watch_stream *stream, store_revision start_revision)
+{
+    const struct api *api = stream->stream.api;
+    if (start_revision <= 0 || !api_has_store(api)) return;
+    const struct store *store = kv_store(api->kv);
+    if (start_revision < store_compacted_revision(store) || start_revision > store_current_revision(store)) return;
+    uint64_t change_count =
+        store_history_end(store, store_current_revision(store)) - store_history_end(store, start_revision);
+    load_count(stream->stream.caller.load, LOAD_KEYS_VISITED, change_count);
+    load_count(stream->stream.caller.load, LOAD_WORK, change_count * WORK_KEY_VISIT);
+}
+
 /* ---- responses ---- */
 
 static void watch_stream_hold_or_release(struct watch_stream *stream)
@@ -169,6 +204,8 @@ static void watch_stream_respond(struct watch_stream *stream, const struct watch
     message.canceled = response->canceled;
     message.compact_revision = response->compact_revision;
     if (response->reason != NULL) message.cancel_reason = (char *)response->reason;
+    if (response->reason != NULL || response->compact_revision != 0)
+        load_count(stream->stream.caller.load, LOAD_ERRORS, 1);
 
     struct buffer *out = etcd_stream_begin(&stream->stream);
     const struct api *api = stream->stream.api;
@@ -351,6 +388,8 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
         return;
     }
 
+    load_describe(stream->stream.caller.load, LOAD_WATCH, proto_bytes(request->key), proto_bytes(request->range_end));
+    load_count_request(stream->stream.caller.load);
     audit_watch(stream->stream.caller.audit, proto_bytes(request->key), proto_bytes(request->range_end), rejected);
     if (rejected != ERR_OK && request->start_revision >= 0) {
         watch_stream_reject(stream, ID_NONE, true, rejected);
@@ -359,6 +398,7 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
     struct stream_watch *watch = NULL;
     const char *reason = watch_stream_create(stream, request, &watch);
     if (watch != NULL && etcd_is_learner(stream->stream.api)) PROBE(LEARNER_WATCHED);
+    if (watch != NULL) count_catch_up(stream, request->start_revision);
     int64_t id = watch == NULL ? ID_NONE : watch->id;
     watch_stream_respond(stream,
                          &(struct watch_reply){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
@@ -690,6 +730,7 @@ static void watch_on_tick(struct etcd_stream *base, time_ns now)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct api_host *host = base->api->host;
+    count_open_watches(stream);
     if (stream->large.events != NULL) {
         large_response_report_memory(stream);
         return;
@@ -839,6 +880,8 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
     int64_t watch_id = watch->id;
     reauthorize_watches(stream);
     if (watch_stream_find(stream, watch_id) != watch) return 0;
+    describe_watch(stream, watch);
+    struct load_step step = load_step_begin(api->load);
     if (stream->stream.finished) {
         watch_owner_pause(&owner->registry); /* the stream has finished, so deliver nothing more to it */
     } else if (delivery->compact_revision != 0) {
@@ -852,6 +895,8 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
         }
         api->host->watch_events += api->watch_message->event_count;
         send_events(stream, watch, api->watch_message);
+        load_count(stream->stream.caller.load, LOAD_EVENTS, api->watch_message->event_count);
+        load_step_end(stream->stream.caller.load, step);
         return large != NULL ? etcd_stream_waiting_bytes(&stream->stream) : api->watch_message->events.size;
     }
     return 0;

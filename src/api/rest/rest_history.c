@@ -257,6 +257,7 @@ enum api_wait api_history(struct api_call *call, const struct http1_request *req
     struct history_query listing;
     struct buffer why = {0};
     bool good = read_listing(call, request->query, &listing, &why);
+    load_describe(call->awaited_request.caller.load, LOAD_OTHER, buffer_bytes(&listing.key), bytes_of(NULL, 0));
     buffer_free(&listing.key);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
     buffer_set(&call->key, request->query);

@@ -19,7 +19,7 @@
 #define IS_RAW 1u
 
 /* Decodes the key in the path into call->key. On failure, responds with an error and returns false. */
-static bool key_read_key(struct api_call *call, const struct http1_request *request)
+static bool key_read_key(struct api_call *call, const struct http1_request *request, enum load_shape shape)
 {
     struct buffer why = {0};
     enum error error = ERR_OK;
@@ -32,6 +32,7 @@ static bool key_read_key(struct api_call *call, const struct http1_request *requ
     } else if (call->key.size > STORE_KEY_BYTES_MAX) {
         error = ERR_KEY_TOO_LARGE;
     }
+    load_describe(call->awaited_request.caller.load, shape, buffer_bytes(&call->key), bytes_of(NULL, 0));
     if (error != ERR_OK) api_fail(call, error, &why);
     return error == ERR_OK;
 }
@@ -165,6 +166,7 @@ static enum api_wait rest_put_begin(struct api_call *call, struct bytes value, i
     if (value.size > 0) buffer_append(&write->value, value.data, value.size);
     write->ttl_s = ttl_s < api->host->lease_ttl_min_s ? api->host->lease_ttl_min_s : ttl_s;
     write->lease = kv_new_lease_id(api->kv, ++api->host->lease_ids);
+    load_count(call->awaited_request.caller.load, LOAD_LEASES, 1);
     struct command grant = {COMMAND_LEASE_GRANT, .grant = {write->lease, write->ttl_s, .key_bound = true}};
     return propose_write_step(call, GRANT, &grant);
 }
@@ -180,7 +182,7 @@ static enum api_wait key_finish_delete(struct api_call *call, const struct kv_re
 enum api_wait api_delete_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    if (!key_read_key(call, request)) return API_DONE;
+    if (!key_read_key(call, request, LOAD_DELETE)) return API_DONE;
     if (!rest_read_condition(request, &call->condition, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
     if (rest_has_condition(&call->condition)) return rest_delete_begin(call);
     call->finish = key_finish_delete;
@@ -192,7 +194,7 @@ enum api_wait api_put_key(struct api_call *call, const struct http1_request *req
 {
     struct buffer why = {0};
     int64_t ttl_s;
-    if (!key_read_key(call, request)) return API_DONE;
+    if (!key_read_key(call, request, LOAD_PUT)) return API_DONE;
     if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
@@ -265,6 +267,7 @@ static enum api_wait finish_get(struct api_call *call, const struct kv_result *r
         error = ERR_PRECONDITION;
     }
     if (error != ERR_OK) return api_fail(call, error, &why);
+    load_count(call->awaited_request.caller.load, LOAD_KEYS_RETURNED, 1);
     struct buffer scratch = {0};
     reply_value(call, record, store_record_value(record, &scratch));
     buffer_free(&scratch);
@@ -274,7 +277,7 @@ static enum api_wait finish_get(struct api_call *call, const struct kv_result *r
 enum api_wait api_get_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    if (!key_read_key(call, request)) return API_DONE;
+    if (!key_read_key(call, request, LOAD_GET)) return API_DONE;
     if (!rest_read_condition(request, &call->condition, &why) ||
         !rest_parse_read_point(call, request->query, &call->past, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
@@ -333,6 +336,7 @@ enum api_wait api_put(struct api_call *call, const struct http1_request *request
     }
     enum error error = rest_read_put(call->api, request->body, &put, &why);
     if (error != ERR_OK) return api_fail(call, error, &why);
+    load_describe(call->awaited_request.caller.load, LOAD_PUT, put.key, bytes_of(NULL, 0));
     if (ttl_s == 0 && !rest_has_condition(&call->condition)) {
         call->awaited_request.command = put.command;
         call->finish = rest_finish_put;

@@ -161,8 +161,9 @@ static bool append_items(const struct store *store, const struct list_query *lis
     return meets_folder && first_key_after(list, page->last, first);
 }
 
-static void list_append_page(const struct store *store, const struct list_query *list, store_revision revision,
-                             struct buffer *body)
+/* Returns the number of items. */
+static uint64_t list_append_page(const struct store *store, const struct list_query *list, store_revision revision,
+                                 struct buffer *body)
 {
     struct buffer first = {0}, end = {0};
     struct bytes prefix = buffer_bytes(&list->prefix), after = buffer_bytes(&list->after);
@@ -182,6 +183,7 @@ static void list_append_page(const struct store *store, const struct list_query 
     buffer_free(&page.stop);
     buffer_free(&first);
     buffer_free(&end);
+    return (uint64_t)page.count;
 }
 
 static enum api_wait finish_list(struct api_call *call, const struct kv_result *result)
@@ -196,7 +198,8 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
     if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {
         json_append_format(&body, "{'revision':%" PRId64 ",'data':[", revision);
-        list_append_page(store, &list, revision, &body);
+        load_count(call->awaited_request.caller.load, LOAD_KEYS_RETURNED,
+                   list_append_page(store, &list, revision, &body));
         json_append_format(&body, "}");
     }
     list_free(&list);
@@ -209,6 +212,10 @@ enum api_wait api_list(struct api_call *call, const struct http1_request *reques
     struct list_query list;
     bool good =
         list_read_list(request->query, &list, &why) && rest_parse_read_point(call, request->query, &call->past, &why);
+    struct buffer end = {0};
+    range_append_prefix_end(buffer_bytes(&list.prefix), &end);
+    load_describe(call->awaited_request.caller.load, LOAD_LIST_PAGE, buffer_bytes(&list.prefix), buffer_bytes(&end));
+    buffer_free(&end);
     list_free(&list);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
     buffer_set(&call->key, request->query);
@@ -245,6 +252,7 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
     } else {
         range_append_prefix_end(buffer_bytes(&prefix), &end);
         struct delete_request delete = {.key = buffer_bytes(&prefix), .range_end = buffer_bytes(&end)};
+        load_describe(call->awaited_request.caller.load, LOAD_DELETE_RANGE, delete.key, delete.range_end);
         api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = delete});
         call->finish = list_finish_delete;
     }

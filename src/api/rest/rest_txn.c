@@ -176,6 +176,7 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
         buffer_append_string(&body, "the transaction was executed, but its " API_RESPONSE_UNFIT_TEXT);
         return api_fail(call, ERR_INTERNAL, &body);
     }
+    load_count_response(call->awaited_request.caller.load, response);
     json_append_format(&body, "{'succeeded':%hhd,'revision':%" PRId64 ",'results':[", response->succeeded,
                        result->revision);
     for (uint32_t i = 0; i < response->response_count; i++) {
@@ -194,6 +195,7 @@ enum api_wait api_txn(struct api_call *call, const struct http1_request *request
     struct txn_parser reading = {.api = call->api, .caller = &call->awaited_request.caller, .why = &why};
     struct txn txn;
     error = rest_txn_read_txn(&reading, request->body, &txn);
+    if (error == ERR_OK) load_describe_txn(call->awaited_request.caller.load, &txn);
     if (error == ERR_OK) api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = txn});
     arena_free(&reading.arena);
     if (error != ERR_OK) return api_fail(call, error, &why);

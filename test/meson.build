@@ -85,6 +85,7 @@ if unit_tests
             'kill',
             'lifecycle',
             'live_copy',
+            'load',
             'local_cluster',
             'manual',
             'members',
@@ -128,7 +129,7 @@ if unit_tests
         'compat/clients': ['etcdctl', 'go', 'manual', 'node', 'prometheus', 'python'],
         'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
         'compat/clients-built': ['java', 'kubernetes', 'rust', 'slow_members'],
-        'compat/kubernetes': ['control_plane', 'helm', 'kubeadm', 'quota', 'slow_members'],
+        'compat/kubernetes': ['control_plane', 'helm', 'kubeadm', 'load', 'quota', 'slow_members'],
         'packaging/release': ['arm64', 'baseline', 'packages', 'publish', 'reproducible', 'static'],
     }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
@@ -189,12 +190,12 @@ if unit_tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own
     # ports and directories.
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13', 'packaging/fresh/dockerfile']
-    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota']
+    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota']
     # Beside other tests, a member could be slow without a fault.
     alone += ['chaos/slow_members', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
-    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
+    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
     # The longest tests would otherwise still run when all others have finished.
     first = ['packaging/install/package', 'chaos/run', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
     python = find_program('/usr/bin/python3', 'python3') # the modules that ./dev installs belong to the system's Python

@@ -163,7 +163,7 @@ static void on_loop_entropy(struct loop *loop, void *data, size_t size)
     memset(data, 1, size);
 }
 
-static const struct loop_operations loop_operations = {.entropy = on_loop_entropy, .now = on_now};
+static const struct loop_operations loop_operations = {.entropy = on_loop_entropy, .now = on_now, .wall_clock = on_now};
 
 /* ---- the replog ---- */
 

@@ -1,0 +1,139 @@
+"""Tests GET /v1/load and the log of slow requests: the counts are what the clients sent, and the first row is the culprit."""
+
+import base64
+import json
+import socket
+import urllib.request
+
+import cluster as e2e
+import test_cli
+
+
+def encoded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def below(prefix):
+    return {"key": encoded(prefix), "range_end": encoded(prefix[:-1] + "0")}
+
+
+class LoadTest(test_cli.CommandLine):
+    def load(self, query="since=900", user=None):
+        with e2e.Client("127.0.0.1", self.nodes.nodes[0].api_port, user=user) as client:
+            response = client.request("GET", f"/v1/load?{query}")
+        self.assertEqual(response.status, 200, response.body)
+        return response.json()
+
+    def counted(self, view, query="since=900", login=None, **expected):
+        """Waits until a row of the view has these fields. Returns the response."""
+
+        def found():
+            self.last = self.load(query, login)
+            return any(expected.items() <= row.items() for row in self.last[view])
+
+        try:
+            e2e.wait_until(found, expected, interval=0.2)
+        except e2e.TimedOut:
+            self.fail(f"{expected} isn't in {self.last[view]}")
+        return self.last
+
+    def watch(self, node, program, *prefixes):
+        body = "".join(json.dumps({"create_request": below(prefix)}) for prefix in prefixes)
+        stream = socket.create_connection(("127.0.0.1", node.api_port), e2e.WAIT_S)
+        stream.sendall(f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nUser-Agent: {program}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        self.assertIn(b"created", stream.recv(4096))
+        return stream
+
+    def test_counts_of_all_members_and_protocols(self):
+        self.begin(3)
+        self.enterContext(self.watch(self.nodes.nodes[2], "watcher", "/shop/carts/", "/shop/idle/", "/shop/idle/"))
+        sent = 0
+        for node in self.nodes.nodes:
+            with node.client() as client:
+                for i in range(10):
+                    sent += len(client.request("PUT", f"/v1/data/shop/x/{i}?ttl=600", b"v" * 100, {"User-Agent": "rest"}).body)
+                for path in ("/shop/x/1", "/shop/x/missing", "?prefix=shop/x/", "/shop/x/1?revision=999"):
+                    sent += len(client.request("GET", f"/v1/data{path}").body)
+        for i in range(7):
+            self.run_ok("put", f"/shop/carts/{i}", "secret")
+        self.run_ok("bench", "--grpc", "--op=fill", "--keys=5000", "--keep", "--quiet", "--target=all")
+        everything = json.dumps({"key": encoded("0"), "range_end": encoded("g\0")}).encode()
+        with urllib.request.urlopen(f"http://{self.nodes.nodes[1].endpoint()}/v3/kv/range", everything) as response:
+            large = response.read()
+
+        self.counted("clients", program="rest", host="127.0.0.1", requests=42, bytes_received=3000, bytes_sent=sent, estimated=False)
+        self.counted("clients", program="rest", leases=30, errors=3, keys_returned=33, keys_visited=36)
+        self.counted("requests", request="put in /shop/carts/", requests=7, bytes_received=7 * len("../shop/carts/0..secret"))
+        self.counted("requests", request="list of (top level) without a limit", keys_returned=len(json.loads(large)["kvs"]), bytes_sent=len(large))
+        self.counted("requests", request="watch in /shop/carts/", requests=1, events=7)
+        self.counted("prefixes", "since=2", prefix="/shop/idle/", watches=2)
+        (watcher,) = [row for row in self.counted("clients", program="watcher", requests=3)["clients"] if row["program"] == "watcher"]
+        opened = self.load(f"since=900&client={watcher['id']}")
+        self.assertCountEqual([row["request"] for row in opened["requests"]], ["watch in /shop/carts/", "watch in /shop/idle/"])
+        self.assertNotIn("secret", json.dumps(self.load()))
+        self.assertNotIn("shop", json.dumps(self.load("since=900&hide_prefixes=true")))
+
+        self.nodes.nodes[1].pause()
+        self.nodes.nodes[2].kill()
+        alone = self.counted("clients", program="rest", requests=14)
+        self.assertEqual([member["node_id"] for member in alone["members"] if member["responded"]], [self.nodes.nodes[0].name])
+        self.assertEqual(len(alone["members"]), 3)
+        self.nodes.nodes[1].resume()
+
+    def test_the_first_row_is_the_culprit(self):
+        """Each culprit has a store of its own, which a bystander reads more often than the culprit sends anything."""
+        culprits = {
+            "list of /tenants/b/ without a limit": (20, lambda node, client: client.request("POST", "/v3/kv/range", below("/tenants/b/"))),
+            "put in /tenants/b/": (450, lambda node, client: client.put("/tenants/b/x", "1")),
+            "watch in /tenants/b/": (450, lambda node, client: self.watch(node, "", "/tenants/b/").close()),
+        }
+        clusters = {}
+        for request, (count, send) in culprits.items():
+            self.begin(1)
+            clusters[request], (node,) = self.nodes, self.nodes.nodes
+            with node.client() as culprit, node.client() as bystander:
+                for i in range(10):
+                    bystander.request("PUT", f"/v1/data//tenants/b/{i}", b"v" * 20000, {"User-Agent": "bystander"})
+                for _ in range(500):
+                    bystander.get("/tenants/a/x")
+                for _ in range(count):
+                    send(node, culprit)
+            node.request("GET", "/version")
+        for request, self.nodes in clusters.items():
+            load = self.counted("requests", request="/version")
+            self.assertEqual(load["requests"][0]["request"], request)
+            self.assertEqual(load["prefixes"][0]["prefix"], "/tenants/b/")
+            self.assertEqual((load["clients"][0]["program"], load["clients"][0]["mostly"]), ("", request))
+
+    def test_users_behind_a_proxy_and_only_root_sees_them(self):
+        password = self.directory() / "password"
+        password.write_text("sesame")
+        self.begin(1, **{"trusted-proxies": "127.0.0.1", "bcrypt-cost": 4, "slow-request": 1})
+        (node,) = self.nodes.nodes
+        for name in ("root", "ann"):
+            self.run_ok("user", "add", name, f"--new-user-password-file={password}")
+        self.run_ok("auth", "enable")
+        with node.client() as proxy:
+            self.assert_json_error(proxy.request("GET", "/v1/load"), 401)
+            proxy.user = "ann:sesame"
+            self.assert_json_error(proxy.request("GET", "/v1/load", headers={"X-Forwarded-For": "127.0.0.7", "User-Agent": "a"}), 403)
+            proxy.user = "root:sesame"
+            for query in ("since=0", "since=901", "since=5&until=5", "client=%zz", "client=%5Cx%ff"):
+                self.assert_json_error(proxy.request("GET", f"/v1/load?{query}"), 400)
+
+            def logged():
+                headers = {"X-Forwarded-For": "127.0.0.8", "User-Agent": '\x9b2J" user="x'}
+                proxy.request("POST", "/v3/kv/deleterange", below("\x1b\n/"), headers)
+                return [line for line in node.log().splitlines() if "request stats" in line and "DeleteRange" in line]
+
+            line = e2e.wait_until(logged, "a slow request in the log", interval=0.1)[0]
+        self.assertRegex(line, r"queue_ms=\S+ consensus_ms=\S+ work_ms=\S+ sending_ms=\S+ status=OK ")
+        self.assertIn(r'user=root address=127.0.0.8 program="\\x9b2J\\x22 user\\x3d\\x22x" keys_visited=0 keys_returned=0 request_bytes=', line)
+        self.assertTrue(line.endswith(r" key=\x1b\x0a/ range_end=\x1b\x0a0"), line)
+        load = self.counted("clients", "since=900&client=ann", "root:sesame", user="ann", host="127.0.0.7", program="a", errors=1)
+        self.assertEqual(len(load["clients"]), 1)
+        self.assertNotIn("sesame", json.dumps(self.load(user="root:sesame")) + node.log())
+
+
+if __name__ == "__main__":
+    e2e.main()

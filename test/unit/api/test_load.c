@@ -1,0 +1,207 @@
+/* The accounting for `coracle top`, from calls to the JSON response. */
+#include "api/status/load_report.h"
+
+#include "../unit.h"
+#include "base/mem.h"
+#include "base/protobuf_wire.h"
+#include "base/random.h"
+#include "codec/json.h"
+
+#define START_S INT64_C(1800000000)
+
+struct watched {
+    struct api api;
+    time_ns now;
+    struct arena arena;
+};
+
+static struct watched begin_member(void)
+{
+    return (struct watched){.api.load = load_new(0, START_S * TIME_NS_PER_S)};
+}
+
+static void end_member(struct watched *member)
+{
+    load_free(member->api.load);
+    arena_free(&member->arena);
+}
+
+static void pass_seconds(struct watched *member, int seconds)
+{
+    member->now += seconds * TIME_NS_PER_S;
+    load_advance(member->api.load, member->now);
+}
+
+static void serve_get(struct watched *member, const char *host, const char *program, const char *key, uint64_t work)
+{
+    struct load_call call = {0};
+    struct load_slow_request slow;
+    load_call_begin(&call, member->api.load, load_client_new(bytes_of_string(host), bytes_of_string(program)),
+                    member->now);
+    struct load_step step = load_step_begin(member->api.load);
+    load_describe(&call, LOAD_GET, bytes_of_string(key), bytes_of(NULL, 0));
+    work_add(work);
+    load_step_end(&call, step);
+    assert_false(load_call_end(&call, member->now, TIME_NS_NEVER, &slow));
+}
+
+static const json_t *look_back(struct watched *member, uint32_t since_s, uint32_t until_s)
+{
+    struct buffer query = {0}, report = {0}, text = {0};
+    protobuf_append_number(&query, 1, since_s);
+    protobuf_append_number(&query, 2, until_s);
+    protobuf_append_number(&query, 4, 1000);
+    load_report_encode(&member->api, buffer_bytes(&query), &report);
+    assert_true(report.size <= PEER_QUESTION_REPLY_BYTES_MAX);
+    load_report_write_json(buffer_bytes(&query), &(struct load_report){"n1", buffer_bytes(&report)}, 1, &text);
+    const json_t *response = json_parse(buffer_bytes(&text), &member->arena, NULL);
+    buffer_free(&query);
+    buffer_free(&report);
+    buffer_free(&text);
+    assert_non_null(response);
+    return response;
+}
+
+static const json_t *row_at(const json_t *response, const char *view, size_t index)
+{
+    return json_array_get(json_object_get(response, view), index);
+}
+
+static int64_t requests_in(const json_t *response, const char *view)
+{
+    int64_t sum = 0;
+    for (size_t i = 0; row_at(response, view, i) != NULL; i++)
+        sum += json_get_integer(row_at(response, view, i), "requests");
+    return sum;
+}
+
+TEST(resources_directories_and_tenants_each_have_a_prefix)
+{
+    static const char *const cases[][2] = {
+        {"/registry/pods/default/web", "/registry/pods/"},
+        {"/registry/cilium.io/ciliumnodes/a", "/registry/cilium.io/ciliumnodes/"},
+        {"/registry/services/specs/default/web", "/registry/services/specs/"},
+        {"/apisix/routes/1", "/apisix/routes/"},
+        {"/tenants/example.org/a/b", "/tenants/example.org/"},
+        {"shop/17", "shop/"},
+        {"cart:ann:17", "cart:ann:"},
+        {"motto", "(top level)"},
+        {"/", "(top level)"},
+        {"\x1b[2J\"\n=\xff/x", "\\x1b[2J\\x22\\x0a\\x3d\\xff/"},
+    };
+    struct watched member = begin_member();
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        serve_get(&member, "a", "", cases[i][0], 0);
+        pass_seconds(&member, 2);
+        assert_string_equal(json_get_text(row_at(look_back(&member, 2, 0), "prefixes", 0), "prefix"), cases[i][1]);
+    }
+    end_member(&member);
+}
+
+TEST(a_spike_stays_visible_for_fifteen_minutes)
+{
+    struct watched member = begin_member();
+    serve_get(&member, "spike", "", "/a/b", 5 * TIME_NS_PER_S);
+    for (int i = 0; i < 450; i++) {
+        serve_get(&member, "steady", "", "/a/b", 0);
+        pass_seconds(&member, 2);
+    }
+    const json_t *all = look_back(&member, 900, 0);
+    assert_int_equal(json_get_integer(all, "seconds"), 900);
+    assert_int_equal(requests_in(all, "clients"), 451);
+    assert_string_equal(json_get_text(row_at(all, "clients", 0), "host"), "spike");
+    assert_int_equal(json_get_integer(row_at(all, "slowest", 0), "time"), START_S);
+    assert_int_equal(requests_in(look_back(&member, 6, 0), "clients"), 3);
+    assert_int_equal(requests_in(look_back(&member, 600, 300), "clients"), 150);
+
+    pass_seconds(&member, 20);
+    assert_string_equal(json_get_text(row_at(look_back(&member, 900, 0), "clients", 0), "host"), "steady");
+    pass_seconds(&member, 900);
+    assert_int_equal(requests_in(look_back(&member, 900, 0), "clients"), 0);
+    end_member(&member);
+}
+
+TEST(in_a_crowd_counts_are_exact_or_marked_and_a_late_culprit_comes_first)
+{
+    enum { HOSTS = 5000, CALLS = 60000 };
+    static int64_t sent[HOSTS];
+    struct watched member = begin_member();
+    for (uint64_t i = 0; i < CALLS; i++) {
+        uint64_t host = random_mix(i) % HOSTS;
+        if (i % 50 == 0) host = 1;
+        if (i > CALLS / 2 && i % 5 == 1) host = 0;
+        char name[16], key[32];
+        text_format(name, sizeof name, "%d", (int)host);
+        text_format(key, sizeof key, "/t/%s/x", name);
+        serve_get(&member, name, "app", key, 0);
+        sent[host]++;
+        if (i % (CALLS / 4) == CALLS / 4 - 1) pass_seconds(&member, 8);
+    }
+
+    const json_t *response = look_back(&member, 60, 0), *row;
+    assert_int_equal(requests_in(response, "clients"), CALLS);
+    assert_int_equal(requests_in(response, "requests"), CALLS);
+    assert_string_equal(json_get_text(row_at(response, "clients", 0), "host"), "*");
+    assert_string_equal(json_get_text(row_at(response, "clients", 1), "host"), "0");
+    assert_true(json_get_integer(row_at(response, "clients", 1), "requests") > sent[0] * 9 / 10);
+    assert_string_equal(json_get_text(row_at(response, "prefixes", 1), "prefix"), "/t/0/");
+    for (size_t i = 1; (row = row_at(response, "clients", i)) != NULL; i++) {
+        int64_t host, count = json_get_integer(row, "requests");
+        if (!bytes_parse_decimal(bytes_of_string(json_get_text(row, "host")), HOSTS, &host)) continue;
+        assert_true(json_get_flag(row, "estimated") ? count <= sent[host] : count == sent[host]);
+    }
+    end_member(&member);
+}
+
+TEST(a_tenant_cannot_hide_behind_many_programs_and_prefixes)
+{
+    for (int variety = 50; variety <= 5000; variety *= 100) {
+        struct watched member = begin_member();
+        for (int i = 0; i < 5000; i++) {
+            char key[32];
+            text_format(key, sizeof key, "/shop/%d/x", i % variety);
+            serve_get(&member, "hides", key, key, 0);
+            if (i % 5 == 0) serve_get(&member, "honest", "", "/other/x", 0);
+        }
+        pass_seconds(&member, 2);
+        const json_t *response = look_back(&member, 2, 0);
+        assert_string_equal(json_get_text(row_at(response, "prefixes", 0), "prefix"),
+                            variety == 50 ? "/shop/" : "/shop/*");
+        assert_int_equal(json_get_flag(row_at(response, "prefixes", 0), "estimated"), variety > 50);
+        if (variety > 50) assert_string_equal(json_get_text(row_at(response, "clients", 0), "host"), "hides");
+        end_member(&member);
+    }
+}
+
+TEST(a_client_dominates_only_a_busy_member_and_only_while_that_lasts)
+{
+    static const struct {
+        int work_ms;
+        bool dominates;
+    } periods[] = {{10, false}, {10, false}, {1000, false}, {1000, true}, {10, false}};
+    struct watched member = begin_member();
+    for (size_t i = 0; i < ARRAY_COUNT(periods); i++) {
+        serve_get(&member, "a", "", "/a/b", (uint64_t)periods[i].work_ms * TIME_NS_PER_MS);
+        pass_seconds(&member, 2);
+        assert_int_equal(load_find_dominant(member.api.load) != NULL, periods[i].dominates);
+    }
+    end_member(&member);
+}
+
+TEST(a_slow_request_says_where_its_time_went)
+{
+    struct watched member = begin_member();
+    struct load_call call = {0};
+    struct load_slow_request slow;
+    load_call_begin(&call, member.api.load, load_client_new(bytes_of_string("a"), bytes_of(NULL, 0)), 0);
+    load_enter_phase(&call, LOAD_IN_CONSENSUS, 10);
+    load_enter_phase(&call, LOAD_IN_QUEUE, 110);
+    struct load_step step = load_step_begin(member.api.load);
+    work_add(300);
+    serve_get(&member, "b", "", "nested", 7777);
+    load_step_end(&call, step);
+    load_enter_phase(&call, LOAD_IN_SENDING, 130);
+    assert_true(load_call_end(&call, 1130, 1000, &slow));
+    assert_memory_equal(slow.phase_ns, ((uint64_t[]){30, 100, 300, 700}), sizeof slow.phase_ns);
+    end_member(&member);
+}

@@ -50,7 +50,7 @@
 /* With the initial-exec model of thread-local storage, an access is a single load. */
 extern _Thread_local uint64_t work_counter __attribute__((tls_model("initial-exec")));
 /* How many keys the store has read for gets and ranges. Only `coracle top` uses it. */
-extern _Thread_local uint64_t work_read_key_count __attribute__((tls_model("initial-exec")));
+extern _Thread_local uint32_t work_read_key_count __attribute__((tls_model("initial-exec")));
 
 static inline uint64_t work_done(void)
 {

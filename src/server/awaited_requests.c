@@ -236,6 +236,7 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
     for (uint32_t i = 0; i < count; i++) {
         const struct pending *pending = find_pending_request(requests, results[i].request);
         if (pending != NULL && pending->key.size > 0) keys[key_count++] = pending->key;
+        if (pending != NULL && pending->load != NULL) load_call_prefetch(pending->load);
     }
     if (key_count > 1) store_prefetch(kv_store(requests->api->kv), keys, key_count);
 }

@@ -87,7 +87,7 @@ void connection_end_load(const struct client_connection *client, struct load_cal
     if (call->client == NULL) return;
     /* A duration is rounded up to whole milliseconds before it is compared with the threshold. */
     time_ns threshold = client->clients->config->slow_call;
-    struct load_slow_request slow;
-    if (load_call_end(call, connection_now(client), threshold > 0 ? threshold - TIME_NS_PER_MS : TIME_NS_NEVER, &slow))
-        log_slow_request(client, &slow, call->method, call->error != NULL ? call->error : "OK");
+    const struct load_slow_request *slow =
+        load_call_end(call, connection_now(client), threshold > 0 ? threshold - TIME_NS_PER_MS : TIME_NS_NEVER);
+    if (slow != NULL) log_slow_request(client, slow, call->method, call->error != NULL ? call->error : "OK");
 }

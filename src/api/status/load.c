@@ -32,7 +32,8 @@ struct load {
     time_ns clock_offset; /* turns the monotonic time into Unix time */
     uint64_t start_s;
     struct periods recent, older;
-    struct load_step counted; /* by all steps so far */
+    struct load_step counted;      /* by all steps so far */
+    struct load_slow_request slow; /* the result of load_call_end */
     struct load_dominant dominant;
     uint32_t dominant_periods;
     /* A direct-mapped cache in front of recent.open, so that a repeated request costs one lookup, and no copy. */
@@ -204,7 +205,10 @@ void load_client_unref(struct load_client *client)
 void load_call_begin(struct load_call *call, struct load *load, struct load_client *client, time_ns began)
 {
     CHECK(call->client == NULL);
-    memset(call, 0, offsetof(struct load_call, key));
+    /* Compilers turn one larger memset into an instruction that is slow to start. */
+    memset(call, 0, offsetof(struct load_call, counts));
+    memset(call->counts, 0, sizeof call->counts);
+    memset(call->phase_ns, 0, sizeof call->phase_ns);
     call->client = client;
     call->load = load;
     call->method = "(unknown)";
@@ -278,8 +282,9 @@ static void make_slow_request(const struct load_call *call, time_ns now, uint64_
     phase_ns[LOAD_IN_QUEUE] -= MIN(phase_ns[LOAD_IN_WORK] - from_sending, phase_ns[LOAD_IN_QUEUE]);
 }
 
-bool load_call_end(struct load_call *call, time_ns now, time_ns slow_after, struct load_slow_request *slow)
+const struct load_slow_request *load_call_end(struct load_call *call, time_ns now, time_ns slow_after)
 {
+    struct load_slow_request *slow = &call->load->slow;
     call->counts[LOAD_REQUESTS] += !call->has_requests;
     report_counts(call);
 
@@ -296,7 +301,7 @@ bool load_call_end(struct load_call *call, time_ns now, time_ns slow_after, stru
 
     load_client_unref(call->client);
     call->client = NULL;
-    return is_slow;
+    return is_slow ? slow : NULL;
 }
 
 struct load_step load_step_begin(const struct load *load)
@@ -309,7 +314,8 @@ void load_step_end(struct load_call *call, struct load_step begun)
 {
     if (call == NULL) return;
     struct load_step ended = load_step_begin(call->load);
-    uint64_t work = ended.work - begun.work, key_count = ended.key_count - begun.key_count;
+    uint64_t work = ended.work - begun.work;
+    uint32_t key_count = ended.key_count - begun.key_count;
     call->load->counted.work += work;
     call->load->counted.key_count += key_count;
     call->counts[LOAD_WORK] += work;

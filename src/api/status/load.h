@@ -88,10 +88,18 @@ struct load_call {
     uint8_t key[LOAD_KEY_BYTES], range_end[LOAD_KEY_BYTES];
 };
 
+/* With a thousand calls in flight, cache misses on their records cost more than all counting. */
+static inline void load_call_prefetch(const struct load_call *call)
+{
+    for (size_t offset = 0; offset < offsetof(struct load_call, key) + 64; offset += 64)
+        __builtin_prefetch((const char *)call + offset, 1);
+}
+
 /* Begins the record of a call that arrived at `began`, and takes over a reference to the client. */
 void load_call_begin(struct load_call *call, struct load *load, struct load_client *client, time_ns began);
-/* Counts the call. Returns true, and sets *slow, if it has taken more than `slow_after`. */
-bool load_call_end(struct load_call *call, time_ns now, time_ns slow_after, struct load_slow_request *slow);
+/* Counts the call. Returns its details if it has taken more than `slow_after`, and otherwise NULL. They are borrowed
+   until the next call ends. */
+const struct load_slow_request *load_call_end(struct load_call *call, time_ns now, time_ns slow_after);
 
 /* The following functions do nothing if `call` is NULL. */
 
@@ -149,7 +157,8 @@ uint32_t load_watch_sample_s(struct load_call *call);
 
 /* The work and the key visits between these two functions count for the call, except for those of nested steps. */
 struct load_step {
-    uint64_t work, key_count;
+    uint64_t work;
+    uint32_t key_count; /* wraps */
 };
 struct load_step load_step_begin(const struct load *load); /* `load` may be NULL */
 void load_step_end(struct load_call *call, struct load_step begun);

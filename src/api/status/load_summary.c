@@ -1,6 +1,6 @@
 #include "api/status/load_summary.h"
 
-#include <stdlib.h>
+#include <inttypes.h>
 #include <sys/param.h>
 
 #include "base/check.h"
@@ -56,7 +56,10 @@ size_t load_first_segment_bytes(struct bytes key)
 bool load_client_matches(const struct load_client *client, const char *text)
 {
     if (text[0] == '\0' || strcmp(text, client->user) == 0 || strcmp(text, client->host) == 0) return true;
-    return strlen(text) == 16 && strtoull(text, NULL, 16) == client->id;
+    char id[17];
+    if (strlen(text) != sizeof id - 1) return false;
+    text_format(id, sizeof id, "%016" PRIx64, client->id);
+    return strcmp(text, id) == 0;
 }
 
 /* ---- tables ---- */
@@ -139,19 +142,23 @@ static void fold_by_level(struct load_table *table, enum fold_level level)
     }
 }
 
-static int compare_weights(const void *a, const void *b)
+static uint64_t sample_median_weight(const struct load_table *table)
 {
-    return (*(const uint64_t *)a > *(const uint64_t *)b) - (*(const uint64_t *)a < *(const uint64_t *)b);
+    uint64_t sorted[MEDIAN_SAMPLE_COUNT];
+    for (uint32_t i = 0; i < MEDIAN_SAMPLE_COUNT; i++) {
+        uint64_t weight = row_weight(&table->rows[(i + 1) * LOAD_ROWS_MAX / (MEDIAN_SAMPLE_COUNT + 1)]);
+        uint32_t slot = i;
+        for (; slot > 0 && sorted[slot - 1] > weight; slot--) sorted[slot] = sorted[slot - 1];
+        sorted[slot] = weight;
+    }
+    return sorted[MEDIAN_SAMPLE_COUNT / 2];
 }
 
 /* Folds the lighter half of a full table, only as far as is needed to free half of these rows. */
 static void fold_light_rows(struct load_table *table)
 {
-    uint64_t sample[MEDIAN_SAMPLE_COUNT];
-    for (uint32_t i = 0; i < MEDIAN_SAMPLE_COUNT; i++)
-        sample[i] = row_weight(&table->rows[(i + 1) * LOAD_ROWS_MAX / (MEDIAN_SAMPLE_COUNT + 1)]);
-    qsort(sample, MEDIAN_SAMPLE_COUNT, sizeof sample[0], compare_weights);
-    table->folded_work = MAX(table->folded_work, sample[MEDIAN_SAMPLE_COUNT / 2] + 1);
+    uint64_t median = sample_median_weight(table);
+    table->folded_work = MAX(table->folded_work, median + 1);
 
     uint32_t light_count = 0;
     for (uint32_t i = 0; i < table->count; i++) light_count += row_weight(&table->rows[i]) <= table->folded_work;

@@ -35,14 +35,13 @@ static void pass_seconds(struct watched *member, int seconds)
 static void serve_get(struct watched *member, const char *host, const char *program, const char *key, uint64_t work)
 {
     struct load_call call = {0};
-    struct load_slow_request slow;
     load_call_begin(&call, member->api.load, load_client_new(bytes_of_string(host), bytes_of_string(program)),
                     member->now);
     struct load_step step = load_step_begin(member->api.load);
     load_describe(&call, LOAD_GET, bytes_of_string(key), bytes_of(NULL, 0));
     work_add(work);
     load_step_end(&call, step);
-    assert_false(load_call_end(&call, member->now, TIME_NS_NEVER, &slow));
+    assert_null(load_call_end(&call, member->now, TIME_NS_NEVER));
 }
 
 static const json_t *look_back(struct watched *member, uint32_t since_s, uint32_t until_s)
@@ -192,7 +191,6 @@ TEST(a_slow_request_says_where_its_time_went)
 {
     struct watched member = begin_member();
     struct load_call call = {0};
-    struct load_slow_request slow;
     load_call_begin(&call, member.api.load, load_client_new(bytes_of_string("a"), bytes_of(NULL, 0)), 0);
     load_enter_phase(&call, LOAD_IN_CONSENSUS, 10);
     load_enter_phase(&call, LOAD_IN_QUEUE, 110);
@@ -201,7 +199,8 @@ TEST(a_slow_request_says_where_its_time_went)
     serve_get(&member, "b", "", "nested", 7777);
     load_step_end(&call, step);
     load_enter_phase(&call, LOAD_IN_SENDING, 130);
-    assert_true(load_call_end(&call, 1130, 1000, &slow));
-    assert_memory_equal(slow.phase_ns, ((uint64_t[]){30, 100, 300, 700}), sizeof slow.phase_ns);
+    const struct load_slow_request *slow = load_call_end(&call, 1130, 1000);
+    assert_non_null(slow);
+    assert_memory_equal(slow->phase_ns, ((uint64_t[]){30, 100, 300, 700}), sizeof slow->phase_ns);
     end_member(&member);
 }

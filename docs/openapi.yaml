@@ -406,6 +406,110 @@ paths:
         '403': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/load:
+    get:
+      operationId: showLoad
+      summary: Returns the load of the entire cluster by client, prefix and request, heaviest first
+      description: >-
+        Needs the role root, but no quorum. The member waits at most 1 s for its peers. Periods are rounded to 2 s, or to 20 s if `since` exceeds 20.
+        Texts are escaped to printable ASCII. A `*` in a name stands for light rows that were merged.
+      parameters:
+        - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, minimum: 1, maximum: 900, default: 6}}
+        - {name: until, in: query, description: 'Its end, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
+        - {name: client, in: query, description: 'Only the load of this client id, user or host', schema: {type: string}}
+        - {name: limit, in: query, description: The most rows in a list, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: hide_prefixes, in: query, description: Leaves out keys and prefixes, schema: {type: boolean, default: false}}
+      responses:
+        '200':
+          description: The load of the members that responded
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [seconds, members, total, clients, prefixes, requests, timeline, slowest]
+                properties:
+                  seconds: {type: integer, minimum: 0, description: The time that is really covered}
+                  members:
+                    type: array
+                    items:
+                      type: object
+                      required: [node_id, responded]
+                      properties:
+                        node_id: {type: string}
+                        responded: {type: boolean}
+                        seconds: {type: integer, description: Less if the member has restarted}
+                        busy: {type: number, description: The estimated part of one core that it spent on clients}
+                  total: {$ref: '#/components/schemas/Load'}
+                  clients:
+                    type: array
+                    items:
+                      allOf: [{$ref: '#/components/schemas/Load'}]
+                      required: [id, user, host, program, mostly]
+                      properties:
+                        id: {$ref: '#/components/schemas/Id'}
+                        user: {type: string}
+                        host: {type: string}
+                        program: {type: string, description: From the user agent}
+                        mostly: {type: string, description: 'Its heaviest request, or empty'}
+                  prefixes:
+                    type: array
+                    items:
+                      allOf: [{$ref: '#/components/schemas/Load'}]
+                      required: [prefix, subtotal]
+                      properties:
+                        prefix: {type: string, description: 'Two segments that end with `/` or `:`, or three for an API group of Kubernetes'}
+                        subtotal: {type: boolean, description: The row sums the other rows below its prefix}
+                  requests:
+                    type: array
+                    items:
+                      allOf: [{$ref: '#/components/schemas/Load'}]
+                      required: [request]
+                      properties:
+                        request: {type: string, description: The method and its shape}
+                  timeline:
+                    type: object
+                    required: [step_seconds, end, total, clients]
+                    properties:
+                      step_seconds: {type: integer}
+                      end: {type: integer, description: Unix time}
+                      total: {type: array, items: {type: number}, description: '`busy` of all members in each step, oldest first'}
+                      clients:
+                        description: The same for the first six clients
+                        type: array
+                        items:
+                          type: object
+                          required: [id, busy]
+                          properties:
+                            id: {$ref: '#/components/schemas/Id'}
+                            busy: {type: array, items: {type: number}}
+                  slowest:
+                    type: array
+                    maxItems: 20
+                    items:
+                      type: object
+                      properties:
+                        time: {type: integer, description: Unix time}
+                        node_id: {type: string}
+                        user: {type: string}
+                        host: {type: string}
+                        program: {type: string}
+                        request: {type: string}
+                        key: {type: string}
+                        range_end: {type: string}
+                        keys_visited: {type: integer}
+                        keys_returned: {type: integer}
+                        bytes: {type: integer}
+                        failed: {type: boolean}
+                        total_ms: {type: number}
+                        queue_ms: {type: number}
+                        consensus_ms: {type: number}
+                        work_ms: {type: number}
+                        sending_ms: {type: number}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
   /v1/quotas:
     get:
       operationId: listQuotas
@@ -862,6 +966,22 @@ components:
   schemas:
     Id: {description: 16 hexadecimal digits, type: string, pattern: '^[0-9a-f]{16}$'}
     Revision: {description: A revision of the store, type: integer, minimum: 1}
+    Load:
+      type: object
+      description: Totals over `seconds`
+      required: [share, estimated, watches, requests, bytes_received, bytes_sent, keys_visited, keys_returned, events, leases, errors]
+      properties:
+        share: {type: number, minimum: 0, maximum: 1, description: 'The part of all work, by a model of the costs'}
+        estimated: {type: boolean, description: The counts are lower bounds}
+        watches: {type: integer, description: The average number of open watches}
+        requests: {type: integer}
+        bytes_received: {type: integer}
+        bytes_sent: {type: integer}
+        keys_visited: {type: integer}
+        keys_returned: {type: integer}
+        events: {type: integer}
+        leases: {type: integer, description: Grants and renewals}
+        errors: {type: integer}
     Obstacle:
       type: object
       description: Why this node doesn't take part in its cluster. Missing if it does

@@ -225,7 +225,7 @@ def fields_of(schema, path="", opaque=()):
     """Yields the fields below a schema, with paths as in jq: `.members[].node_id`. Doesn't descend into the schemas named in `opaque`."""
     if path and schema.get("title") in opaque:
         return
-    parts = [*schema.get("allOf", []), schema]
+    parts = [*(part for part in schema.get("allOf", []) if part.get("title") not in opaque), schema]
     required = [name for part in parts for name in part.get("required", [])]
     for name, field in (pair for part in parts for pair in part.get("properties", {}).items()):
         yield Field(f"{path}.{name}", field, name in required)

@@ -376,7 +376,7 @@ def errors_page():
 
 # ---- REST ----
 
-OBJECTS = ["Pair", "Record", "Folder", "Condition", "Operations", "Members", "Admission", "Quota"]  # have a table of their own
+OBJECTS = ["Pair", "Record", "Folder", "Condition", "Operations", "Members", "Admission", "Quota", "Load"]  # have a table of their own
 REPEATED_CHARACTERS_MAX = 200  # a shorter text is easier to read again than to look up
 LIMIT_SHOWN_MAX = 1 << 40  # a larger maximum is only the range of the type
 
@@ -384,6 +384,8 @@ LIMIT_SHOWN_MAX = 1 << 40  # a larger maximum is only the range of the type
 def type_text(schema):
     if schema.get("title") in OBJECTS:
         return f"[{schema['title']}](#{schema['title'].lower()})"
+    if bases := [part for part in schema.get("allOf", []) if part.get("title") in OBJECTS]:
+        return f"{type_text(bases[0])}, with more fields"
     if "const" in schema or "enum" in schema:
         return code_list(json.dumps(value) for value in schema.get("enum", [schema.get("const")]))
     if "items" in schema:

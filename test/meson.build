@@ -116,6 +116,7 @@ if unit_tests
             'snapshot',
             'stale_disk',
             'tls',
+            'top_command',
             'trusted_proxies',
             'unavailable',
             'upgrade',

@@ -66,6 +66,7 @@ static const struct cli_subcommand commands[] = {
     {"", NULL, "Cluster"},
     {.name = "status"},
     {.name = "doctor"},
+    {.name = "top"},
     {.name = "usage"},
     {.name = "quota"},
     {.name = "member"},

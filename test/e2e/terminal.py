@@ -1,9 +1,10 @@
-"""Runs a command on a pseudo-terminal, and slows it down with SIGSTOP and SIGCONT, so that even a short operation takes long."""
+"""Runs a command on a pseudo-terminal. SlowRun slows it down with SIGSTOP and SIGCONT, so that even a short operation takes long."""
 
 import fcntl
 import itertools
 import os
 import pty
+import re
 import select
 import signal
 import struct
@@ -87,3 +88,54 @@ class SlowRun:
                 line = text + rest if erases else text + line[len(text) :]
             lines.append(line)
         return "\n".join(lines)
+
+
+class FullScreen:
+    """Runs a command that draws with src/cli/screen.h, until the test ends."""
+
+    ENTER, LEAVE = "\x1b[?1049h", "\x1b[?1049l"
+
+    def __init__(self, test, *arguments):
+        self.keyboard, self.device = pty.openpty()
+        test.addCleanup(os.close, self.keyboard)
+        test.addCleanup(os.close, self.device)
+        self.resize(80)
+        self.initial_modes, self.written = termios.tcgetattr(self.device), b""
+        self.process = subprocess.Popen(
+            [e2e.BINARY_CHECKED, *arguments],
+            env={**e2e.clean_environment(), "TERM": "xterm"},
+            stdin=self.device,
+            stdout=self.device,
+            stderr=self.device,
+            start_new_session=True,
+            preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0),
+        )
+        test.addCleanup(self.process.wait)
+        test.addCleanup(self.process.kill)
+
+    def resize(self, columns, lines=24):
+        fcntl.ioctl(self.device, termios.TIOCSWINSZ, struct.pack("4H", lines, columns, 0, 0))
+
+    def type(self, keys):
+        os.write(self.keyboard, keys.encode())
+
+    def output(self):
+        while select.select([self.keyboard], [], [], 0)[0]:
+            self.written += os.read(self.keyboard, 1 << 16)
+        return self.written.decode(errors="replace")
+
+    def screen(self):
+        """Returns the text of the last frame."""
+        frame = self.output().rpartition("\x1b[1H")[2]
+        return re.sub(r"\x1b\[\d*[mK]", "", re.sub(r"\x1b\[\d+H", "\n", frame))
+
+    def wait_for(self, pattern):
+        """Returns the screen once it matches."""
+        try:
+            return e2e.wait_until(lambda: re.search(pattern, self.screen(), re.S), f"{pattern!r} on the screen").string
+        except e2e.TimedOut as error:
+            raise e2e.TimedOut(f"{error}; it shows\n{self.screen()}") from None
+
+    def is_restored(self):
+        output = self.output()
+        return output.rfind(self.LEAVE) > output.rfind(self.ENTER) and termios.tcgetattr(self.device) == self.initial_modes

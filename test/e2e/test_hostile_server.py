@@ -219,6 +219,16 @@ class HostileServerTest(e2e.TestCase):
             with self.subTest(lie=name, command=command):
                 self.assert_harmless(self.run_through(command, rest=lie)[1])
 
+    def test_no_report_of_the_load_crashes_top_or_reaches_the_terminal(self):
+        e2e.wait_until(lambda: self.node.request("GET", "/v1/load?since=900").json()["prefixes"], "the report of the load")
+        lies = {**REST_LIES, "long texts": json_values(str, "%n" * 70), "huge fractions": json_values(float, 1e308), "zeros": json_values(int, 0)}
+        for name, lie in lies.items():
+            with self.subTest(lie=name):
+                text = self.run_through("top --since=15m", rest=lie)[1]
+                self.assert_harmless(text)
+                self.assertEqual("SHARE" in text, name != "lists for objects", text)
+                self.assertEqual("touch RAN" in text, name == "hostile texts", text)
+
     def test_an_invalid_event_aborts_the_command(self):
         other = self.start_node().endpoint()
         for command in ("watch app/ --prefix --rev=2", "compare {node}", "etcdctl make-mirror {other} --prefix=app/ --rev=2"):

@@ -239,7 +239,7 @@ SOMETIMES = {
 }
 # The JSON in these files is etcd's output, a configuration file, a request to Kubernetes, or an example of input.
 WRITE_OTHER_JSON = ("etcd/", "cluster/k8s_prepare.c", "run/local_cluster.c", "keys/txn.c", "users/provision.c")
-NOT_OUTPUT = {("keys/history.c", "archive")}
+NOT_OUTPUT = {("keys/history.c", "archive"), ("cluster/top.c", "q"), ("cluster/top.c", "t")}
 
 
 def json_facts(value, path=""):
@@ -356,6 +356,7 @@ class JsonTour:
         self.run("undo", "app/", f"--rev={first + 4}", "--include-leased", "--yes")
         self.run("quota set", "app/", "--keys=100", "--bytes=1MiB", route="PUT /v1/quotas")
         self.run("quota list", route="GET /v1/quotas")
+        self.run("top", route="GET /v1/load")
         self.run("usage", route="GET /v1/usage")
         self.run("quota remove", "app/", route="DELETE /v1/quotas")
         self.run("del", "app/", "--prefix", "--prev-kv")

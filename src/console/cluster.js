@@ -1,7 +1,7 @@
 // The page "Cluster": health, diagnostics, the members, and charts of metrics that this page samples itself.
 
 import { ROOT, get, getText } from "./api.js";
-import { bytes, duration, h, milliseconds, number, row } from "./dom.js";
+import { bytes, duration, h, milliseconds, number, row, svg } from "./dom.js";
 
 const STATE_MS = 1000;
 const METRICS_MS = 5000;
@@ -67,26 +67,15 @@ function addSample(text) {
   samples.splice(0, samples.length - SAMPLES);
 }
 
-const SVG = "http://www.w3.org/2000/svg";
-
 function curve(name, field, format) {
   const values = samples.map((sample) => sample[field] ?? null);
   const highest = Math.max(...values.filter((value) => value != null), 1e-9);
   const points = values.flatMap((value, i) => (value == null ? [] : [[100 - ((values.length - 1 - i) * 100) / (SAMPLES - 1), 28 - (24 * value) / highest]]));
   const line = points.map(([x, y]) => `${x.toFixed(2)} ${y.toFixed(2)}`).join("L");
-  const path = (d, kind) => {
-    const element = document.createElementNS(SVG, "path");
-    element.setAttribute("d", d);
-    element.setAttribute("class", kind);
-    return element;
-  };
-  const svg = document.createElementNS(SVG, "svg");
-  svg.setAttribute("viewBox", "0 0 100 30");
-  svg.setAttribute("preserveAspectRatio", "none");
-  svg.setAttribute("aria-hidden", "true");
-  if (points.length > 1) svg.append(path(`M${points[0][0]} 30L${line}L100 30z`, "area"), path(`M${line}`, "line"));
+  const paths = points.length > 1 && [svg("path", { d: `M${points[0][0]} 30L${line}L100 30z`, class: "area" }), svg("path", { d: `M${line}`, class: "line" })];
+  const picture = svg("svg", { viewBox: "0 0 100 30", preserveAspectRatio: "none", "aria-hidden": "true" }, paths);
   const last = samples.at(-1)?.[field];
-  return h("div", { class: "frame curve" }, h("strong", {}, last == null ? "–" : format(last)), " ", h("span", {}, name), svg);
+  return h("div", { class: "frame curve" }, h("strong", {}, last == null ? "–" : format(last)), " ", h("span", {}, name), picture);
 }
 
 function consoleOf(member) {

@@ -5,8 +5,9 @@ import { ask, button, h } from "./dom.js";
 import * as cluster from "./cluster.js";
 import * as keys from "./keys.js";
 import * as live from "./live.js";
+import * as load from "./load.js";
 
-const pages = { cluster, keys, live };
+const pages = { cluster, keys, live, load };
 const main = document.getElementById("page");
 const who = document.getElementById("who");
 let shown = new AbortController();

@@ -8,6 +8,7 @@ console_sources = [custom_target(
         'index.html',
         'keys.js',
         'live.js',
+        'load.js',
         'main.js',
         'undo.js',
     ),

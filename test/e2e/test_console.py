@@ -17,6 +17,8 @@ import unittest
 
 import cluster as e2e
 from browser import Browser, isolate_network
+from test_top_command import cause_load
+from test_witness import enable_authentication
 
 KEYS = 20_000 if e2e.QUICK else 1_000_000
 CHANGES_A_SECOND = 5000
@@ -459,6 +461,36 @@ class History(Console):
         self.browser.wait_for("too large to undo in the console", "dialog:last-of-type")
         self.run_command()
         self.assertEqual(self.node.request("GET", "/v1/usage?prefix=app/").json()["keys"], 10_001)
+
+
+class Load(Console):
+    def test_the_clients_of_another_member(self):
+        a, b, c = self.begin().nodes
+        markup = "<b>cart</b>"
+        cause_load(b, light=markup)
+        self.open(a, "load/900")
+        self.browser.wait_for("127.0.0.1 reports/1\nmostly list of shop/orders/", "[aria-label=Clients] td")
+        self.browser.wait_for(markup, ".legend")
+        tallest = "return Math.max(...[...document.querySelectorAll(arguments[0])].map((bar) => bar.getBoundingClientRect().height))"
+        self.assertGreater(self.browser.run(tallest, "rect.color-0"), self.browser.run(tallest, "rect.color-1"))
+
+        self.browser.click(f"127.0.0.1 {markup}")
+        self.browser.wait_for("shop/carts/", "[aria-label=Prefixes] td")
+        self.assertNotIn("orders", self.browser.text())
+        c.kill()
+        self.browser.click("Show all clients")
+        self.browser.wait_for("No response, so not counted: node-3")
+        self.browser.wait_for("reports/1")
+
+    def test_root_has_to_sign_in(self):
+        node = self.begin(1).nodes[0]
+        enable_authentication(node)
+        self.open(node, "load")
+        self.browser.wait_for("Sign in with the role root")
+        self.browser.type("dialog input[name=username]", "root")
+        self.browser.type("dialog input[name=password]", "secret")
+        self.browser.click("Sign in")
+        self.browser.wait_for("busy: node-1")
 
 
 class Live(Console):

@@ -97,6 +97,7 @@ nav:
           - guides/undo.md
       - Operate:
           - guides/monitoring.md
+          - guides/load.md
           - guides/members.md
           - guides/upgrade.md
           - guides/storage.md

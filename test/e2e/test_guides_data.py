@@ -80,6 +80,17 @@ class Clients(e2e.TestCase):
         self.paste(compaction)
         self.assertLess(history_bytes(), 1000)
 
+    def test_load(self):
+        page = Page(self, "guides/load")
+        self.serve()
+        culprit, clients, requests, slowest = page.remaining()
+        request = "list of shop/orders/ with a limit"
+        self.assertIn(request, page.block("127.0.0.1 reports/1.4", "text"))
+        self.host.start(culprit)
+        e2e.wait_until(lambda: "127.0.0.1 reports/1.4" in self.paste(clients).splitlines()[4], "the culprit in the first row", interval=0.25)
+        self.assertIn(request, self.paste(requests).splitlines()[4])
+        self.assertIn("shop/orders/", self.paste(slowest))
+
     def test_quotas(self):
         page = Page(self, "guides/quotas")
         self.serve()

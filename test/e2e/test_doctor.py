@@ -159,6 +159,19 @@ class DoctorTest(test_cli.CommandLine):
         filler.unlink()
         e2e.wait_until(lambda: not warns(), "no warning")
 
+    def test_a_bug_report_has_no_keys_of_slow_or_audited_requests(self):
+        for log_format in "text", "json":
+            audit = self.directory() / "audit"
+            self.begin(1, **{"log-format": log_format, "warning-unary-request-duration": "1ms", "audit-log": audit})
+            (node,) = self.nodes.nodes
+            e2e.wait_until(lambda node=node: self.run_ok("put", "hidden/a", "1") is not None and "hidden/a" in node.log(), "a slow request")
+            e2e.wait_until(lambda audit=audit: "hidden/a" in audit.read_text(), "an audit line")
+            journal, report = audit.with_name("journal"), audit.with_name("report.tar")
+            journal.write_text(node.log() + audit.read_text())
+            self.run_ok("doctor", f"--bundle={report}", f"--log={journal}")
+            self.assertIn(b"keys_returned", report.read_bytes())
+            self.assertNotIn(b"hidden/", report.read_bytes())
+
     def test_a_bug_report_has_no_secrets(self):
         self.begin(2, **STEADY, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
         node = self.nodes.nodes[0]
@@ -192,6 +205,7 @@ class DoctorTest(test_cli.CommandLine):
             self.assertEqual(json.loads(files[f"{one.endpoint()}/cluster.json"])["node_id"], one.name)
             self.assertIn("All 2 members serve.", files[f"{one.endpoint()}/findings.json"])
             self.assertIn("coracle_", files[f"{one.endpoint()}/metrics.txt"])
+            self.assertIn("clients", json.loads(files[f"{one.endpoint()}/load.json"]))
         self.assertIn("some-node", files["settings.txt"])
         self.assertIn("permission denied", files["server.log"])
         self.assertIn("key=(removed)", files["server.log"])

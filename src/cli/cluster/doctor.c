@@ -119,6 +119,7 @@ static bool bundle_append_nodes(struct new_file *tar, const struct remote_option
     options.endpoints = buffer_string(&endpoints);
     bool good = bundle_append_responses(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
                 bundle_append_responses(tar, &options, "/v1/findings?hide_prefixes=true", "findings.json") &&
+                bundle_append_responses(tar, &options, "/v1/load?since=900&hide_prefixes=true", "load.json") &&
                 bundle_append_responses(tar, &options, "/readyz?verbose", "readyz.txt") &&
                 bundle_append_responses(tar, &options, "/metrics", "metrics.txt");
     buffer_free(&endpoints);
@@ -155,12 +156,24 @@ static bool bundle_append_settings(struct new_file *tar, const char *path)
     return good;
 }
 
+/* Returns where the field `key` begins, or NULL. The line may be text, JSON, or JSON within a string of JSON. A value
+   that looks like the field only makes the result earlier. */
+static const char *find_key_field(const char *line)
+{
+    if (strstr(line, "permission denied") == NULL && strstr(line, "request stats") == NULL) return NULL;
+
+    for (const char *at = strstr(line + 1, "key"); at != NULL; at = strstr(at + 1, "key")) {
+        if (strchr(" \"", at[-1]) != NULL && strchr("=\"\\", at[strlen("key")]) != NULL) return at;
+    }
+    return NULL;
+}
+
 void bug_report_append_log_line(const char *line, struct buffer *out)
 {
-    /* A "permission denied" line names a stored key, so truncate the line at its `key` field. In every log format, the
-       message text precedes that field. */
-    const char *denied = strstr(line, "permission denied");
-    const char *key = denied != NULL ? strstr(denied, "key") : NULL;
+    bool is_audit_line = strstr(line, ",\"seq\":") != NULL || strstr(line, ",\\\"seq\\\":") != NULL;
+    if (is_audit_line) return;
+
+    const char *key = find_key_field(line);
     if (key == NULL) {
         buffer_append_string(out, line);
     } else {

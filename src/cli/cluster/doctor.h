@@ -2,8 +2,8 @@
  * doctor.h - `coracle doctor --bundle`: writes a tar file for a bug report, with versions, each member's status and
  * metrics, settings, and the end of a log.
  *
- * Keys, values and secrets are omitted. The log contains keys only in "permission denied" lines, which are truncated
- * before the key.
+ * Keys, values and secrets are omitted. The log contains keys only in "permission denied" and "request stats" lines,
+ * which are truncated before the key. If the audit log goes to the same place, its lines are omitted.
  */
 #ifndef CORACLE_CLI_CLUSTER_DOCTOR_H
 #define CORACLE_CLI_CLUSTER_DOCTOR_H

@@ -9,6 +9,10 @@
 TEST(keys_are_redacted_from_log_lines)
 {
     static const char *const lines[] = {
+        "T WARN request stats keys_visited=3 user=monkey program=bob key=hidden range_end=hidden\n",
+        "T WARN request stats user=bob key=\"hidden permission denied\" range_end=hidden\n",
+        "{\"msg\":\"request stats\",\"keys_visited\":3,\"user\":\"monkey\",\"program\":\"bob\",\"key\":\"hidden\"}\n",
+        "T\twarn\tcoracle\trequest stats\t{\"keys_returned\":3,\"user\":\"bob\",\"key\":\"hidden\"}\n",
         "T WARN permission denied user=bob needs=read key=hidden range_end=hidden denials=1\n",
         "T WARN permission denied user=bob needs=write key=\"hidden permission denied key=hidden\" denials=1\n",
         "{\"event\":\"permission denied\",\"user\":\"bob\",\"needs\":\"read\",\"key\":\"hidden\",\"denials\":1}\n",
@@ -32,4 +36,13 @@ TEST(other_lines_are_unchanged)
     bug_report_append_log_line(line, &out);
     assert_true(bytes_equal(buffer_bytes(&out), bytes_of_string(line)));
     buffer_free(&out);
+}
+
+TEST(lines_of_the_audit_log_are_omitted)
+{
+    struct buffer out = {0};
+    bug_report_append_log_line("{\"time\":\"T\",\"node\":\"n\",\"seq\":1,\"prefix\":\"hidden\"}\n", &out);
+    bug_report_append_log_line("{\"log\":\"{\\\"node\\\":\\\"n\\\",\\\"seq\\\":1,\\\"key\\\":\\\"hidden\\\"}\"}\n",
+                               &out);
+    assert_int_equal(out.size, 0);
 }

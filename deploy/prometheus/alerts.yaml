@@ -141,6 +141,15 @@ groups:
           summary: "A prefix quota keeps rejecting writes, according to {{ $labels.instance }}."
           description: "`coracle quota list` shows which prefix is full. Writes to other prefixes continue."
 
+      # A full quota, memory or disk has its own alert.
+      - alert: CoracleClientsRejected
+        expr: increase(coracle_over_budget_total{budget!~"quota|prefix_quota|memory_full|disk_full"}[5m]) > 10
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps rejecting clients at the limit `{{ $labels.budget }}`."
+          description: "`coracle doctor` and the member's log name the client, and the setting to change."
+
       - alert: CoracleMemoryLow
         expr: coracle_memory_used_bytes > 0.6 * coracle_memory_limit_bytes
         for: 15m

@@ -291,6 +291,15 @@ class AlertsTest(e2e.TestCase):
             recording, "CoracleQuotaReachedSoon", "CoracleQuotaNearlyReached", "CoracleAlarm", "CoracleRequestsFail"
         )
 
+    def test_a_client_that_is_rejected(self):
+        (node,) = self.started(1).nodes
+        recording = Recording([node])
+        for _ in range(15):
+            for _ in range(5):
+                self.assertEqual(node.request("POST", "/v1/txn", {"then": [{}] * 129}).status, 400)
+            recording.minute()
+        self.assert_fire(recording, "CoracleClientsRejected")
+
     def test_a_prefix_that_grows(self):
         cluster = self.started(1)
         (node,) = cluster.nodes

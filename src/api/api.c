@@ -6,18 +6,6 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 
-#define MEMORY_REMEDY                                                                                                  \
-    "add memory, raise --connection-memory-bytes if it is set, or spread the clients over more members"
-const struct api_budget_text api_budgets[] = {
-    [API_BUDGET_CONNECTIONS] = {"connections", "raise the open files limit, and --max-connections if it is set"},
-    [API_BUDGET_MEMORY] = {"memory", MEMORY_REMEDY},
-    [API_BUDGET_REQUESTS] = {"requests", "send fewer or smaller requests at once"},
-    [API_BUDGET_WATCHES] = {"watches", MEMORY_REMEDY},
-    [API_BUDGET_LEASES] = {"leases", "revoke unused leases, add memory, or raise --quota-bytes if it is set"},
-    [API_BUDGET_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost"},
-    [API_BUDGET_QUOTA] = {"quota", "delete keys and compact, or raise --quota-bytes"},
-};
-
 /* Headroom for the JSON syntax around the key and value. */
 #define BODY_BYTES_AROUND 4096u
 
@@ -37,6 +25,11 @@ const struct api_budget_text api_budgets[] = {
 #define TXN_OP_BYTES 512u
 /* Without a memory limit, the time for decoding, validating and responding limits a transaction. */
 #define TXN_TOTAL_OPS_MAX 65536u
+
+void api_count_rejection(const struct api *api, const struct load_call *call, enum limit limit)
+{
+    rejections_add(&api->host->rejections, limit, call != NULL ? call->client : NULL, 1);
+}
 
 bool api_has_store(const struct api *api)
 {
@@ -96,10 +89,12 @@ static uint64_t parsed_count_max(const struct api *api, uint64_t element_bytes, 
     return min_u64(MAX(limit_bytes / PARSED_SHARE, PARSED_BYTES_MIN) / element_bytes, count_max);
 }
 
-bool api_json_fits(const struct api *api, struct bytes text)
+bool api_json_fits(const struct api *api, const struct caller *caller, struct bytes text)
 {
     uint64_t values_max = parsed_count_max(api, JSON_VALUE_BYTES, JSON_REQUEST_VALUES_MAX);
-    return text.size <= values_max || json_count_values(text) <= values_max;
+    if (text.size <= values_max || json_count_values(text) <= values_max) return true;
+    api_count_rejection(api, caller->load, LIMIT_REQUEST_SIZE);
+    return false;
 }
 
 uint32_t api_txn_total_ops_max(const struct api *api)

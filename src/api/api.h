@@ -12,6 +12,7 @@
 #include "api/client_memory.h"
 #include "api/status/backup_status.h"
 #include "api/status/load.h"
+#include "api/status/rejections.h"
 #include "base/duration_histogram.h"
 #include "base/shares.h"
 #include "http/http1.h"
@@ -42,22 +43,6 @@ struct api_encryption {
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 
-/* The budgets that a node divides among all clients (docs/reference/limits.md). */
-enum api_budget {
-    API_BUDGET_CONNECTIONS,
-    API_BUDGET_MEMORY, /* the memory that connections use */
-    API_BUDGET_REQUESTS,
-    API_BUDGET_WATCHES,
-    API_BUDGET_LEASES,
-    API_BUDGET_LOGINS,
-    API_BUDGET_QUOTA,
-    API_BUDGET_COUNT
-};
-extern const struct api_budget_text {
-    const char *name;   /* the label of coracle_over_budget_total */
-    const char *remedy; /* what an operator can do if honest clients exceed it */
-} api_budgets[API_BUDGET_COUNT];
-
 /* What runs the node. Diagnostics suggest commands that fit it. */
 struct platform {
     enum platform_kind {
@@ -67,6 +52,7 @@ struct platform {
         PLATFORM_LOCAL_CLUSTER, /* `coracle cluster up` */
     } kind;
     char k8s_namespace[64]; /* "" if unknown */
+    bool runs_as_etcd;      /* `coracle etcd`, which has other flags */
 };
 
 /* The node's settings and stats that responses include. The server keeps them up to date. All pointers are borrowed. */
@@ -109,6 +95,7 @@ struct api_host {
     uint64_t machine; /* identifies the computer that the node runs on; 0 if unknown */
     struct platform platform;
     struct safe_points safe_points;
+    struct rejections rejections;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
     /* The number of threads that the process may still start, plus 1; 0 if there is no limit. */
     uint64_t thread_headroom;
@@ -116,7 +103,6 @@ struct api_host {
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;
     uint64_t health_successes, health_failures;     /* responses to /health */
-    uint64_t over_budget[API_BUDGET_COUNT];         /* rejected requests and evicted connections */
     uint64_t logins_rejected;                       /* logins with a wrong password or an unknown user */
     struct api_method_calls calls[API_METHODS_MAX]; /* per-method gRPC counters, indexed by etcd_method_number */
     /* The time between progress notifications, for watchers that request them; 0 means never. */
@@ -194,6 +180,9 @@ enum api_needs {
     API_NEEDS_LOG,      /* the node has a replog; for status requests, which show no keys, values, leases or users */
     API_NEEDS_NOTHING,
 };
+
+/* Counts a call that is rejected at a limit. `call` may be NULL. */
+void api_count_rejection(const struct api *api, const struct load_call *call, enum limit limit);
 
 /* Returns false if the node has no replog yet, or has released its store in order to load a snapshot. */
 bool api_has_store(const struct api *api);
@@ -283,8 +272,8 @@ enum api_wait api_propose(struct awaited_request *awaited_request, const struct 
 /* Call it before parsing a request. Above API_ANONYMOUS_BYTES_MAX, returns the error of permissions_identify, or
    ERR_TOO_LARGE on a node that has no users to check, such as a witness. */
 enum error api_check_request_size(const struct api *api, const struct caller *caller, size_t request_bytes);
-/* Returns false if the JSON text has more values than this member has memory to parse. */
-bool api_json_fits(const struct api *api, struct bytes text);
+/* Returns false, and counts a rejection, if the JSON text has more values than this member has memory to parse. */
+bool api_json_fits(const struct api *api, const struct caller *caller, struct bytes text);
 #define API_JSON_UNFIT_TEXT "the JSON has too many values"
 /* Returns the limit on the compares and operations of a transaction, with all nested ones. It follows the memory limit,
    so it may change between two calls. */

@@ -79,8 +79,9 @@ enum api_wait api_reply_buffer(const struct api_call *call, const struct http_re
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
 
 /* Responds with an error whose message is `why`. If `why` is NULL or empty, uses error_text and generic advice. Frees
-   `why`, and returns API_DONE. */
+   `why`, and returns API_DONE. The first function also counts a request or key that is too large as a rejection. */
 enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why);
+enum api_wait api_fail_uncounted(const struct api_call *call, enum error error, struct buffer *why);
 /* Responds with the error of a put or a transaction, and with the message that the result may carry. */
 enum api_wait api_fail_write(const struct api_call *call, const struct kv_result *result);
 /* Responds with ERR_BAD_METHOD. `allow` lists the methods that the path supports. */

@@ -40,5 +40,6 @@ api_sources = files(
     'status/load_summary.c',
     'status/member_report.c',
     'status/metrics.c',
+    'status/rejections.c',
     'status/usage_report.c',
 )

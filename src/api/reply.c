@@ -87,13 +87,20 @@ static enum api_wait write_error_response(const struct api_call *call, enum erro
     return api_reply_buffer(call, &response, &body);
 }
 
-enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why)
+enum api_wait api_fail_uncounted(const struct api_call *call, enum error error, struct buffer *why)
 {
     struct buffer text = {0};
     if (why != NULL && why->size > 0) return write_error_response(call, error, NULL, why);
     buffer_append_string(&text, error_text(error));
     buffer_append_string(&text, advice_of(error));
     return write_error_response(call, error, NULL, &text);
+}
+
+enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why)
+{
+    if (error == ERR_TOO_LARGE || error == ERR_KEY_TOO_LARGE)
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_REQUEST_SIZE);
+    return api_fail_uncounted(call, error, why);
 }
 
 enum api_wait api_fail_write(const struct api_call *call, const struct kv_result *result)

@@ -301,7 +301,7 @@ void api_reject(struct api_call *call, enum error error, struct buffer *out)
     call->out = out;
     call->keep_alive = false;
     call->head = false; /* an earlier HEAD request on this connection may have set the flag */
-    api_fail(call, error, NULL);
+    api_fail_uncounted(call, error, NULL);
 }
 
 size_t api_call_memory_bytes(const struct api_call *call)

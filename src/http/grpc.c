@@ -226,7 +226,7 @@ struct buffer *grpc_message_begin(struct http2_stream *stream)
     return buffer;
 }
 
-void grpc_message_end(struct http2_stream *stream)
+bool grpc_message_end(struct http2_stream *stream)
 {
     struct buffer *buffer = &stream->out;
     size_t size = buffer->size - stream->out_committed;
@@ -238,6 +238,7 @@ void grpc_message_end(struct http2_stream *stream)
         grpc_frame_prefix(buffer->data + stream->out_committed, (uint32_t)(size - GRPC_PREFIX_BYTES));
     }
     http2_send_commit(stream);
+    return stream->message_left == 0;
 }
 
 void grpc_begin_large_message(struct http2_stream *stream, uint32_t size)
@@ -311,6 +312,7 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
     if (call->frame.delivered) grpc_frame_free(&call->frame);
     if (bytes.size > 0 && !stream->finished) buffer_append(&call->paused, bytes.data, bytes.size);
     if (!http2_stream_set_buffered(stream, call->frame.partial.size + call->paused.size)) {
+        if (!stream->finished) call->rejection = ERR_OVERLOADED;
         grpc_finish(stream, GRPC_RESOURCE_EXHAUSTED,
                     bytes_of_string("grpc: too many incomplete messages on this connection"));
     }

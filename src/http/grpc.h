@@ -94,10 +94,11 @@ void grpc_begin(struct http2_stream *stream);
 void grpc_send(struct http2_stream *stream, struct bytes message);
 /*
  * Like grpc_send, without a copy. Append the message to the buffer that grpc_message_begin returns, then call
- * grpc_message_end. Don't call any other function on this stream in between.
+ * grpc_message_end, which returns false if more parts of a large message must follow. Don't call any other function on
+ * this stream in between.
  */
 struct buffer *grpc_message_begin(struct http2_stream *stream);
-void grpc_message_end(struct http2_stream *stream);
+bool grpc_message_end(struct http2_stream *stream);
 
 /*
  * Starts a message of `size` bytes that is too large to buffer. Until all these bytes are sent, grpc_send appends to
@@ -108,7 +109,8 @@ void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 
 /* Ends the call. `text` is the error message in UTF-8, which is percent-encoded here. `text` may be "" or NULL. */
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text);
-/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if the RPC failed because of an invalid message frame, else ERR_OK. */
+/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if the RPC failed because of an invalid message frame, ERR_OVERLOADED if
+   the connection had too many incomplete messages, and otherwise ERR_OK. */
 enum error grpc_rejection(const struct http2_stream *stream);
 
 /*

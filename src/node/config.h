@@ -205,6 +205,7 @@ struct config {
     char *lock_file;                         /* located next to the Raft state file, which holds this node's identity */
     struct buffer warnings;                  /* one line for each valid but unusual setting */
     struct buffer given;                     /* lines of name=value pairs for all non-default settings, to be logged */
+    bool runs_as_etcd;                       /* the settings come from the flags of `coracle etcd` */
     bool print_config, check, help, version; /* flags that select an action other than serving */
 };
 

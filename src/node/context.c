@@ -323,7 +323,7 @@ static void warn_about_missing_tls(struct context *context)
 
 static struct platform detect_platform(const struct config *config)
 {
-    struct platform platform = {.kind = PLATFORM_UNKNOWN};
+    struct platform platform = {.kind = PLATFORM_UNKNOWN, .runs_as_etcd = config->runs_as_etcd};
     char host_name[NODE_ID_BYTES_MAX + 1] = "";
     gethostname(host_name, sizeof host_name - 1);
 

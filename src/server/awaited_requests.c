@@ -70,8 +70,8 @@ void awaited_requests_cancel(struct awaited_requests *requests, struct pending *
     uint32_t number = (uint32_t)(pending->number & SLOT_MASK);
     struct request_slot *slot = &requests->slots[number];
     CHECK(slot->pending == pending);
-    if (pending->is_password && requests->passwords != NULL)
-        requests->api->host->over_budget[API_BUDGET_LOGINS] += passwords_cancel(requests->passwords, pending->number);
+    if (pending->is_password && requests->passwords != NULL && passwords_cancel(requests->passwords, pending->number))
+        api_count_rejection(requests->api, pending->sender, LIMIT_LOGINS);
     slot->pending = NULL;
     slot->next_free = requests->first_free;
     requests->first_free = number;
@@ -128,11 +128,8 @@ static struct awaited_request end_recheck(struct awaited_requests *requests, str
     return request;
 }
 
-static enum error reject_awaited_request(const struct awaited_requests *requests, const struct awaited_request *request,
-                                         enum error error)
+static enum error reject_awaited_request(const struct awaited_request *request, enum error error)
 {
-    if (error == ERR_TOO_MANY_LEASES) requests->api->host->over_budget[API_BUDGET_LEASES]++;
-    if (error == ERR_QUOTA) requests->api->host->over_budget[API_BUDGET_QUOTA]++;
     if (request->command != NULL) entry_unref(request->command);
     return error;
 }
@@ -149,7 +146,7 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     enum error error = requests->submit(requests->user, number | RECHECK_BIT, &barrier);
     if (error == ERR_OK) return ERR_OK;
     end_recheck(requests, recheck);
-    return reject_awaited_request(requests, request, error);
+    return reject_awaited_request(request, error);
 }
 
 /* Authorizes a request again after its read barrier has completed. On entry, *result is the barrier's result. Returns
@@ -165,7 +162,7 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
     struct awaited_request request = end_recheck(requests, recheck);
     if (result->error == ERR_OK) result->error = authorize_request(requests->api, &request, false);
     if (result->error != ERR_OK) {
-        reject_awaited_request(requests, &request, result->error);
+        reject_awaited_request(&request, result->error);
     } else {
         result->error = requests->submit(requests->user, result->request, &request);
     }
@@ -189,7 +186,7 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
     }
     /* Reject now, instead of authorizing again after a read barrier. Unauthenticated callers must not be able to
        trigger a barrier, and other callers may have only their share of requests waiting for one. */
-    return reject_awaited_request(requests, request, error);
+    return reject_awaited_request(request, error);
 }
 
 /* Counts what an accepted request costs outside its call. */
@@ -213,6 +210,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     CHECK(request->wait != API_DONE && request->wait != API_STREAM);
     uint64_t number = pending->number = allocate_request_number(requests, pending);
     pending->key = request->key;
+    pending->sender = request->caller.load;
     pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
     pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
@@ -241,6 +239,17 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
     if (key_count > 1) store_prefetch(kv_store(requests->api->kv), keys, key_count);
 }
 
+static void count_if_at_limit(const struct api *api, const struct pending *pending, enum error error)
+{
+    const struct load_call *sender = pending->sender;
+    if (error == ERR_OVERLOADED) api_count_rejection(api, sender, pending->is_password ? LIMIT_LOGINS : LIMIT_REQUESTS);
+    if (error == ERR_TOO_MANY_LEASES) api_count_rejection(api, sender, LIMIT_LEASES);
+    if (error == ERR_QUOTA) api_count_rejection(api, sender, LIMIT_QUOTA);
+    if (error == ERR_PREFIX_QUOTA) api_count_rejection(api, sender, LIMIT_PREFIX_QUOTA);
+    if (error == ERR_NO_MEMORY) api_count_rejection(api, sender, LIMIT_MEMORY_FULL);
+    if (error == ERR_NO_SPACE) api_count_rejection(api, sender, LIMIT_DISK_FULL);
+}
+
 static void deliver_pending_result(struct awaited_requests *requests, struct pending *pending,
                                    const struct kv_result *result)
 {
@@ -252,6 +261,7 @@ static void deliver_pending_result(struct awaited_requests *requests, struct pen
     const struct kv_result timeout = {.request = result->request, .error = ERR_TIMEOUT};
     const struct api *api = requests->api;
     if (result->error == ERR_OK && pending->needs_store && api->kv != NULL && !api_has_store(api)) result = &timeout;
+    if (result->error != ERR_OK) count_if_at_limit(api, pending, result->error);
     awaited_requests_cancel(requests, pending);
     pending->on_result(pending, result);
     scheduler_charge(&requests->scheduler, flow, begun);

@@ -243,6 +243,12 @@ static inline struct audit_client connection_for_audit(const struct client_conne
     };
 }
 
+/* Counts a rejection that has no call, or the connection's eviction. */
+static inline void connection_count_rejection(const struct client_connection *client, enum limit limit)
+{
+    rejections_add(&client->clients->api->host->rejections, limit, client->identity, 1);
+}
+
 /* Writes an audit line for a request that was rejected before it could be parsed. */
 static inline void connection_audit_unreadable(const struct client_connection *client,
                                                const struct forwarded_client *forwarded, enum error error)

@@ -182,6 +182,8 @@ static void http1_on_result(struct pending *pending, const struct kv_result *res
 void connection_http1_reject(struct client_connection *client, enum error error)
 {
     connection_audit_unreadable(client, &(struct forwarded_client){0}, error);
+    if (error == ERR_TOO_LARGE || error == ERR_HEADERS_TOO_LARGE || error == ERR_URI_TOO_LONG)
+        connection_count_rejection(client, LIMIT_REQUEST_SIZE);
     api_reject(&client->http1->call.api, error, &client->out);
     client->closing = true;
     connection_mark_dirty(client);

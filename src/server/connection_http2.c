@@ -333,9 +333,8 @@ static struct buffer *http2_on_begin_message(void *user)
 static void http2_on_message_sent(void *user)
 {
     struct http2_call *call = user;
-    call->calls->messages_sent++;
     connection_count_sent(call->client, &call->load, call->piece->size - call->piece_offset);
-    grpc_message_end(call->http);
+    if (grpc_message_end(call->http)) call->calls->messages_sent++;
     call_apply_backpressure(call);
 }
 
@@ -584,6 +583,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
                                                 connection_common_name(client), result, &call->caller, &request);
     if (call->identifying) {
         request.caller.origin = connection_origin(client, &call->forwarded);
+        request.caller.load = &call->load;
         call_submit_request(call, &request, token.size);
         return false;
     }
@@ -719,6 +719,7 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
         etcd_stream_message(call->stream, message);
     } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
         /* If the call has built a log entry, the entry isn't submitted. etcd_call_free frees it later. */
+        api_count_rejection(call->client->clients->api, &call->load, LIMIT_REQUESTS);
         fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS);
     } else {
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
@@ -779,7 +780,10 @@ static void http2_on_closed(void *user, struct http2_stream *http, uint32_t erro
     (void)user;
     (void)error;
     struct http2_call *call = http2_stream_user(http);
-    if (grpc_rejection(http) != ERR_OK) audit_rejected(call->caller.audit, grpc_rejection(http));
+    enum error rejection = grpc_rejection(http);
+    if (rejection != ERR_OK) audit_rejected(call->caller.audit, rejection);
+    if (rejection == ERR_TOO_LARGE) api_count_rejection(call->client->clients->api, &call->load, LIMIT_REQUEST_SIZE);
+    if (rejection == ERR_OVERLOADED) api_count_rejection(call->client->clients->api, &call->load, LIMIT_STREAMS);
     http2_call_free(call);
 }
 
@@ -823,6 +827,7 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
     struct client_connection *client = http_call->client;
     if (http2_is_full(http2_of(client)) && body->size > ETCD_SMALL_BYTES_MAX && !plain->owner->proposed) {
         buffer_clear(body);
+        api_count_rejection(client->clients->api, &http_call->load, LIMIT_REQUESTS);
         api_reject(&http_call->api, ERR_OVERLOADED, body);
     }
     load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
@@ -885,6 +890,8 @@ static void http2_on_http_request(void *user, struct http2_stream *stream, const
 
 static void http2_on_rejected(void *user, enum error error)
 {
+    if (error == ERR_TOO_LARGE) connection_count_rejection(user, LIMIT_REQUEST_SIZE);
+    if (error == ERR_OVERLOADED) connection_count_rejection(user, LIMIT_STREAMS);
     connection_audit_unreadable(user, &(struct forwarded_client){0}, error);
 }
 

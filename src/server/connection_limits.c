@@ -237,7 +237,7 @@ static void drop_greediest(struct connections *clients)
         next = TAILQ_NEXT(client, in_queue);
         bool is_greedy = shares_of(&buffers, client->owner) >= greedy_bytes && client->buffer_bytes >= large_bytes;
         if (!goes_by_age && !is_greedy) continue;
-        clients->api->host->over_budget[API_BUDGET_MEMORY]++;
+        connection_count_rejection(client, LIMIT_MEMORY);
         connection_drop(client);
     }
     shares_free(&buffers);
@@ -319,7 +319,6 @@ static struct client_connection *find_silent_or_greedy(const struct connections 
 
 bool connections_evict_one(struct connections *clients, uint64_t origin)
 {
-    clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
     struct client_connection *guest = find_oldest_guest(clients), *victim = NULL;
     if (guest == NULL) {
         victim = find_silent_or_greedy(clients, origin, 0); /* too few slots to keep any for guests */
@@ -327,6 +326,7 @@ bool connections_evict_one(struct connections *clients, uint64_t origin)
         victim = find_silent_or_greedy(clients, guest->flow.owner, SILENCE_TIME);
     }
     if (victim == NULL) victim = guest;
+    rejections_add(&clients->api->host->rejections, LIMIT_CONNECTIONS, victim != NULL ? victim->identity : NULL, 1);
     if (victim == NULL) return false;
 
     if (victim->flow.owner != 0 && is_idle(victim)) {

@@ -52,6 +52,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
             call->functions->submit(call, &awaited_request);
             return;
         }
+        api_count_rejection(clients->api, &call->load, LIMIT_REQUESTS);
         *caller = (struct caller){.problem = ERR_OVERLOADED};
     }
     caller->origin = origin;
@@ -102,7 +103,9 @@ void http_call_continue(struct http_call *call, const struct kv_result *result)
     struct connections *clients = call->client->clients;
     if (call->held != NULL) {
         time_ns took = connection_now(call->client) - call->began;
-        begin_held(call, authenticator_check_deadline(result, took, clients->config->api_timeout));
+        const struct kv_result *checked = authenticator_check_deadline(result, took, clients->config->api_timeout);
+        if (checked != result) api_count_rejection(clients->api, &call->load, LIMIT_LOGINS);
+        begin_held(call, checked);
         return;
     }
     struct buffer *out = call->functions->out(call);

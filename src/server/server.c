@@ -91,8 +91,6 @@ struct server {
     struct timer refresh_pause; /* the operating system's stats aren't read again while it runs */
     struct timer denial_log_pause;
     uint64_t logins_logged; /* host.logins_rejected when rejections were last logged */
-    struct timer budget_log_pause;
-    uint64_t over_budget_logged[API_BUDGET_COUNT]; /* host.over_budget when it was last logged */
     struct api api;
     struct snapshot_downloads downloads;
     struct api_host host;
@@ -332,7 +330,6 @@ static void deliver_kv_results(struct server *server)
     kv_drain_results(server->kv, &server->results);
     for (uint32_t i = 0; i < server->results.count; i++) {
         const struct kv_result *result = &server->results.items[i];
-        if (result->error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_REQUESTS]++;
         if (result->request != OWN_REQUEST) continue;
         if (server->awaits_read_index) {
             on_startup_read(server, result->error);
@@ -564,20 +561,6 @@ static void log_rejections(struct server *server)
     timer_set(&server->denial_log_pause, now_of(server) + REJECTIONS_LOG_INTERVAL);
 }
 
-static void log_exceeded_budgets(struct server *server)
-{
-    if (timer_is_running(server->budget_log_pause, now_of(server))) return;
-    for (enum api_budget budget = 0; budget < API_BUDGET_COUNT; budget++) {
-        uint64_t count = server->host.over_budget[budget] - server->over_budget_logged[budget];
-        if (count == 0) continue;
-        logger_warn(server->ports.logger, "clients were rejected or disconnected at a limit",
-                    "budget=%s count=%" PRIu64 " remedy=\"%s\"", api_budgets[budget].name, count,
-                    api_budgets[budget].remedy);
-        server->over_budget_logged[budget] += count;
-        timer_set(&server->budget_log_pause, now_of(server) + 10 * REJECTIONS_LOG_INTERVAL);
-    }
-}
-
 /* Executes the replog's effects (WAL writes and peer messages), and sends responses. Sending a response may unblock a
    pipelined request, which causes new effects, so the function repeats for several rounds. */
 static void server_run_effects(struct server *server)
@@ -630,7 +613,7 @@ static void server_on_iteration_end(void *user)
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);
-    log_exceeded_budgets(server);
+    rejections_tick(&server->host.rejections, now_of(server), server->ports.logger, server->host.platform.runs_as_etcd);
     bool is_due =
         server->api.audit != NULL && audit_iteration_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
@@ -688,6 +671,11 @@ static void server_refresh_host(void *user)
     if (server->ports.refresh_host == NULL || timer_is_running(server->refresh_pause, now_of(server))) return;
     timer_set(&server->refresh_pause, now_of(server) + REFRESH_INTERVAL);
     server->ports.refresh_host(server->ports.refresh_user, &server->host);
+
+    /* The network port counts these, and logs their addresses. */
+    struct rejections *rejections = &server->host.rejections;
+    uint64_t closed = server->host.encryption[API_CLIENT_PORT].handshakes_closed;
+    rejections_add(rejections, LIMIT_HANDSHAKES, NULL, closed - MIN(closed, rejections->totals[LIMIT_HANDSHAKES]));
 }
 
 static void server_entropy(void *user, void *data, size_t size)

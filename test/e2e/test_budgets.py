@@ -228,7 +228,8 @@ class BudgetsTest(e2e.TestCase):
         budgets = re.findall(r"^\|.*\| `(\w+)` \|$", table, re.MULTILINE)
         metric = 'coracle_over_budget_total{budget="%s"}'
         names = [name for name in self.node.metrics() if name.startswith("coracle_over_budget_total")]
-        self.assertEqual(names, [metric % budget for budget in budgets])
+        others = re.findall(r"`(\w+)`", table[table.index("The other limits") :])
+        self.assertEqual(names, [metric % budget for budget in budgets + others])
         for budget in budgets:
             with self.subTest(budget):
                 served = getattr(self, budget)()
@@ -237,6 +238,75 @@ class BudgetsTest(e2e.TestCase):
                 while self.kept:
                     self.kept.pop().close()
                 e2e.wait_until(lambda: self.node.metrics()["coracle_client_connections"] < 5, "all are gone")
+
+
+class RejectionsTest(e2e.TestCase):
+    def test_each_rejection_is_counted_once_for_its_limit(self):
+        (node,) = self.cluster(1, {"max-concurrent-streams": 10}).start().nodes
+        e2e.wait_until_writable(node)
+        node.request("PUT", "/v1/quotas?prefix=full/&keys=1")
+        node.request("PUT", "/v1/data/full/large", b"x" * MIB)
+        read = {"request_range": {"key": encode("full/large")}}
+
+        def send(path, body, **named):
+            streams = Streams(node)
+            self.addCleanup(streams.socket.close)
+            streams.send(path, body, "application/grpc", **named)
+
+        def announce_large_body():
+            with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
+                stream.sendall(b"PUT /v1/data/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000000\r\n\r\n")
+                self.assertIn(b" 413 ", stream.recv(100))
+
+        def counts():
+            return {name.split('"')[1]: count for name, count in node.metrics().items() if name.startswith("coracle_over_budget")}
+
+        expected = counts()
+        for limit, provoke in (
+            ("txn_ops", lambda: node.request("POST", "/v1/txn", {"then": [{}] * 129}, {"User-Agent": "greedy"})),
+            ("txn_ops", lambda: node.request("POST", "/v3/kv/txn", {"success": [read] * 129})),
+            ("cost", lambda: node.request("POST", "/v1/txn", {"then": [{"op": "get", "k": "full/large"}] * 20})),
+            ("cost", lambda: node.request("POST", "/v3/kv/txn", {"success": [read] * 20})),
+            ("request_size", lambda: node.request("PUT", "/v1/data/k", b"x" * 1_600_000)),
+            ("request_size", announce_large_body),
+            ("request_size", lambda: node.request("POST", "/v1/txn", {"then": [0] * 200_000})),
+            ("request_size", lambda: node.request("POST", "/v3/kv/put", {"key": "aaaa", "value": encode("x" * 1_600_000)})),
+            ("request_size", lambda: send("/etcdserverpb.KV/Put", struct.pack(">BI", 0, 100 * MIB))),
+            ("streams", lambda: send("/etcdserverpb.Watch/Watch", None, count=11)),
+            ("prefix_quota", lambda: node.request("PUT", "/v1/data/full/more", b"")),
+        ):
+            provoke()
+            expected[limit] += 1
+            e2e.wait_until(lambda: sum(counts().values()) >= sum(expected.values()), f"rejection {expected[limit]} for {limit}")
+            self.assertEqual(counts(), expected)
+        self.assertRegex(node.log(), r"budget=txn_ops count=1 .*host=127\S+ program=greedy .*--max-txn-ops")
+
+    def test_the_settings_in_remedies_exist(self):
+        source = (e2e.REPOSITORY / "src/api/status/rejections.c").read_text()
+        settings = (e2e.REPOSITORY / "test/e2e/data/interface/settings.txt").read_text()
+        etcd_flags = e2e.coracle("etcd", "--explain-flags").stdout
+        remedies = [names for row in source.split("[LIMIT_") if (names := re.findall(r"--[a-z-]+|CORACLE_\w+", row))]
+        self.assertGreater(len(remedies), 5)
+        for names in remedies:
+            own, as_etcd = names[0], names[-1]
+            self.assertIn(f"\n{own} ", settings)
+            self.assertTrue(as_etcd in etcd_flags.split() or f"{own} variable {as_etcd}\n" in settings, as_etcd)
+
+    def test_a_response_in_parts_is_one_message(self):
+        (node,) = self.cluster(1).start().nodes
+        e2e.wait_until_writable(node)
+        for number in range(8):
+            node.request("PUT", f"/v1/data/k{number}", b"x" * MIB)
+        streams = Streams(node)
+        self.addCleanup(streams.socket.close)
+        streams.send("/etcdserverpb.KV/Range", struct.pack(">BI", 0, 6) + b"\x0a\x01k\x12\x01l", "application/grpc")
+        (first,) = streams.read_responses(1)
+        missing = 5 + int.from_bytes(first[1:5], "big") - len(first)
+        self.assertGreater(missing, 7 * MIB)
+        while missing > 0:
+            missing -= len(streams.read_responses(1)[0])
+        ranges = {name.split("{")[0]: count for name, count in node.metrics().items() if 'grpc_method="Range"' in name}
+        self.assertEqual(ranges["grpc_server_msg_sent_total"], 1)
 
 
 if __name__ == "__main__":

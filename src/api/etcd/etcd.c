@@ -91,6 +91,9 @@ enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, co
 
 enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error)
 {
+    const struct load_call *load = call->awaited_request.caller.load;
+    if (error == ETCD_ERROR_REQUEST_TOO_LARGE) api_count_rejection(call->api, load, LIMIT_REQUEST_SIZE);
+    if (error == ETCD_ERROR_TOO_MANY_OPS) api_count_rejection(call->api, load, LIMIT_TXN_OPS);
     return etcd_fail_with(call, etcd_error_status(error), etcd_error_text(error));
 }
 

@@ -90,16 +90,19 @@ static bool gateway_rejects_unparsed(const struct api_call *call, const struct e
     *out = ETCD_ERROR_LEARNER;
     if (call->api->host->is_witness || etcd_rejects_for_state(call->api, method, out)) return true;
     *out = etcd_error_of(api_check_request_size(call->api, &call->awaited_request.caller, body_bytes));
+    if (*out == ETCD_ERROR_REQUEST_TOO_LARGE)
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_REQUEST_SIZE);
     return *out != ETCD_ERROR_NONE;
 }
 
 /* Converts the body of a method that takes one request. An empty body counts as {}. */
-static bool gateway_read_request(const struct api *api, const struct etcd_method *method, struct bytes body,
+static bool gateway_read_request(const struct api_call *call, const struct etcd_method *method, struct bytes body,
                                  struct buffer *message, struct buffer *problem)
 {
     size_t used;
     if (body.size == 0) return true;
-    if (api_json_fits(api, body)) return transcode_from_json(method->request, body, &used, message, problem);
+    if (api_json_fits(call->api, &call->awaited_request.caller, body))
+        return transcode_from_json(method->request, body, &used, message, problem);
     buffer_append_string(problem, API_JSON_UNFIT_TEXT);
     return false;
 }
@@ -125,7 +128,7 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
     struct buffer message = {0}, problem = {0}, response = {0};
     enum api_wait wait = API_DONE;
     call->etcd->awaited_request.caller = call->awaited_request.caller;
-    if (!gateway_read_request(call->api, method, request->body, &message, &problem)) {
+    if (!gateway_read_request(call, method, request->body, &message, &problem)) {
         reply_error(call, GRPC_INVALID_ARGUMENT, buffer_bytes(&problem));
     } else {
         wait = etcd_begin(call->api, call->etcd, method, buffer_bytes(&message), &response);
@@ -288,6 +291,7 @@ static void read_requests(struct etcd_text_stream *text)
         }
         text->at += used;
         if (text->request_count++ == REQUESTS_MAX) {
+            api_count_rejection(text->call->api, text->stream->caller.load, LIMIT_REQUEST_SIZE);
             etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: more than 10000 requests in one body");
             break;
         }
@@ -302,7 +306,7 @@ static void read_requests(struct etcd_text_stream *text)
 static void text_stream_read_request(struct etcd_text_stream *text, struct bytes body)
 {
     struct buffer message = {0}, problem = {0};
-    if (gateway_read_request(text->call->api, text->method, body, &message, &problem)) {
+    if (gateway_read_request(text->call, text->method, body, &message, &problem)) {
         etcd_stream_message(text->stream, buffer_bytes(&message));
     } else {
         text->format = &etcd_json_object; /* no stream has started, so use the unary error format */
@@ -356,7 +360,7 @@ enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_me
     if (method->one_request) {
         text_stream_read_request(text, body);
         /* Limit the number of JSON values, because the entire body is parsed without yielding to other clients. */
-    } else if (!api_json_fits(call->api, body)) {
+    } else if (!api_json_fits(call->api, &call->awaited_request.caller, body)) {
         etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: " API_JSON_UNFIT_TEXT);
     } else {
         buffer_append(&text->requests, body.data, body.size);

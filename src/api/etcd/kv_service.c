@@ -39,6 +39,7 @@ static bool is_too_large(const struct etcd_call *call, const struct command *com
 
 static enum api_wait reject_over_limits(struct etcd_call *call)
 {
+    api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
     return etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED,
                           "coracle: the request would read more than 200000 keys, copy or compare too much stored "
                           "data, or its response would exceed 16 MiB; "
@@ -47,6 +48,7 @@ static enum api_wait reject_over_limits(struct etcd_call *call)
 
 static enum api_wait reject_unfit_response(struct etcd_call *call)
 {
+    api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
     return etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED, "coracle: the " API_RESPONSE_UNFIT_TEXT);
 }
 
@@ -133,10 +135,12 @@ static enum api_wait put_begin(struct etcd_call *call)
 static void respond_with_outcome(struct etcd_call *call, enum txn_op_kind kind, const struct kv_result *result)
 {
     if (result->outcome != NULL && result->outcome->response.too_large) {
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
         etcd_fail_with(call, GRPC_UNKNOWN, "coracle: the request was executed, but its response would exceed 16 MiB");
         return;
     }
     if (result->outcome != NULL && !api_response_fits(call->api, &result->outcome->response)) {
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
         etcd_fail_with(call, GRPC_UNKNOWN, "coracle: the request was executed, but its " API_RESPONSE_UNFIT_TEXT);
         return;
     }

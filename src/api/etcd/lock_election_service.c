@@ -296,6 +296,7 @@ static void waiter_enqueue(struct waiter *waiter)
                                                    .failure = &put_again,
                                                    .failure_count = 1}};
     if (key.size > STORE_KEY_BYTES_MAX || command_bytes(&command) > api_command_bytes_max(waiter->stream.api->host)) {
+        api_count_rejection(waiter->stream.api, waiter->stream.caller.load, LIMIT_REQUEST_SIZE);
         etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
         return;
     }
@@ -579,6 +580,12 @@ static void observe_on_close(struct etcd_stream *stream)
     buffer_free(&observation->prefix);
 }
 
+static enum api_wait reject_large_request(struct etcd_call *call)
+{
+    api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_REQUEST_SIZE);
+    return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
+}
+
 static const struct etcd_stream_kind etcd_observe = {.bytes = sizeof(struct observation),
                                                      .open = observe_on_open,
                                                      .request = observe_on_request,
@@ -594,7 +601,7 @@ static enum api_wait unlock_begin(struct etcd_call *call)
     const ProtobufCBinaryData *key = &((const V3lockpb__UnlockRequest *)call->request)->key;
     if (key->len == 0) return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_EMPTY_KEY));
     if (key->len > STORE_KEY_BYTES_MAX) {
-        return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
+        return reject_large_request(call);
     }
     struct delete_request delete = {.key = proto_bytes(*key)};
     return api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = delete});
@@ -608,7 +615,7 @@ static enum api_wait propose_if_leader(struct etcd_call *call, const V3electionp
     if (key.size == 0) return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_EMPTY_KEY));
     size_t value_bytes = op->kind == TXN_PUT ? op->put.value.size : 0;
     if (key.size > STORE_KEY_BYTES_MAX || value_bytes > call->api->host->value_bytes_max) {
-        return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
+        return reject_large_request(call);
     }
     call->awaited_request.command = wait_queue_change(key, leader->rev, op);
     return API_PROPOSE;

@@ -397,7 +397,9 @@ static enum error snapshot_begin_download(struct snapshot_call *call, enum error
     if (!api_has_store(api)) return ERR_NOT_READY;
 
     call->kind.has_users = may_see_users(&call->stream);
-    return api->snapshots->open(api->snapshots_host, call->kind, &call->download);
+    error = api->snapshots->open(api->snapshots_host, call->kind, &call->download);
+    if (error == ERR_OVERLOADED) api_count_rejection(api, call->stream.caller.load, LIMIT_SNAPSHOTS);
+    return error;
 }
 
 static void snapshot_fail_download(struct snapshot_call *call, enum error error)
@@ -409,6 +411,7 @@ static void snapshot_fail_download(struct snapshot_call *call, enum error error)
         etcd_stream_finish(stream, call->accepts_stale ? GRPC_FAILED_PRECONDITION : GRPC_UNAVAILABLE,
                            "coracle: this member lacks the newest writes because its disk is full; use another member");
     } else if (error == ERR_NO_MEMORY) {
+        api_count_rejection(stream->api, stream->caller.load, LIMIT_SNAPSHOTS);
         etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,
                            "coracle: the writes during the download have filled the memory; read the snapshot faster");
     } else if (error == ERR_NOT_READY && call->sent_bytes > 0) {
@@ -453,6 +456,7 @@ static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
     uint64_t taken = call->sent_bytes > waiting ? call->sent_bytes - waiting : 0;
     time_ns time_max = SLOW_TIME_MAX + (time_ns)(taken / TAKEN_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
     if (now - call->began < time_max) return;
+    api_count_rejection(stream->api, stream->caller.load, LIMIT_SNAPSHOTS);
     snapshot_on_close(stream);
     etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,
                        "coracle: the snapshot was read too slowly; read at least 128 KiB per second");

@@ -310,6 +310,7 @@ static void reject_size(struct range_call *call)
     struct buffer text = {0};
     buffer_append_format(&text, "grpc: trying to send message larger than max (%" PRIu64 " vs. %d)",
                          call->message_bytes, MESSAGE_BYTES_MAX);
+    api_count_rejection(call->stream.api, call->stream.caller.load, LIMIT_COST);
     range_call_finish(call, GRPC_RESOURCE_EXHAUSTED, buffer_string(&text));
     buffer_free(&text);
 }

@@ -309,7 +309,7 @@ static uint32_t share_bytes(size_t key_bytes)
 bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes)
 {
     if (client_memory_allows(&api->memory, caller_owner(caller), share_bytes(key_bytes))) return true;
-    api->host->over_budget[API_BUDGET_WATCHES]++;
+    api_count_rejection(api, caller->load, LIMIT_WATCHES);
     return false;
 }
 
@@ -889,6 +889,7 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
     } else if (encode_delivery(api, registry, delivery, api->watch_message)) {
         const struct watch_events *large = api->watch_message->large;
         if (large != NULL && !watch->fragments && large->bytes > MESSAGE_EVENTS_BYTES_MAX) {
+            api_count_rejection(api, stream->stream.caller.load, LIMIT_COST);
             cancel_compacted_watch(stream, watch, api->watch_message->revision + 1,
                                    "coracle: the events of one revision exceed 1000 MiB; watch with `fragment`");
             return 0;

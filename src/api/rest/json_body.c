@@ -16,11 +16,11 @@ enum error rest_reject(struct buffer *why, enum error error, const char *format,
     return error;
 }
 
-enum error rest_body_parse(const struct api *api, struct bytes text, struct arena *arena, json_t **out,
+enum error rest_body_parse(const struct api_call *call, struct bytes text, struct arena *arena, json_t **out,
                            struct buffer *why)
 {
     struct buffer problem = {0};
-    bool fits = api_json_fits(api, text);
+    bool fits = api_json_fits(call->api, &call->awaited_request.caller, text);
     if (!fits) buffer_append_string(&problem, API_JSON_UNFIT_TEXT);
     *out = fits ? json_parse_request(text, NULL, arena, &problem) : NULL;
     if (text.size == 0) {

@@ -90,7 +90,7 @@ void rest_write_limit(struct key_totals limit, struct buffer *out);
 /* ---- JSON request bodies; error messages are appended to `why` ---- */
 
 /* Parses the body. *out belongs to `arena`. Error: ERR_BAD_JSON. */
-enum error rest_body_parse(const struct api *api, struct bytes text, struct arena *arena, json_t **out,
+enum error rest_body_parse(const struct api_call *call, struct bytes text, struct arena *arena, json_t **out,
                            struct buffer *why);
 /* Returns ERR_BAD_REQUEST if the object has a field that isn't in the NULL-terminated list `names`. */
 enum error rest_body_check_names(json_t *object, const char *const *names, struct buffer *why);

@@ -314,14 +314,15 @@ static enum error build_put_command(const struct api *api, const struct rest_fie
     return ERR_OK;
 }
 
-static enum error rest_read_put(const struct api *api, struct bytes text, struct parsed_put *out, struct buffer *why)
+static enum error rest_read_put(const struct api_call *call, struct bytes text, struct parsed_put *out,
+                                struct buffer *why)
 {
     struct arena arena = {0};
     json_t *body;
     struct rest_item item;
-    enum error error = rest_body_parse(api, text, &arena, &body, why);
+    enum error error = rest_body_parse(call, text, &arena, &body, why);
     if (error == ERR_OK) error = rest_body_item(body, rest_field_names, &item, why);
-    if (error == ERR_OK) error = build_put_command(api, &item.fields, out, why);
+    if (error == ERR_OK) error = build_put_command(call->api, &item.fields, out, why);
     arena_free(&arena);
     return error;
 }
@@ -334,7 +335,7 @@ enum api_wait api_put(struct api_call *call, const struct http1_request *request
     if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
-    enum error error = rest_read_put(call->api, request->body, &put, &why);
+    enum error error = rest_read_put(call, request->body, &put, &why);
     if (error != ERR_OK) return api_fail(call, error, &why);
     load_describe(call->awaited_request.caller.load, LOAD_PUT, put.key, bytes_of(NULL, 0));
     if (ttl_s == 0 && !rest_has_condition(&call->condition)) {

@@ -81,7 +81,7 @@ static enum error read_token_key(struct bytes text, struct public_key *out, stru
     return good ? ERR_OK : rest_body_reject("token_key", "32 bytes in base64", why);
 }
 
-static enum error members_read_change(const struct api *api, struct bytes text, struct member_change *change,
+static enum error members_read_change(const struct api_call *call, struct bytes text, struct member_change *change,
                                       struct buffer *why)
 {
     static const char *const adding[] = {"peer_urls", "learner",   "witness",    "replaces",
@@ -93,14 +93,14 @@ static enum error members_read_change(const struct api *api, struct bytes text, 
     bool learner = false;
     int64_t join_token_expiry_s = 0;
     const struct configured_member *old = NULL; /* the member to replace */
-    enum error error = rest_body_parse(api, text, &arena, &body, why);
+    enum error error = rest_body_parse(call, text, &arena, &body, why);
     if (error == ERR_OK) error = rest_body_check_names(body, change->kind == MEMBER_ADD ? adding : updating, why);
     json_object_foreach (body, name, value) {
         if (error != ERR_OK) break;
         if (strcmp(name, "peer_urls") == 0) {
-            error = members_read_urls(api, value, &change->member.peer_urls, why);
+            error = members_read_urls(call->api, value, &change->member.peer_urls, why);
         } else if (strcmp(name, "replaces") == 0) {
-            error = read_replaced(api, json_bytes(value), &old, why);
+            error = read_replaced(call->api, json_bytes(value), &old, why);
         } else if (strcmp(name, "token_key") == 0) {
             error = read_token_key(json_bytes(value), &change->member.key, why);
         } else if (strcmp(name, "token_ends") == 0) {
@@ -231,7 +231,7 @@ static enum api_wait begin_member_change(struct api_call *call, const struct htt
     } else if (request->method != (promotes ? HTTP1_POST : HTTP1_PUT)) {
         return api_fail_method(call, promotes ? "POST" : "PUT, DELETE");
     } else if (!promotes) {
-        error = members_read_change(api, request->body, &change, &why);
+        error = members_read_change(call, request->body, &change, &why);
     }
     const struct configured_member *member = members_find_member(api, name);
     if (error == ERR_OK && member == NULL) error = members_fail_unknown(api, name, &why);
@@ -271,20 +271,20 @@ enum api_wait api_member_add(struct api_call *call, const struct http1_request *
 {
     struct buffer why = {0};
     struct member_change change = {.kind = MEMBER_ADD, .member.id = api_new_member_id(call->api)};
-    enum error error = members_read_change(call->api, request->body, &change, &why);
+    enum error error = members_read_change(call, request->body, &change, &why);
     return error == ERR_OK ? propose_member_change(call, &change) : rest_reject_member_change(call, error, &why);
 }
 
 /* Reads a body like {"release": "0.5"}. If the body names no release, uses the release that this node runs. */
-static enum error read_release(const struct api *api, struct bytes text, uint32_t *out, struct buffer *why)
+static enum error read_release(const struct api_call *call, struct bytes text, uint32_t *out, struct buffer *why)
 {
     static const char *const names[] = {"release", NULL};
-    *out = release_of(api->host->version);
+    *out = release_of(call->api->host->version);
     if (text.size == 0) return ERR_OK;
 
     struct arena arena = {0};
     json_t *body;
-    enum error error = rest_body_parse(api, text, &arena, &body, why);
+    enum error error = rest_body_parse(call, text, &arena, &body, why);
     if (error == ERR_OK) error = rest_body_check_names(body, names, why);
     if (error == ERR_OK && json_object_get(body, "release") != NULL) {
         const char *release = json_get_text(body, "release");
@@ -299,6 +299,6 @@ enum api_wait api_upgrade(struct api_call *call, const struct http1_request *req
 {
     struct member_change change = {.kind = MEMBERS_RAISE_RELEASE};
     struct buffer why = {0};
-    enum error error = read_release(call->api, request->body, &change.release, &why);
+    enum error error = read_release(call, request->body, &change.release, &why);
     return error == ERR_OK ? propose_member_change(call, &change) : api_fail(call, error, &why);
 }

@@ -21,7 +21,8 @@
 
 struct txn_parser {
     const struct api *api;
-    const struct caller *caller;
+    const struct api_call *call;
+    bool is_too_expensive;
     struct arena arena;
     struct buffer *why;
 };
@@ -105,6 +106,7 @@ static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *b
     if (!json_is_array(array)) return rest_body_reject(name, what, reading->why);
     uint32_t max = reading->api->host->txn_ops_max;
     if (json_array_size(array) > max) {
+        api_count_rejection(reading->api, reading->call->awaited_request.caller.load, LIMIT_TXN_OPS);
         return rest_reject(reading->why, ERR_BAD_REQUEST, "\"%s\" has more than %u items (max-txn-ops)", name, max);
     }
 
@@ -127,7 +129,7 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
     struct txn_list compares = {.read = rest_txn_read_compare, .item_bytes = sizeof(struct txn_compare)};
     struct txn_list success = {.read = rest_txn_read_op, .item_bytes = sizeof(struct txn_op)}, failure = success;
     json_t *body;
-    enum error error = rest_body_parse(reading->api, text, &reading->arena, &body, reading->why);
+    enum error error = rest_body_parse(reading->call, text, &reading->arena, &body, reading->why);
     if (error == ERR_OK) error = rest_body_check_names(body, names, reading->why);
     if (error == ERR_OK) error = rest_txn_read_list(reading, body, "if", &compares);
     if (error == ERR_OK) error = rest_txn_read_list(reading, body, "then", &success);
@@ -141,7 +143,8 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
                         .failure_count = failure.count};
     if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
         return rest_reject(reading->why, ERR_BAD_REQUEST, "the transaction changes the same key twice");
-    error = api_check_txn_limits(reading->api, reading->caller, txn);
+    error = api_check_txn_limits(reading->api, &reading->call->awaited_request.caller, txn);
+    reading->is_too_expensive = error != ERR_OK;
     if (error == ERR_NO_MEMORY) return rest_reject(reading->why, ERR_TOO_LARGE, "the " API_RESPONSE_UNFIT_TEXT);
     if (error != ERR_OK) return rest_reject(reading->why, ERR_TOO_LARGE, "the response would exceed 16 MiB");
     struct command command = {COMMAND_TXN, .txn = *txn};
@@ -169,10 +172,12 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
     const struct txn_response *response = &result->outcome->response;
     struct buffer body = {0};
     if (response->too_large) {
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
         buffer_append_string(&body, "the transaction was executed, but its response would exceed 16 MiB");
         return api_fail(call, ERR_INTERNAL, &body);
     }
     if (!api_response_fits(call->api, response)) {
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
         buffer_append_string(&body, "the transaction was executed, but its " API_RESPONSE_UNFIT_TEXT);
         return api_fail(call, ERR_INTERNAL, &body);
     }
@@ -192,12 +197,16 @@ enum api_wait api_txn(struct api_call *call, const struct http1_request *request
     enum error error = permissions_identify(kv_users(call->api->kv), &call->awaited_request.caller);
     if (error != ERR_OK) return api_fail(call, error, NULL);
     struct buffer why = {0};
-    struct txn_parser reading = {.api = call->api, .caller = &call->awaited_request.caller, .why = &why};
+    struct txn_parser reading = {.api = call->api, .call = call, .why = &why};
     struct txn txn;
     error = rest_txn_read_txn(&reading, request->body, &txn);
     if (error == ERR_OK) load_describe_txn(call->awaited_request.caller.load, &txn);
     if (error == ERR_OK) api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = txn});
     arena_free(&reading.arena);
+    if (reading.is_too_expensive) {
+        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
+        return api_fail_uncounted(call, error, &why);
+    }
     if (error != ERR_OK) return api_fail(call, error, &why);
     call->finish = rest_txn_finish;
     return API_PROPOSE;

@@ -423,10 +423,9 @@ static uint64_t started_count(const struct api_host *host, const char *path)
 static void write_budgets(struct buffer *out, const struct api_host *host)
 {
     static const char name[] = "coracle_over_budget_total";
-    metric_header(out, name, "counter",
-                  "Requests rejected and connections closed because a client exceeded its share of a budget.");
-    for (unsigned i = 0; i < API_BUDGET_COUNT; i++) {
-        buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, api_budgets[i].name, host->over_budget[i]);
+    metric_header(out, name, "counter", "Requests rejected and connections closed at a limit.");
+    for (unsigned i = 0; i < LIMIT_COUNT; i++) {
+        buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, limit_name(i), host->rejections.totals[i]);
     }
 }
 

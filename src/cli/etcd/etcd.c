@@ -714,6 +714,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uin
     etcd_cluster_read(given, &members, &listen);
     build_serve_arguments(given, &listen, &arguments);
     config_load(&config, arguments.count, arguments.items, environ, &problems);
+    config.runs_as_etcd = true;
     if (config.values[SETTING_CONSOLE].source == CONFIG_DEFAULT) {
         config_derive_number(&config, SETTING_CONSOLE, false, "etcd has no web console");
     }

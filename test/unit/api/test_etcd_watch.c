@@ -643,7 +643,7 @@ TEST_WITH(test_too_many, open_calls, close_calls)
     assert_int_equal(create_all(&second), 0);
     wait_in_vain(&second);
     assert_int_equal(second.status, GRPC_UNAVAILABLE);
-    assert_int_equal(fixture.host.over_budget[API_BUDGET_WATCHES], 3);
+    assert_int_equal(fixture.host.rejections.totals[LIMIT_WATCHES], 3);
 }
 
 /* One client's watches leave capacity for those of others. */

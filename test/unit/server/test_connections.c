@@ -669,7 +669,7 @@ TEST_WITH(test_streams_of_unauthenticated_clients, NULL, close_fixture)
     }
     assert_true(connect_user("ann")->open);
     assert_true(roots->open);
-    assert_int_equal(fixture.node.host.over_budget[API_BUDGET_CONNECTIONS], 100 + 2 - 32);
+    assert_int_equal(fixture.node.host.rejections.totals[LIMIT_CONNECTIONS], 100 + 2 - 32);
 }
 
 /* A user's new connections evict others of the same user, even if all are busy. */
@@ -709,7 +709,7 @@ TEST_WITH(test_large_requests_of_unauthenticated_clients, NULL, close_fixture)
         clients_settle(&fixture);
     }
     assert_non_null(strstr(socket_take(roots), "HTTP/1.1 200"));
-    assert_in_range(fixture.node.host.over_budget[API_BUDGET_MEMORY], 80, 100);
+    assert_in_range(fixture.node.host.rejections.totals[LIMIT_MEMORY], 80, 100);
 }
 
 /* ---- crowds ---- */
@@ -747,7 +747,7 @@ TEST_WITH(test_a_fleet_that_does_not_fit, NULL, close_fixture)
     fixture.config.memory_limit_bytes = 32 * MIB;
     connect_watchers(800, "ann");
     assert_first_are_open(500);
-    assert_true(fixture.node.host.over_budget[API_BUDGET_MEMORY] > 0);
+    assert_true(fixture.node.host.rejections.totals[LIMIT_MEMORY] > 0);
 
     fixture.config.memory_limit_bytes = 16 * MIB;
     clients_wait(&fixture, 2);
@@ -765,7 +765,7 @@ TEST_WITH(test_a_fleet_that_does_not_fit, NULL, close_fixture)
 TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fixture)
 {
     open_fixture_with_users(4 * MIB, 10000);
-    while (fixture.node.host.over_budget[API_BUDGET_MEMORY] == 0) clients_connect(&fixture);
+    while (fixture.node.host.rejections.totals[LIMIT_MEMORY] == 0) clients_connect(&fixture);
     struct client_socket *honest = connect_silent();
     for (uint32_t i = 0; i < 60; i++) clients_connect(&fixture);
     assert_true(honest->open);

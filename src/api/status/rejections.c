@@ -1,0 +1,108 @@
+#include "api/status/rejections.h"
+
+#include <inttypes.h>
+
+/* A client's lead is limited, so that another one soon replaces it once it has stopped. */
+#define VOTES_MAX 100u
+
+#define SPREAD_CLIENTS "add memory, spread the clients over more members, or, if it is set, raise "
+
+static const struct {
+    const char *name;
+    const char *remedy;
+    const char *flag, *etcd_flag; /* the end of the remedy, if `coracle etcd` has another name for the setting */
+} limit_texts[LIMIT_COUNT] = {
+    [LIMIT_CONNECTIONS] = {"connections", "raise the open files limit and, if it is set, ", "--max-connections",
+                           "CORACLE_MAX_CONNECTIONS"},
+    [LIMIT_MEMORY] = {"memory", SPREAD_CLIENTS, "--connection-memory-bytes", "CORACLE_CONNECTION_MEMORY_BYTES"},
+    [LIMIT_REQUESTS] = {"requests", "send fewer or smaller requests at once"},
+    [LIMIT_WATCHES] = {"watches", SPREAD_CLIENTS, "--connection-memory-bytes", "CORACLE_CONNECTION_MEMORY_BYTES"},
+    [LIMIT_LEASES] = {"leases", "revoke unused leases, add memory, or, if it is set, raise ", "--quota-bytes",
+                      "--quota-backend-bytes"},
+    [LIMIT_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost"},
+    [LIMIT_QUOTA] = {"quota", "delete keys and compact, or raise ", "--quota-bytes", "--quota-backend-bytes"},
+    [LIMIT_PREFIX_QUOTA] = {"prefix_quota",
+                            "delete keys below the prefix, or raise its limit with `coracle quota set`"},
+    [LIMIT_MEMORY_FULL] = {"memory_full", "delete keys, add memory, or, if it is set, raise ", "--memory-limit-bytes",
+                           "CORACLE_MEMORY_LIMIT_BYTES"},
+    [LIMIT_DISK_FULL] = {"disk_full", "free disk space, or delete keys and compact"},
+    [LIMIT_REQUEST_SIZE] = {"request_size", "send smaller requests or, for large values, raise --max-request-bytes"},
+    [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops"},
+    [LIMIT_COST] = {"cost", "read or change fewer keys in one request"},
+    [LIMIT_STREAMS] = {"streams", "use more connections or, if it is set, raise --max-concurrent-streams"},
+    [LIMIT_SNAPSHOTS] = {"snapshots", "download fewer snapshots at once, and read them faster"},
+    [LIMIT_HANDSHAKES] = {"handshakes",
+                          "keep connections open, and block hosts that don't finish their TLS handshakes"},
+};
+
+const char *limit_name(enum limit limit)
+{
+    return limit_texts[limit].name;
+}
+
+void limit_append_remedy(enum limit limit, bool as_etcd, struct buffer *out)
+{
+    const char *flag = as_etcd ? limit_texts[limit].etcd_flag : limit_texts[limit].flag;
+    buffer_append_format(out, "%s%s", limit_texts[limit].remedy, flag != NULL ? flag : "");
+}
+
+static void tally_rejections(struct rejection_tally *tally, const struct load_client *client, uint64_t count)
+{
+    tally->count += count;
+    if (client == NULL) return;
+
+    if (tally->votes == 0) tally->client = *client;
+    if (tally->client.user_id != client->user_id || strcmp(tally->client.host, client->host) != 0) {
+        tally->votes--;
+    } else if (tally->votes < VOTES_MAX) {
+        tally->votes++;
+    }
+}
+
+void rejections_add(struct rejections *rejections, enum limit limit, const struct load_client *client, uint64_t count)
+{
+    if (count == 0) return;
+    if (!timer_is_running(rejections->series_ends[limit], rejections->now))
+        rejections->series[limit] = (struct rejection_tally){0};
+    timer_set(&rejections->series_ends[limit], rejections->now + REJECTIONS_SERIES_GAP);
+
+    rejections->totals[limit] += count;
+    rejections->has_unlogged = true;
+    tally_rejections(&rejections->series[limit], client, count);
+    tally_rejections(&rejections->unlogged[limit], client, count);
+}
+
+void rejections_tick(struct rejections *rejections, time_ns now, struct logger *logger, bool as_etcd)
+{
+    rejections->now = now;
+    if (!rejections->has_unlogged || timer_is_running(rejections->log_pause, now)) return;
+    rejections->has_unlogged = false;
+    timer_set(&rejections->log_pause, now + REJECTIONS_LOG_PAUSE);
+
+    for (enum limit limit = 0; limit < LIMIT_COUNT; limit++) {
+        struct rejection_tally *tally = &rejections->unlogged[limit];
+        if (tally->count == 0) continue;
+        struct buffer remedy = {0};
+        limit_append_remedy(limit, as_etcd, &remedy);
+        logger_warn(logger, "clients were rejected or disconnected at a limit",
+                    "budget=%s count=%" PRIu64 " user=\"%s\" host=\"%s\" program=\"%s\" remedy=\"%s\"",
+                    limit_name(limit), tally->count, tally->client.user, tally->client.host, tally->client.program,
+                    buffer_string(&remedy));
+        buffer_free(&remedy);
+        *tally = (struct rejection_tally){0};
+    }
+}
+
+const struct rejection_tally *rejections_find_series(const struct rejections *rejections, enum limit *out)
+{
+    const struct rejection_tally *longest = NULL;
+    for (enum limit limit = 0; limit < LIMIT_COUNT; limit++) {
+        const struct rejection_tally *series = &rejections->series[limit];
+        if (!timer_is_running(rejections->series_ends[limit], rejections->now)) continue;
+        if (series->count < REJECTIONS_SERIES_MIN || series->client.host[0] == '\0') continue;
+        if (longest != NULL && longest->count >= series->count) continue;
+        longest = series;
+        *out = limit;
+    }
+    return longest;
+}

@@ -32,6 +32,7 @@ api_sources = files(
     'rest/rest_watch.c',
     'routes.c',
     'status/backup_status.c',
+    'status/client_diagnostics.c',
     'status/cluster_status.c',
     'status/diagnostics.c',
     'status/health.c',

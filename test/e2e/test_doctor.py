@@ -56,6 +56,30 @@ class DoctorTest(test_cli.CommandLine):
             self.assertEqual("If the password was changed" in done.stderr, bool(flags), done.stderr)
         self.run_failing(2, "require --bundle", "doctor", "--log=/dev/null")
 
+    def test_a_client_that_another_member_rejects(self):
+        self.begin(2, **STEADY, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
+        rejecting, other = self.nodes.nodes
+        for name in "root", "alice":
+            other.request("POST", "/v3/auth/user/add", {"name": name, "password": name})
+        self.run_ok("auth", "enable")
+        token = rejecting.request("POST", "/v3/auth/authenticate", {"name": "alice", "password": "alice"}).json()["token"]
+
+        def reject():
+            rejecting.request("POST", "/v3/kv/txn", {"success": [{}] * 129}, {"Authorization": token, "User-Agent": "greedy"})
+
+        def doctor(user, node):
+            return e2e.coracle("doctor", f"--user={user}:{user}", f"--endpoints={node.endpoint()}").stdout
+
+        reject()
+        self.assertNotIn("being rejected", doctor("root", rejecting))
+        for _ in range(9):
+            reject()
+        e2e.wait_until(lambda: "being rejected" in doctor("root", other), "the report has arrived")
+        expected = rf"(?s)warning  User alice at \S+ \(greedy\) is being rejected by {rejecting.name} .*--max-txn-ops.*top --client=alice"
+        self.assertRegex(doctor("root", other), expected)
+        self.assertIn("A client (only root sees which) is being rejected", doctor("alice", other))
+        self.assertNotRegex(doctor("alice", other), "alice|greedy")
+
     def test_commands_fit_the_platform(self):
         """Two of three members are down. The other one is started in several ways."""
         cluster = self.cluster(3).start()
@@ -162,7 +186,7 @@ class DoctorTest(test_cli.CommandLine):
     def test_a_bug_report_has_no_keys_of_slow_or_audited_requests(self):
         for log_format in "text", "json":
             audit = self.directory() / "audit"
-            self.begin(1, **{"log-format": log_format, "warning-unary-request-duration": "1ms", "audit-log": audit})
+            self.begin(1, **{"log-format": log_format, "slow-request": 1, "audit-log": audit})
             (node,) = self.nodes.nodes
             e2e.wait_until(lambda node=node: self.run_ok("put", "hidden/a", "1") is not None and "hidden/a" in node.log(), "a slow request")
             e2e.wait_until(lambda audit=audit: "hidden/a" in audit.read_text(), "an audit line")

@@ -122,6 +122,24 @@ static struct backup_clock clock_of(const struct api *api)
     return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_current(api->replog)->now};
 }
 
+static struct reported_client reported_client_of(const struct load_client *client, uint32_t cause, uint64_t amount)
+{
+    struct reported_client reported = {.amount = amount, .cause = cause, .user_id = client->user_id};
+    memcpy(reported.host, client->host, sizeof reported.host);
+    memcpy(reported.program, client->program, sizeof reported.program);
+    return reported;
+}
+
+static void cluster_report_clients(const struct api *api, struct reported_client out[static REPORTED_ROLE_COUNT])
+{
+    const struct load_dominant *heavy = load_find_dominant(api->load);
+    if (heavy != NULL) out[REPORTED_HEAVY] = reported_client_of(&heavy->client, heavy->shape, heavy->share_percent);
+
+    enum limit limit = 0;
+    const struct rejection_tally *series = rejections_find_series(&api->host->rejections, &limit);
+    if (series != NULL) out[REPORTED_REJECTED] = reported_client_of(&series->client, limit, series->count);
+}
+
 /* Members that run reconnect within this many times rpc_timeout. */
 #define MISSING_LINK_TIMEOUTS 5
 
@@ -184,6 +202,7 @@ static struct member_report build_own_report(const struct api *api)
         if (peer->unreachable_for > MISSING_LINK_TIMEOUTS * host->member_config->rpc_timeout)
             report.missing_links |= configuration_set_of(host->log.members, peer->id);
     }
+    cluster_report_clients(api, report.clients);
     safe_points_report(&host->safe_points, clock_of(api), &report);
     if (host->log.raft.role == RAFT_LEADER) cluster_report_progress(host, report.progress);
     return report;
@@ -369,8 +388,8 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
 }
 
 /* Prefixes reveal parts of keys. So they are named only to a caller who may read all keys, which the node can't know
-   until it has caught up. */
-static void collect_prefix_state(const struct api_call *call, bool hides_prefixes, struct cluster_state *state)
+   until it has caught up. Likewise, clients are named only to root. */
+static void collect_private_state(const struct api_call *call, bool hides_prefixes, struct cluster_state *state)
 {
     const struct api *api = call->api;
     if (api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return;
@@ -381,6 +400,7 @@ static void collect_prefix_state(const struct api_call *call, bool hides_prefixe
     state->dominant = prefix_find_dominant(kv_prefix_quotas(api->kv), store);
     state->live = (struct key_totals){store_key_count(store), store_live_bytes(store)};
     state->quota_bytes = api->host->quota_bytes;
+    if (permissions_check_admin(kv_users(api->kv), &caller) == ERR_OK) state->users = kv_users(api->kv);
     state->names_prefixes = !hides_prefixes && permissions_check_read_all(kv_users(api->kv), &caller) == ERR_OK;
 }
 
@@ -433,7 +453,7 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     struct buffer body = {0};
     if (has_log && !api->host->is_dormant) {
         collect_cluster_state(api, &state, reports);
-        collect_prefix_state(call, hides_prefixes, &state);
+        collect_private_state(call, hides_prefixes, &state);
     }
     state.obstacle = obstacle->reason != OBSTACLE_NONE ? obstacle : NULL;
     diagnostics_evaluate(&state, diagnostics);

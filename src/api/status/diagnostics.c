@@ -1,4 +1,5 @@
 #include "api/status/diagnostics.h"
+#include "api/status/client_diagnostics.h"
 #include "base/types.h"
 #include "kv/memory_policy.h"
 
@@ -1095,6 +1096,14 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
     }
 }
 
+static void check_clients(const struct cluster_state *cluster, uint32_t index, struct diagnostics *out)
+{
+    struct diagnostic found;
+    for (enum reported_role role = 0; role < REPORTED_ROLE_COUNT; role++) {
+        if (client_diagnostics_check(cluster, index, role, &found)) *insert_diagnostic(out, found.level) = found;
+    }
+}
+
 void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostics *out)
 {
     out->level = DIAGNOSTIC_NOTE;
@@ -1115,6 +1124,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     for (uint32_t i = 0; i < cluster->member_count; i++) check_slowness(&cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_availability(cluster, &cluster->members[i], out);
     for (uint32_t i = 0; i < cluster->member_count; i++) check_progress(&cluster->members[i], out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) check_clients(cluster, i, out);
 
     for (uint32_t i = 0; i < cluster->member_count; i++) {
         const struct member_state *state = &cluster->members[i];

@@ -2,6 +2,7 @@
 
 #include "codec/protobuf_message.h"
 #include "proto/coracle.pb-c.h"
+#include "replog/host/member.h"
 
 /* The numeric fields that have the same name in struct member_report and in the protobuf message. Both encoding and
    decoding use this list. */
@@ -51,6 +52,19 @@
     FIELD(audit_level)
 #define COPY(name) to->name = from->name;
 
+/* The result borrows the client's texts. */
+static Coracle__ReportedClient reported_client_message(const struct reported_client *client, enum reported_role role)
+{
+    Coracle__ReportedClient message = CORACLE__REPORTED_CLIENT__INIT;
+    message.role = role;
+    message.cause = client->cause;
+    message.amount = client->amount;
+    message.user_id = client->user_id;
+    message.host = (ProtobufCBinaryData){strlen(client->host), (uint8_t *)client->host};
+    message.program = (ProtobufCBinaryData){strlen(client->program), (uint8_t *)client->program};
+    return message;
+}
+
 void member_report_encode(const struct member_report *from, struct buffer *out)
 {
     Coracle__MemberReport message = CORACLE__MEMBER_REPORT__INIT, *to = &message;
@@ -72,12 +86,39 @@ void member_report_encode(const struct member_report *from, struct buffer *out)
         progress[i].round_trip_us = from->progress[i].round_trip_us;
         pointers[to->n_progress++] = &progress[i];
     }
+
+    Coracle__ReportedClient clients[REPORTED_ROLE_COUNT], *client_pointers[REPORTED_ROLE_COUNT];
+    to->clients = client_pointers;
+    for (enum reported_role role = 0; role < REPORTED_ROLE_COUNT; role++) {
+        if (from->clients[role].amount == 0) continue;
+        clients[role] = reported_client_message(&from->clients[role], role);
+        client_pointers[to->n_clients++] = &clients[role];
+    }
+    if (protobuf_c_message_get_packed_size(&message.base) > PEER_REPORT_BYTES_MAX) to->n_clients = 0;
     protobuf_pack(&message.base, out);
+}
+
+/* `out` must be zeroed. */
+static void copy_printable(ProtobufCBinaryData text, char out[static LOAD_NAME_BYTES])
+{
+    for (size_t i = 0; i < text.len && i + 1 < LOAD_NAME_BYTES; i++)
+        out[i] = (char)(text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
+}
+
+static void copy_reported_client(const Coracle__ReportedClient *from, struct reported_client *to)
+{
+    *to = (struct reported_client){.amount = from->amount, .cause = from->cause, .user_id = from->user_id};
+    copy_printable(from->host, to->host);
+    copy_printable(from->program, to->program);
 }
 
 static void copy_member_report(const Coracle__MemberReport *from, struct member_report *to)
 {
     NUMBERS(COPY)
+    for (size_t i = 0; i < from->n_clients; i++) {
+        const Coracle__ReportedClient *client = from->clients[i];
+        if (client->role < REPORTED_ROLE_COUNT) copy_reported_client(client, &to->clients[client->role]);
+    }
     for (size_t i = 0; i < from->n_lags && i < MEMBER_REPORT_LAGS_MAX; i++) {
         to->lags[i] = (struct archive_lag){(uint32_t)(from->lags[i] >> 32), (uint32_t)from->lags[i]};
     }

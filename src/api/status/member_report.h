@@ -7,6 +7,7 @@
 #ifndef CORACLE_API_STATUS_MEMBER_REPORT_H
 #define CORACLE_API_STATUS_MEMBER_REPORT_H
 
+#include "api/status/load_summary.h"
 #include "base/bytes.h"
 #include "base/types.h"
 
@@ -23,6 +24,15 @@ struct archive_lag {
     uint32_t age_s;   /* the age of the newest point in time that can be restored */
 };
 #define MEMBER_REPORT_LAGS_MAX 5u
+
+/* A client that `doctor` should name. Witnesses get reports too, so there is no user name, and no key. */
+enum reported_role { REPORTED_HEAVY, REPORTED_REJECTED, REPORTED_ROLE_COUNT };
+struct reported_client {
+    uint64_t amount; /* its percentage of the work, or the number of rejections; 0 if there is no such client */
+    uint32_t cause;  /* an enum load_shape, or an enum limit; possibly of a later release */
+    uint64_t user_id;
+    char host[LOAD_NAME_BYTES], program[LOAD_NAME_BYTES]; /* printable ASCII */
+};
 
 struct member_report {
     uint64_t clock_ms;          /* the member's Unix time */
@@ -62,6 +72,7 @@ struct member_report {
     uint64_t slow_cause, slow_time_ns, slow_reference_ns, hanging_ns, lost_leadership, sheds, slow_hold;
     uint64_t staying_returned, staying_unchecked, staying_other; /* struct staying_clients */
     uint64_t missing_links; /* the member_set that it has had no connection to for a while */
+    struct reported_client clients[REPORTED_ROLE_COUNT]; /* omitted if they don't fit into PEER_REPORT_BYTES_MAX */
     struct archive_lag lags[MEMBER_REPORT_LAGS_MAX];
     struct member_progress progress[MEMBERS_MAX]; /* each member's replication progress; only a leader fills it in */
 };

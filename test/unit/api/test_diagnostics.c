@@ -288,17 +288,20 @@ TEST(test_commands_fit_the_platform)
         struct platform platform;
         const char *one_is_down, *two_are_down, *quorum_is_lost;
     } cases[] = {
-        {{PLATFORM_UNKNOWN, ""}, "coracle status", "coracle status", "coracle recover --run"},
-        {{PLATFORM_SYSTEMD, ""}, "systemctl status coracle", "systemctl status coracle", "coracle recover --run"},
-        {{PLATFORM_LOCAL_CLUSTER, ""},
+        {{PLATFORM_UNKNOWN, .k8s_namespace = ""}, "coracle status", "coracle status", "coracle recover --run"},
+        {{PLATFORM_SYSTEMD, .k8s_namespace = ""},
+         "systemctl status coracle",
+         "systemctl status coracle",
+         "coracle recover --run"},
+        {{PLATFORM_LOCAL_CLUSTER, .k8s_namespace = ""},
          "coracle cluster start node-3",
          "coracle cluster start",
          "coracle recover --run"},
-        {{PLATFORM_KUBERNETES, ""},
+        {{PLATFORM_KUBERNETES, .k8s_namespace = ""},
          "kubectl describe pod node-3",
          "kubectl describe pod node-2",
          "kubectl exec node-2 -- coracle recover --run"},
-        {{PLATFORM_KUBERNETES, "shop"},
+        {{PLATFORM_KUBERNETES, .k8s_namespace = "shop"},
          "kubectl -n shop describe pod node-3",
          "kubectl -n shop describe pod node-2",
          "kubectl -n shop exec node-2 -- coracle recover --run"},
@@ -357,7 +360,7 @@ TEST(test_a_stateful_set_that_was_scaled_down)
 {
     static const char command[] = "kubectl -n shop scale statefulset node --replicas=5";
     struct scene *scene = scene_new(5);
-    scene->cluster.platform = (struct platform){PLATFORM_KUBERNETES, "shop"};
+    scene->cluster.platform = (struct platform){PLATFORM_KUBERNETES, .k8s_namespace = "shop"};
     snprintf(scene->members[4].node_id, sizeof scene->members[4].node_id, "node-0");
     lose(scene, 1);
     assert_null(find_scale_advice(scene));
@@ -437,6 +440,40 @@ TEST(test_a_missing_link_between_two_other_voters)
     assert_string_equal(scene->diagnostics.items[0].what, "node-2 and node-3 have no connection to each other");
 }
 
+TEST(test_a_heavy_client_is_one_note_and_is_named_only_to_root)
+{
+    struct scene *scene = scene_new(3);
+    const struct diagnostic *first = &scene->diagnostics.items[0];
+    for (int i = 1; i < 3; i++)
+        scene->reports[i].clients[REPORTED_HEAVY] = (struct reported_client){90, LOAD_LIST_ALL, 0, "10.0.0.5", "curl"};
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE,
+                      "A client (only root sees which) causes most of the load on node-2 (90 %) and node-3 (90 %)");
+    assert_string_equal(first->command, "coracle top");
+
+    scene->cluster.users = &(struct users){0};
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE,
+                      "The client at 10.0.0.5 (curl) causes most of the load on node-2 (90 %) and node-3 (90 %)");
+    assert_int_equal(scene->diagnostics.count, 1);
+    assert_non_null(strstr(first->why, "paginate"));
+    assert_string_equal(first->command, "coracle top --client=10.0.0.5");
+}
+
+TEST(test_a_hostile_report_about_a_client)
+{
+    struct scene *scene = scene_new(3);
+    struct buffer encoded = {0};
+    scene->cluster.users = &(struct users){0};
+    scene->reports[1].clients[REPORTED_REJECTED] = (struct reported_client){12, LIMIT_COST, 7, "a;b", "\033[2J"};
+    scene->reports[2].clients[REPORTED_REJECTED] = (struct reported_client){.amount = 12, .cause = LIMIT_COUNT};
+    member_report_encode(&scene->reports[1], &encoded);
+    assert_true(member_report_decode(buffer_bytes(&encoded), &scene->reports[1]));
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_WARNING,
+                      "The client at a;b (?[2J) is being rejected by node-2 (12 rejections)");
+    assert_string_equal(scene->diagnostics.items[0].command, "coracle top");
+    assert_int_equal(scene->diagnostics.count, 1);
+    buffer_free(&encoded);
+}
+
 TEST(test_reports)
 {
     struct member_report report, read;
@@ -447,10 +484,13 @@ TEST(test_reports)
     report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
     report.missing_links = (1u << MEMBERS_MAX) - 1;
     report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;
+    for (int role = 0; role < REPORTED_ROLE_COUNT; role++)
+        report.clients[role].host[LOAD_NAME_BYTES - 1] = report.clients[role].program[LOAD_NAME_BYTES - 1] = '\0';
     struct buffer out = {0};
     member_report_encode(&report, &out);
     assert_true(out.size <= PEER_REPORT_BYTES_MAX);
     assert_true(member_report_decode(buffer_bytes(&out), &read));
+    memset(report.clients, 0, sizeof report.clients); /* they give way */
     assert_memory_equal(&report, &read, sizeof report);
     for (size_t size = 0; size < out.size; size++) member_report_decode(bytes_of(out.data, size), &read);
     assert_false(member_report_decode(bytes_of(out.data, out.size - 1), &read));

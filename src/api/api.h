@@ -157,9 +157,6 @@ struct api {
     bool (*reaches_quorum)(void *user); /* see member_reaches_quorum; may be NULL, which means true */
     /* Updates host->log and log_peers. Called before each response that uses them. Requires a replog. */
     void (*refresh_log)(void *user);
-    /* Appends the response to another member's API_ASK_PEERS, at most PEER_QUESTION_REPLY_BYTES_MAX. The store may be
-       released (api_has_store). If this is NULL, the response is empty. */
-    void (*respond_to_peer)(struct api *api, struct bytes question, struct buffer *out);
     void *user;
     const struct api_snapshots *snapshots;
     void *snapshots_host;

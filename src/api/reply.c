@@ -6,7 +6,8 @@
 void api_reply_head(const struct api_call *call, const struct http_response *response)
 {
     struct http_response head = *response;
-    if (!call->head) load_count(call->awaited_request.caller.load, LOAD_BYTES_SENT, head.body_bytes);
+    if (!call->head && head.status != 304)
+        load_count(call->awaited_request.caller.load, LOAD_BYTES_SENT, head.body_bytes);
     if (!call->keep_alive) head.closes = true;
     if (call->response != NULL) {
         *call->response = head;

@@ -71,7 +71,7 @@ void awaited_requests_cancel(struct awaited_requests *requests, struct pending *
     struct request_slot *slot = &requests->slots[number];
     CHECK(slot->pending == pending);
     if (pending->is_password && requests->passwords != NULL && passwords_cancel(requests->passwords, pending->number))
-        api_count_rejection(requests->api, pending->sender, LIMIT_LOGINS);
+        api_count_rejection(requests->api, pending->load, LIMIT_LOGINS);
     slot->pending = NULL;
     slot->next_free = requests->first_free;
     requests->first_free = number;
@@ -190,9 +190,10 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
 }
 
 /* Counts what an accepted request costs outside its call. */
-static void count_submitted(const struct awaited_requests *requests, struct pending *pending, struct load_call *load,
+static void count_submitted(const struct awaited_requests *requests, const struct pending *pending,
                             const struct awaited_request *request)
 {
+    struct load_call *load = pending->load;
     if (load == NULL || request->wait == API_YIELD) return;
     if (pending->is_password) {
         load_count(load, LOAD_WORK, LOAD_PASSWORD_WORK);
@@ -200,7 +201,6 @@ static void count_submitted(const struct awaited_requests *requests, struct pend
     }
     if (request->wait == API_PROPOSE) load_count(load, LOAD_WORK, LOAD_WRITE_WORK + request->work * WORK_KEY_VISIT);
     load_enter_phase(load, LOAD_IN_CONSENSUS, loop_now(requests->loop));
-    pending->load = load;
 }
 
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
@@ -210,16 +210,16 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     CHECK(request->wait != API_DONE && request->wait != API_STREAM);
     uint64_t number = pending->number = allocate_request_number(requests, pending);
     pending->key = request->key;
-    pending->sender = request->caller.load;
+    pending->load = request->caller.load;
     pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
     pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.audit = NULL; /* the request might outlive the client call, which owns both records */
-    own.caller.load = pending->load = NULL;
+    own.caller.load = NULL;
     if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
-    if (now.error == ERR_OK) count_submitted(requests, pending, request->caller.load, &own);
+    if (now.error == ERR_OK) count_submitted(requests, pending, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
     if (request->wait == API_YIELD || now.error != ERR_OK) {
         scheduler_postpone(&requests->scheduler, pending->flow, &now);
@@ -241,7 +241,7 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
 
 static void count_if_at_limit(const struct api *api, const struct pending *pending, enum error error)
 {
-    const struct load_call *sender = pending->sender;
+    const struct load_call *sender = pending->load;
     if (error == ERR_OVERLOADED) api_count_rejection(api, sender, pending->is_password ? LIMIT_LOGINS : LIMIT_REQUESTS);
     if (error == ERR_TOO_MANY_LEASES) api_count_rejection(api, sender, LIMIT_LEASES);
     if (error == ERR_QUOTA) api_count_rejection(api, sender, LIMIT_QUOTA);
@@ -273,6 +273,7 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
     struct pending *pending = find_pending_request(requests, result->request);
     if (pending == NULL) return;
     if (pending->load != NULL) load_enter_phase(pending->load, LOAD_IN_QUEUE, loop_now(requests->loop));
+    load_count(pending->load, LOAD_KEYS_VISITED, result->count); /* those that a write replaced or deleted */
     if (scheduler_budget(&requests->scheduler, pending->flow) == 0) {
         scheduler_postpone(&requests->scheduler, pending->flow, result);
     } else {

@@ -33,9 +33,8 @@ struct pending {
     uint64_t number;
     struct bytes key; /* the first key to read, for prefetching; from awaited_request.key */
     struct flow *flow;
-    const struct load_call *sender; /* whose rejections are counted; may be NULL */
-    struct load_call *load;         /* set while a call waits for the cluster */
-    bool needs_store;               /* the call may read the store once it has the result */
+    struct load_call *load; /* of the call; may be NULL */
+    bool needs_store;       /* the call may read the store once it has the result */
     bool is_password;
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);

@@ -584,6 +584,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     if (call->identifying) {
         request.caller.origin = connection_origin(client, &call->forwarded);
         request.caller.load = &call->load;
+        connection_identify_user(client, &call->load, 0);
         call_submit_request(call, &request, token.size);
         return false;
     }
@@ -687,7 +688,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         buffer_free(&text);
         return;
     }
-    load_set_method(&call->load, call->method->path, etcd_is_open_ended(call->method));
+    load_set_method(&call->load, call->method->path, true); /* it can't be slow without a request */
     call->failover = failover_kind_of(client, request->http);
     client->http2->is_go_client |= call->failover == FAILS_OVER_IF_POSSIBLE;
     call->fingerprint.timeout = request->timeout;
@@ -734,6 +735,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     struct http2_call *call = http2_stream_user(http);
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
+    call->load.is_open_ended = etcd_is_open_ended(call->method);
     load_count(&call->load, LOAD_BYTES_RECEIVED, message.size);
     if (call->stream != NULL) {
         /* Charge the connection to the call's user only once a message arrives. Merely opening a stream is too cheap to

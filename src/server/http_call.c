@@ -48,6 +48,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client),
                                                 &client->flow, result, caller, &awaited_request);
     if (!is_known) {
+        connection_identify_user(client, &call->load, 0);
         if (call->functions->hold(call, request)) {
             call->functions->submit(call, &awaited_request);
             return;

@@ -414,7 +414,7 @@ static uint32_t server_ask_peers(void *user, uint64_t number, struct bytes quest
 static void server_on_question(void *user, struct bytes question, struct buffer *out)
 {
     struct server *server = user;
-    if (server->api.respond_to_peer != NULL) server->api.respond_to_peer(&server->api, question, out);
+    load_report_encode(&server->api, question, out);
 }
 
 static void server_on_response(void *user, uint64_t number, member_id from, struct bytes response)
@@ -748,7 +748,6 @@ struct server *server_new(const struct server_config *config, const struct serve
                                .refresh_host = server_refresh_host,
                                .refresh_member = server_refresh_member,
                                .reaches_quorum = server_reaches_quorum,
-                               .respond_to_peer = load_report_encode,
                                .refresh_log = refresh_log,
                                .entropy = server_entropy,
                                .issue_auth_token = server_issue_auth_token,

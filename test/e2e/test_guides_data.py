@@ -84,7 +84,7 @@ class Clients(e2e.TestCase):
         page = Page(self, "guides/load")
         self.serve()
         culprit, clients, requests, slowest = page.remaining()
-        request = "list of shop/orders/ with a limit"
+        request = "list of shop/orders/ in pages"
         self.assertIn(request, page.block("127.0.0.1 reports/1.4", "text"))
         self.host.start(culprit)
         e2e.wait_until(lambda: "127.0.0.1 reports/1.4" in self.paste(clients).splitlines()[4], "the culprit in the first row", interval=0.25)

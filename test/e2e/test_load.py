@@ -47,6 +47,7 @@ class LoadTest(test_cli.CommandLine):
     def test_counts_of_all_members_and_protocols(self):
         self.begin(3)
         self.enterContext(self.watch(self.nodes.nodes[2], "watcher", "/shop/carts/", "/shop/idle/", "/shop/idle/"))
+        self.enterContext(self.watch(self.nodes.nodes[1], "many", *(f"/many/{i}/" for i in range(16))))
         sent = 0
         for node in self.nodes.nodes:
             with node.client() as client:
@@ -60,13 +61,15 @@ class LoadTest(test_cli.CommandLine):
         everything = json.dumps({"key": encoded("0"), "range_end": encoded("g\0")}).encode()
         with urllib.request.urlopen(f"http://{self.nodes.nodes[1].endpoint()}/v3/kv/range", everything) as response:
             large = response.read()
+        count = len(json.loads(large)["kvs"])
 
         self.counted("clients", program="rest", host="127.0.0.1", requests=42, bytes_received=3000, bytes_sent=sent, estimated=False)
         self.counted("clients", program="rest", leases=30, errors=3, keys_returned=33, keys_visited=36)
         self.counted("requests", request="put in /shop/carts/", requests=7, bytes_received=7 * len("../shop/carts/0..secret"))
-        self.counted("requests", request="list of (top level) without a limit", keys_returned=len(json.loads(large)["kvs"]), bytes_sent=len(large))
+        self.counted("requests", request="list of (top level) without a limit", keys_visited=count, keys_returned=count, bytes_sent=len(large))
         self.counted("requests", request="watch in /shop/carts/", requests=1, events=7)
         self.counted("prefixes", "since=2", prefix="/shop/idle/", watches=2)
+        self.counted("prefixes", "since=2", prefix="/many/", watches=16)
         (watcher,) = [row for row in self.counted("clients", program="watcher", requests=3)["clients"] if row["program"] == "watcher"]
         opened = self.load(f"since=900&client={watcher['id']}")
         self.assertCountEqual([row["request"] for row in opened["requests"]], ["watch in /shop/carts/", "watch in /shop/idle/"])

@@ -75,6 +75,7 @@ static void respond_to_range(struct etcd_call *call, const struct range_request 
 {
     struct api *api = call->api;
     struct range_result found;
+    uint32_t read_key_count = work_read_key_count;
     const struct store *store = kv_store(api->kv);
     enum error error =
         permissions_check_read(kv_users(api->kv), &call->awaited_request.caller, request->key, request->range_end);
@@ -90,6 +91,7 @@ static void respond_to_range(struct etcd_call *call, const struct range_request 
     if (call->small_only || client_memory_is_short(&api->memory)) bytes_max = ETCD_SMALL_BYTES_MAX;
     call->too_large = !etcd_append_small_response(call->out, &header, &response, bytes_max);
     if (!call->too_large) load_count(call->awaited_request.caller.load, LOAD_KEYS_RETURNED, found.record_count);
+    if (call->too_large) work_read_key_count = read_key_count; /* the stream reads them again */
     range_result_free(&found);
 }
 

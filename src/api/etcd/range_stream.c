@@ -318,11 +318,13 @@ static void reject_size(struct range_call *call)
 /* Runs one step of measuring. Returns true once all records are measured. */
 static bool range_call_measure(struct range_call *call, const struct store *store)
 {
+    uint32_t read_key_count = work_read_key_count;
     for (uint32_t i = 0; i < MEASURED_BATCHES_PER_STEP && !range_scan_done(&call->scan); i++) {
         size_t count = range_scan_next(&call->scan, store, call->records, BATCH_RECORDS);
         for (size_t j = 0; j < count; j++) call->message_bytes += record_size(call, call->records[j]);
         work_add_key_visits(count);
     }
+    work_read_key_count = read_key_count; /* they count when they are written */
     if (!range_scan_done(&call->scan)) return false;
     call->message_bytes += head_size(call) + tail_size(call);
     return true;

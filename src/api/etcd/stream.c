@@ -66,8 +66,8 @@ static void deliver_stream_message(struct etcd_stream *stream, struct bytes mess
         stream->kind->message(stream, message);
         return;
     }
-    struct etcd_call call = {.method =
-                                 stream->method}; /* a temporary for unpacking, so that idle streams keep no buffers */
+    /* A temporary for unpacking, so that idle streams keep no buffers. */
+    struct etcd_call call = {.method = stream->method, .api = stream->api, .awaited_request.caller = stream->caller};
     void *request;
     if (etcd_unpack(&call, message, &request)) {
         stream->received = message;

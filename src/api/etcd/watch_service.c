@@ -24,8 +24,8 @@
 #define MESSAGE_EVENTS_BYTES_MAX (1000u * 1024 * 1024)
 /* A new watcher waits for memory during this many ticks. */
 #define MEMORY_WAIT_TICKS 5u
-/* `coracle top` divides a stream's open watches among the prefixes of this many of them. */
-#define SAMPLED_WATCHES_MAX 8u
+/* If a stream has more watches, `coracle top` counts them under the prefix that they share. */
+#define ITEMIZED_WATCHES_MAX 8u
 
 /* A client's watcher. */
 struct stream_watch {
@@ -53,6 +53,7 @@ struct watch_stream {
     struct etcd_watch_owner owner;
     struct hash_table watches; /* by id */
     uint32_t notifies_count;
+    size_t shared_bytes; /* the keys of all watches have at least this common prefix */
     int64_t next_id;
     /* The highest start_revision of the stream's watches. Removing the watch that has it sets start_is_unsure; the
        value is then only an upper bound. */
@@ -123,35 +124,40 @@ static void watch_stream_remove(struct watch_stream *stream, struct stream_watch
 
 /* ---- accounting ---- */
 
-static void describe_watch(const struct watch_stream *stream, const struct stream_watch *watch)
+static void describe_watch(const struct watch_stream *stream, const struct stream_watch *watch, size_t key_bytes_max)
 {
     struct bytes key, range_end;
     watcher_range(watch->watcher, &key, &range_end);
-    load_describe(stream->stream.caller.load, LOAD_WATCH, key, range_end);
+    load_describe(stream->stream.caller.load, LOAD_WATCH, bytes_of(key.data, min_u64(key.size, key_bytes_max)),
+                  range_end);
 }
 
 static void count_open_watches(const struct watch_stream *stream)
 {
-    uint64_t seconds = load_watch_sample_s(stream->stream.caller.load), left = stream->watches.count;
+    uint64_t seconds = load_watch_sample_s(stream->stream.caller.load), count = stream->watches.count;
+    uint64_t batch = count > ITEMIZED_WATCHES_MAX ? count : 1;
     struct hash_cursor cursor = {0};
-    for (uint64_t samples = min_u64(left, SAMPLED_WATCHES_MAX); seconds > 0 && samples > 0; samples--) {
-        describe_watch(stream, next_watch(stream, &cursor));
-        load_count(stream->stream.caller.load, LOAD_WATCH_SECONDS, left / samples * seconds);
-        left -= left / samples;
+    for (; seconds > 0 && count > 0; count -= batch) {
+        describe_watch(stream, next_watch(stream, &cursor), batch > 1 ? stream->shared_bytes : SIZE_MAX);
+        load_count(stream->stream.caller.load, LOAD_WATCH_SECONDS, batch * seconds);
     }
 }
 
-/* Watchers share their search of the history, so each is charged in advance for what it would take alone. */
-static void count_catch_up(const struct watch_stream *stream, store_revision start_revision)
+static void count_watch_request(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request)
 {
-    const struct api *api = stream->stream.api;
-    if (start_revision <= 0 || !api_has_store(api)) return;
-    const struct store *store = kv_store(api->kv);
-    if (start_revision < store_compacted_revision(store) || start_revision > store_current_revision(store)) return;
-    uint64_t change_count =
-        store_history_end(store, store_current_revision(store)) - store_history_end(store, start_revision);
-    load_count(stream->stream.caller.load, LOAD_KEYS_VISITED, change_count);
-    load_count(stream->stream.caller.load, LOAD_WORK, change_count * WORK_KEY_VISIT);
+    struct load_call *load = stream->stream.caller.load;
+    if (load == NULL) return;
+    size_t shared = 0, max = min_u64(stream->shared_bytes, min_u64(request->key.len, load->key_bytes));
+    while (shared < max && load->key[shared] == request->key.data[shared]) shared++;
+    stream->shared_bytes = stream->watches.count > 0 ? shared : SIZE_MAX;
+    load_describe(load, LOAD_WATCH, proto_bytes(request->key), proto_bytes(request->range_end));
+    load_count_request(load);
+
+    /* Watchers share their search of the history, so each is charged in advance, for at most one step. */
+    int64_t behind =
+        request->start_revision > 0 ? watch_live_revision(watch_stream_hub_of(stream)) - request->start_revision : 0;
+    if (behind > 0)
+        load_count(load, LOAD_WORK, min_u64((uint64_t)behind, WORK_STEP_MAX / WORK_KEY_VISIT) * WORK_KEY_VISIT);
 }
 
 /* ---- responses ---- */
@@ -388,8 +394,7 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
         return;
     }
 
-    load_describe(stream->stream.caller.load, LOAD_WATCH, proto_bytes(request->key), proto_bytes(request->range_end));
-    load_count_request(stream->stream.caller.load);
+    count_watch_request(stream, request);
     audit_watch(stream->stream.caller.audit, proto_bytes(request->key), proto_bytes(request->range_end), rejected);
     if (rejected != ERR_OK && request->start_revision >= 0) {
         watch_stream_reject(stream, ID_NONE, true, rejected);
@@ -398,7 +403,6 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
     struct stream_watch *watch = NULL;
     const char *reason = watch_stream_create(stream, request, &watch);
     if (watch != NULL && etcd_is_learner(stream->stream.api)) PROBE(LEARNER_WATCHED);
-    if (watch != NULL) count_catch_up(stream, request->start_revision);
     int64_t id = watch == NULL ? ID_NONE : watch->id;
     watch_stream_respond(stream,
                          &(struct watch_reply){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
@@ -880,7 +884,7 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
     int64_t watch_id = watch->id;
     reauthorize_watches(stream);
     if (watch_stream_find(stream, watch_id) != watch) return 0;
-    describe_watch(stream, watch);
+    describe_watch(stream, watch, SIZE_MAX);
     struct load_step step = load_step_begin(api->load);
     if (stream->stream.finished) {
         watch_owner_pause(&owner->registry); /* the stream has finished, so deliver nothing more to it */

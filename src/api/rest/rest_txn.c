@@ -20,7 +20,6 @@
 #include "codec/json.h"
 
 struct txn_parser {
-    const struct api *api;
     const struct api_call *call;
     bool is_too_expensive;
     struct arena arena;
@@ -33,7 +32,7 @@ static enum error rest_txn_read_text(struct txn_parser *reading, const struct re
     size_t size;
     struct buffer *why = reading->why;
     enum error error = plain == REST_K ? rest_key_bytes(&item->fields, &size, why)
-                                       : rest_value_bytes(reading->api, &item->fields, &size, why);
+                                       : rest_value_bytes(reading->call->api, &item->fields, &size, why);
     if (error != ERR_OK) return error;
     uint8_t *storage = arena_alloc(&reading->arena, size);
     *out = bytes_of(storage, size);
@@ -104,9 +103,9 @@ static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *b
     const json_t *array = json_object_get(body, name);
     if (array == NULL) return ERR_OK;
     if (!json_is_array(array)) return rest_body_reject(name, what, reading->why);
-    uint32_t max = reading->api->host->txn_ops_max;
+    uint32_t max = reading->call->api->host->txn_ops_max;
     if (json_array_size(array) > max) {
-        api_count_rejection(reading->api, reading->call->awaited_request.caller.load, LIMIT_TXN_OPS);
+        api_count_rejection(reading->call->api, reading->call->awaited_request.caller.load, LIMIT_TXN_OPS);
         return rest_reject(reading->why, ERR_BAD_REQUEST, "\"%s\" has more than %u items (max-txn-ops)", name, max);
     }
 
@@ -143,12 +142,12 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
                         .failure_count = failure.count};
     if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
         return rest_reject(reading->why, ERR_BAD_REQUEST, "the transaction changes the same key twice");
-    error = api_check_txn_limits(reading->api, &reading->call->awaited_request.caller, txn);
+    error = api_check_txn_limits(reading->call->api, &reading->call->awaited_request.caller, txn);
     reading->is_too_expensive = error != ERR_OK;
     if (error == ERR_NO_MEMORY) return rest_reject(reading->why, ERR_TOO_LARGE, "the " API_RESPONSE_UNFIT_TEXT);
     if (error != ERR_OK) return rest_reject(reading->why, ERR_TOO_LARGE, "the response would exceed 16 MiB");
     struct command command = {COMMAND_TXN, .txn = *txn};
-    return command_bytes(&command) > api_command_bytes_max(reading->api->host) ? ERR_TOO_LARGE : ERR_OK;
+    return command_bytes(&command) > api_command_bytes_max(reading->call->api->host) ? ERR_TOO_LARGE : ERR_OK;
 }
 
 /* ---- the response ---- */
@@ -197,7 +196,7 @@ enum api_wait api_txn(struct api_call *call, const struct http1_request *request
     enum error error = permissions_identify(kv_users(call->api->kv), &call->awaited_request.caller);
     if (error != ERR_OK) return api_fail(call, error, NULL);
     struct buffer why = {0};
-    struct txn_parser reading = {.api = call->api, .call = call, .why = &why};
+    struct txn_parser reading = {.call = call, .why = &why};
     struct txn txn;
     error = rest_txn_read_txn(&reading, request->body, &txn);
     if (error == ERR_OK) load_describe_txn(call->awaited_request.caller.load, &txn);

@@ -14,7 +14,7 @@
 #define EVENT_WORK 1000u
 
 /* A member is busy if the model gives it this part of a core. A client dominates it after this many short periods. */
-#define BUSY_PERCENT 20u
+#define BUSY_PERCENT 10u
 #define DOMINANT_PERIODS_MIN 2u
 
 /* The periods of one length. */
@@ -96,20 +96,44 @@ static void periods_advance(struct periods *periods, uint64_t second)
     periods->period = second / periods->period_s;
 }
 
+/* A tenant is a user with all its hosts or, without a user, a host with all its programs. */
+static bool is_same_tenant(const struct load_client *a, const struct load_client *b)
+{
+    return a->user_id == b->user_id && (a->user_id != 0 || strcmp(a->host, b->host) == 0);
+}
+
+/* Returns the heaviest row of the tenant that has most of the work, and that tenant's work. Returns NULL if none has. */
+static const struct load_row *find_majority(const struct load_summary *summary, uint64_t *work)
+{
+    const struct load_table *clients = &summary->tables[LOAD_BY_CLIENT];
+    const struct load_row *end = clients->rows + clients->count;
+    for (const struct load_row *first = clients->rows; first < end; first++) {
+        const struct load_row *heaviest = first;
+        *work = 0;
+        for (const struct load_row *row = first; row < end; row++) {
+            if (!is_same_tenant(&row->client, &first->client)) continue;
+            *work += row->counts[LOAD_WORK];
+            if (row->counts[LOAD_WORK] > heaviest->counts[LOAD_WORK]) heaviest = row;
+        }
+        bool is_crowd = first->client.user_id == 0 && first->client.host[0] == '*';
+        if (*work > summary->totals[LOAD_WORK] / 2 && !is_crowd) return heaviest;
+    }
+    return NULL;
+}
+
 static void update_dominant(struct load *load, const struct load_summary *summary)
 {
-    uint64_t work = summary->totals[LOAD_WORK], busy_percent = 100 * work / (SHORT_PERIOD_S * TIME_NS_PER_S);
-    const struct load_row *row = load_table_heaviest(&summary->tables[LOAD_BY_CLIENT], NULL);
-    bool dominates = busy_percent >= BUSY_PERCENT && row->counts[LOAD_WORK] > work / 2;
-    if (!dominates || row->client.id != load->dominant.client.id) load->dominant_periods = 0;
-    if (!dominates) return;
+    uint64_t total = summary->totals[LOAD_WORK], work = 0;
+    bool is_busy = total >= SHORT_PERIOD_S * TIME_NS_PER_S / 100 * BUSY_PERCENT;
+    const struct load_row *row = is_busy ? find_majority(summary, &work) : NULL;
+    if (row == NULL || !is_same_tenant(&row->client, &load->dominant.client)) load->dominant_periods = 0;
+    if (row == NULL) return;
 
     const struct load_row *mostly = load_table_heaviest(&summary->tables[LOAD_BY_BOTH], &row->client);
     load->dominant_periods++;
     load->dominant = (struct load_dominant){.client = row->client,
                                             .shape = mostly != NULL ? mostly->request.shape : LOAD_OTHER,
-                                            .share_percent = (uint32_t)(100 * row->counts[LOAD_WORK] / work),
-                                            .busy_percent = (uint32_t)MIN(busy_percent, 100)};
+                                            .share_percent = (uint32_t)(100 * work / total)};
 }
 
 const struct load_dominant *load_find_dominant(const struct load *load)
@@ -392,6 +416,8 @@ void load_describe_txn(struct load_call *call, const struct txn *txn)
         load_describe(call, LOAD_TXN, txn->compare_count > 0 ? txn->compares[0].key : none, none);
     } else if (op->kind == TXN_NESTED) {
         load_describe_txn(call, &op->nested);
+    } else if (op->kind == TXN_RANGE && txn->compare_count == 0) {
+        load_describe_range(call, &op->range);
     } else if (op->kind == TXN_RANGE) {
         load_describe(call, LOAD_TXN, op->range.key, op->range.range_end);
     } else if (op->kind == TXN_DELETE) {

@@ -52,8 +52,7 @@ void load_read_period(const struct load *load, const struct load_span *span, uin
 struct load_dominant {
     struct load_client client;
     enum load_shape shape;  /* of its heaviest request */
-    uint32_t share_percent; /* of this member's work */
-    uint32_t busy_percent;  /* that work, as a part of one core */
+    uint32_t share_percent; /* of this member's work, with the user's other hosts, or the host's other programs */
 };
 /* Returns the client that has caused most of a busy member's work for the last seconds, or NULL. The result is borrowed
    until load_advance. `load` may be NULL. */

@@ -149,7 +149,7 @@ static void write_request(const struct cluster_load *load, const char *name, con
         [LOAD_GET] = {"get in ", ""},
         [LOAD_LIST_ALL] = {"list of ", " without a limit"},
         [LOAD_LIST_KEYS] = {"list of keys in ", " without a limit"},
-        [LOAD_LIST_PAGE] = {"list of ", " with a limit"},
+        [LOAD_LIST_PAGE] = {"list of ", " in pages"},
         [LOAD_COUNT_KEYS] = {"count of ", ""},
         [LOAD_PUT] = {"put in ", ""},
         [LOAD_DELETE] = {"delete in ", ""},
@@ -332,7 +332,7 @@ static void merge_members(struct cluster_load *load, const struct load_report *r
         json_append_format(load->out, ",{'node_id':%s,'responded':%hhd", reports[i].node_id, has_responded);
         if (has_responded) {
             json_append_format(load->out, ",'seconds':%u,'busy':%.3g", report->seconds,
-                               ratio(summary->totals[LOAD_WORK], (uint64_t)report->seconds * TIME_NS_PER_S));
+                               MIN(1, ratio(summary->totals[LOAD_WORK], (uint64_t)report->seconds * TIME_NS_PER_S)));
             load_summary_merge(load->summary, summary, "");
             load->seconds = MAX(load->seconds, report->seconds);
             load->reports[load->report_count++] = report;

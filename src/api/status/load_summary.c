@@ -198,7 +198,7 @@ const struct load_row *load_table_heaviest(const struct load_table *table, const
 {
     const struct load_row *heaviest = NULL;
     for (const struct load_row *row = table->rows; row < table->rows + table->count; row++) {
-        if (client != NULL && row->client.id != client->id) continue;
+        if (row->client.id != client->id) continue;
         if (heaviest == NULL || row->counts[LOAD_WORK] > heaviest->counts[LOAD_WORK]) heaviest = row;
     }
     return heaviest;

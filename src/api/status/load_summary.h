@@ -133,7 +133,7 @@ void load_table_add(struct load_table *table, const struct load_row *row);
 bool load_table_is_lossy(const struct load_table *table);
 /* Returns true if the counts of one of the table's rows are only lower bounds. */
 bool load_row_is_estimate(const struct load_table *table, const struct load_row *row);
-/* Returns the row with the most work, among those of `client` unless that is NULL. Returns NULL if there is none. */
+/* Returns the client's row with the most work, or NULL if it has none. */
 const struct load_row *load_table_heaviest(const struct load_table *table, const struct load_client *client);
 
 void load_summary_clear(struct load_summary *summary);

@@ -697,3 +697,12 @@ TEST_WITH(test_progress_after_future_watchers_are_canceled, open_calls, close_ca
     request_progress(&first);
     assert_string_equal(next(&first), "-1: progress to 1");
 }
+
+TEST_WITH(test_a_request_that_unpacks_to_too_much_is_rejected_and_counted, open_calls, close_calls)
+{
+    struct buffer message = {0};
+    for (int i = 0; i < 500000; i++) protobuf_append_number_present(&message, 15, 0);
+    fake_carrier_send(&first, &message);
+    assert_string_equal(first.text, "etcdserver: request is too large");
+    assert_int_equal(first.stream->api->host->rejections.totals[LIMIT_REQUEST_SIZE], 1);
+}

@@ -180,7 +180,10 @@ TEST(a_client_dominates_only_a_busy_member_and_only_while_that_lasts)
     } periods[] = {{10, false}, {10, false}, {1000, false}, {1000, true}, {10, false}};
     struct watched member = begin_member();
     for (size_t i = 0; i < ARRAY_COUNT(periods); i++) {
-        serve_get(&member, "a", "", "/a/b", (uint64_t)periods[i].work_ms * TIME_NS_PER_MS);
+        uint64_t work = (uint64_t)periods[i].work_ms * TIME_NS_PER_MS;
+        serve_get(&member, "a", "one", "/a/b", work);
+        serve_get(&member, "a", "two", "/a/b", work);
+        serve_get(&member, "b", "", "/a/b", work * 3 / 2);
         pass_seconds(&member, 2);
         assert_int_equal(load_find_dominant(member.api.load) != NULL, periods[i].dominates);
     }

@@ -170,7 +170,7 @@ static const char *find_key_field(const char *line)
 
 void bug_report_append_log_line(const char *line, struct buffer *out)
 {
-    bool is_audit_line = strstr(line, ",\"seq\":") != NULL || strstr(line, ",\\\"seq\\\":") != NULL;
+    bool is_audit_line = strstr(line, ",\"seq\"") != NULL || strstr(line, ",\\\"seq\\\"") != NULL;
     if (is_audit_line) return;
 
     const char *key = find_key_field(line);

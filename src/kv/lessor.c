@@ -31,6 +31,12 @@ int64_t lessor_ttl_min_s(time_ns election_timeout)
 
 /* ---- deadlines and checkpoint intervals ---- */
 
+/* The lessor's clock stops while this process is paused, because no holder can renew then. */
+static time_ns lessor_now(const struct kv *kv)
+{
+    return kv->time->now - kv->time->paused_total;
+}
+
 static time_ns deadline_after(time_ns from, int64_t seconds)
 {
     if (seconds <= 0) return from;
@@ -67,7 +73,7 @@ static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *le
 {
     int64_t steady = steady_interval_s(lease);
     if (!lease->inherited) return steady;
-    int64_t interval = (kv->time->now - kv->lessor.since) / TIME_NS_PER_S / CHECKPOINT_PARTS_LED;
+    int64_t interval = (lessor_now(kv) - kv->lessor.since) / TIME_NS_PER_S / CHECKPOINT_PARTS_LED;
     if (interval < 1) interval = 1;
     return steady != 0 && steady < interval ? steady : interval;
 }
@@ -93,12 +99,12 @@ static time_ns lessor_next_due(const struct kv *kv, const struct lease *lease)
 
 bool lessor_has_expired(const struct kv *kv, const struct lease *lease)
 {
-    return lease->deadline <= kv->time->now;
+    return lease->deadline <= lessor_now(kv);
 }
 
 int64_t lessor_left_s(const struct kv *kv, const struct lease *lease)
 {
-    return lessor_has_expired(kv, lease) ? 0 : (lease->deadline - kv->time->now) / TIME_NS_PER_S;
+    return lessor_has_expired(kv, lease) ? 0 : (lease->deadline - lessor_now(kv)) / TIME_NS_PER_S;
 }
 
 /* ---- leadership ---- */
@@ -111,10 +117,10 @@ static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
     const struct store *store = kv->store;
     lessor->leads = true;
     lessor->term = term;
-    lessor->since = kv->time->now;
+    lessor->since = lessor_now(kv);
     lessor->blocked = false;
     timer_stop(&lessor->backoff);
-    time_ns base = kv->time->now + kv->replog_config->raft.election_timeout;
+    time_ns base = lessor_now(kv) + kv->replog_config->raft.election_timeout;
     lease_queue_reserve(&lessor->queue, (uint32_t)store_lease_count(store));
     for (size_t position = 0; position < store_lease_count(store); position++) {
         struct lease *lease = store_lease_at(store, position);
@@ -122,7 +128,7 @@ static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
         lease->checkpointed = lease->remaining_s > 0 || is_restart;
         lease->renewed = false;
         lease->inherited = true;
-        lease->deadline = lease->is_revoking ? kv->time->now : deadline_after(base, lease_recorded_s(lease));
+        lease->deadline = lease->is_revoking ? lessor_now(kv) : deadline_after(base, lease_recorded_s(lease));
         PROBE(LEASES_TAKEN_OVER);
         lease_queue_add_unordered(&lessor->queue, lease, lessor_next_due(kv, lease));
     }
@@ -167,7 +173,7 @@ void lessor_granted(struct kv *kv, uint64_t id)
     if (!kv->lessor.leads) return;
     struct lease *lease = store_lease_find(kv->store, id);
     lease->inherited = false;
-    lease->deadline = deadline_after(kv->time->now, lease->ttl_s);
+    lease->deadline = deadline_after(lessor_now(kv), lease->ttl_s);
     lease_queue_add(&kv->lessor.queue, lease, lessor_next_due(kv, lease));
 }
 
@@ -185,7 +191,7 @@ void lessor_revoked(struct kv *kv, uint64_t id)
     struct lease *lease = store_lease_find(kv->store, id);
     if (!kv->lessor.leads || lease == NULL) return;
     lease->revoke_proposed = false;
-    lease->deadline = kv->time->now;
+    lease->deadline = lessor_now(kv);
     lease_queue_add(&kv->lessor.queue, lease, lease->deadline);
 }
 
@@ -209,7 +215,7 @@ void lessor_extend(struct kv *kv, struct lease *lease)
     CHECK(kv->lessor.leads && !lessor_has_expired(kv, lease));
     lease->renewed = true;
     lease->inherited = false;
-    time_ns deadline = deadline_after(kv->time->now, lease->ttl_s);
+    time_ns deadline = deadline_after(lessor_now(kv), lease->ttl_s);
     if (deadline > lease->deadline) lease->deadline = deadline;
 }
 
@@ -275,9 +281,9 @@ static bool lessor_propose_revoke(struct kv *kv, struct lease *lease, struct rep
 
 static void lessor_add_checkpoint(struct kv *kv, struct lease *lease, struct buffer *batch)
 {
-    int64_t left = (lease_guaranteed_until(kv, lease) - kv->time->now + TIME_NS_PER_S - 1) / TIME_NS_PER_S;
+    int64_t left = (lease_guaranteed_until(kv, lease) - lessor_now(kv) + TIME_NS_PER_S - 1) / TIME_NS_PER_S;
     if (left < 1) left = 1; /* a checkpoint of 0 would restore the full TTL */
-    time_ns next = round_up_to_second(deadline_after(kv->time->now, checkpoint_interval_s(kv, lease)));
+    time_ns next = round_up_to_second(deadline_after(lessor_now(kv), checkpoint_interval_s(kv, lease)));
     /* Checkpoints never end, so they would use up the space that a full disk has left for deletes. */
     if (left < lease_recorded_s(lease) && !kv->time->disk_full) {
         buffer_append_u64(batch, lease->id);
@@ -293,17 +299,17 @@ static bool lessor_process_first(struct kv *kv, uint32_t *revokes, struct buffer
 {
     struct lessor *lessor = &kv->lessor;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
-    if (first == NULL || first->due > kv->time->now) return false;
+    if (first == NULL || first->due > lessor_now(kv)) return false;
     struct lease *lease = first->lease;
     if (lessor_has_expired(kv, lease)) {
         lessor->blocked = lessor->revoke_count == LESSOR_REVOKES_IN_FLIGHT_MAX;
         if (lessor->blocked || *revokes == LESSOR_ITERATION_REVOKES_MAX) return false;
         bool rejected = !lessor_propose_revoke(kv, lease, effects);
-        if (rejected) timer_set(&lessor->backoff, kv->time->now + kv->replog_config->raft.heartbeat_interval);
+        if (rejected) timer_set(&lessor->backoff, lessor_now(kv) + kv->replog_config->raft.heartbeat_interval);
         *revokes += 1;
         return !rejected;
     }
-    if (checkpoint_due(kv, lease) > kv->time->now) { /* the lease was renewed */
+    if (checkpoint_due(kv, lease) > lessor_now(kv)) { /* the lease was renewed */
         lease_queue_move(&lessor->queue, lease, lessor_next_due(kv, lease));
         return true;
     }
@@ -340,7 +346,7 @@ void lessor_after_apply(struct kv *kv)
         struct lease *lease = store_lease_find(kv->store, lessor->revokes[lessor->revokes_first].lease);
         if (lease != NULL && lease->revoke_proposed) { /* the revoke had no effect, and is proposed again */
             lease->revoke_proposed = false;
-            lease_queue_add(&lessor->queue, lease, kv->time->now);
+            lease_queue_add(&lessor->queue, lease, lessor_now(kv));
         } else if (lease == NULL || !lease->is_revoking) {
             lessor->expired++;
         }
@@ -357,7 +363,8 @@ time_ns lessor_deadline(const struct kv *kv)
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return TIME_NS_NEVER;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
     if (first == NULL) return TIME_NS_NEVER;
-    return timer_is_running(lessor->backoff, first->due) ? timer_deadline(lessor->backoff) : first->due;
+    time_ns due = timer_is_running(lessor->backoff, first->due) ? timer_deadline(lessor->backoff) : first->due;
+    return MIN(due, TIME_NS_NEVER - kv->time->paused_total) + kv->time->paused_total;
 }
 
 void lessor_free(struct kv *kv)

@@ -175,6 +175,23 @@ TEST(test_pause)
     requests_end(harness);
 }
 
+TEST(test_a_pause_of_all_members_extends_leases_by_its_length)
+{
+    for (uint32_t count = 1; count <= 3; count += 2) {
+        struct harness *harness = lease_harness(count);
+        lease_grant(harness, harness_elect(harness), 1, 10);
+        for (int i = 0; i < 2; i++) {
+            harness_run(harness, 3 * S);
+            harness->now += 60 * S;
+        }
+        harness_run(harness, 3 * S);
+        assert_true(lease_is_there(harness, 1));
+        harness_run(harness, S + S / 2);
+        assert_false(lease_is_there(harness, 1));
+        requests_end(harness);
+    }
+}
+
 TEST(test_all_restart)
 {
     struct harness *harness = lease_harness(3);

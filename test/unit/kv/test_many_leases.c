@@ -58,15 +58,25 @@ static void assert_rests(const struct single_node *single_node)
     assert_true(replog_deadline(single_node->member->replog) > single_node->harness->now);
 }
 
+/* Ends no loop iteration. Without the ticks, the member would take the time for a pause. */
+static void pass_time(struct single_node *single_node, time_ns duration)
+{
+    struct harness *harness = single_node->harness;
+    time_ns end = harness->now + duration, step = single_node->member->config.raft.heartbeat_interval;
+    for (harness->now += step; harness->now < end; harness->now += step)
+        harness_step(harness, 1, &(struct replog_event){.type = REPLOG_TICK});
+    harness->now = end;
+}
+
 TEST(test_many_expire)
 {
     struct single_node single_node;
     alone_start(&single_node);
     alone_grant(&single_node, MANY, 5);
-    single_node.harness->now += 5 * S - 1;
+    pass_time(&single_node, 5 * S - 1);
     single_node_iterate(&single_node);
     assert_int_equal(store_lease_count(single_node.store), MANY);
-    single_node.harness->now += 1;
+    pass_time(&single_node, 1);
     single_node.entries_max = 0;
     single_node.iterations = 0;
     uint64_t left = MANY;
@@ -98,7 +108,7 @@ TEST(test_work_in_flight_is_bounded)
         alone_start(&single_node);
         alone_grant(&single_node, 3 * LESSOR_BATCH_LEASES_MAX, samples[sample].ttl_s);
         single_node_iterate(&single_node);
-        single_node.harness->now += samples[sample].passed_s * S;
+        pass_time(&single_node, samples[sample].passed_s * S);
         for (int i = 0; i < 20; i++) {
             harness_tick(single_node.harness, 1);
             harness_flush(single_node.harness, 1);
@@ -122,7 +132,7 @@ TEST(test_many_checkpoints)
     single_node.entries = single_node.bytes = 0;
     single_node.entries_max = 0;
     for (int second = 0; second < 130; second++) {
-        single_node.harness->now += 1 * S;
+        pass_time(&single_node, 1 * S);
         for (int i = 0; i < 3 || replog_deadline(single_node.member->replog) <= single_node.harness->now; i++)
             single_node_iterate(&single_node);
         for (int i = 0; i < 3; i++) single_node_iterate(&single_node);

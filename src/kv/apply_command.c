@@ -209,6 +209,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
     case COMMAND_COMPACT:
         result->error = store_compact(store, command->compact);
         if (result->error == ERR_OK) kv->compaction_pending = true;
+        if (result->error == ERR_OK) kv->retention.left_bytes = store_history_bytes(store);
         revision_times_compact(&kv->times, store_compacted_revision(store));
         break;
     case COMMAND_CLOCK:

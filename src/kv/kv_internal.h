@@ -111,7 +111,8 @@ struct kv_retention {
        retained. */
     struct retention_sample samples[RETENTION_SAMPLES];
     uint32_t first, count;
-    struct timer revisions_due;  /* when history_revisions is next enforced */
+    struct timer due;            /* when history_age or history_revisions is next enforced */
+    uint64_t left_bytes;         /* the history that the last compaction left; 0 if none was applied since the start */
     raft_index compaction_index; /* log index of the last compaction that this member proposed */
     raft_index budget_index;     /* log index of the last history budget that this member proposed */
     uint64_t early_count;        /* compactions that the history budget forced before the retention period was over */

@@ -61,11 +61,20 @@ static store_revision compactable_revision(const struct kv *kv)
 
 /* ---- compaction ---- */
 
-/* Returns true if the retention policy calls for a compaction now. */
-static bool retention_is_due(const struct kv *kv)
+/* Returns the time between two compactions by the configured rule, or 0 if there is none. */
+static time_ns retention_interval(const struct kv *kv)
 {
-    if (kv->config.history_revisions > 0) return !timer_is_running(kv->retention.revisions_due, kv->time->now);
-    return kv->config.history_age > 0 || store_history_bytes(kv->store) > RETENTION_BYTES_FREE;
+    if (kv->config.history_revisions > 0) return RETENTION_REVISIONS_INTERVAL;
+    return MIN(kv->config.history_age, RETENTION_AGE_INTERVAL_MAX);
+}
+
+/* Returns the revision that halves the history, if that is due without a configured rule. Otherwise returns 0. */
+static store_revision halving_revision(const struct kv *kv)
+{
+    uint64_t bytes = store_history_bytes(kv->store), share = kv->memory.measured.limit_bytes / RETENTION_MEMORY_SHARE;
+    uint64_t large_bytes = MIN(MAX(share, RETENTION_LARGE_BYTES_MIN), RETENTION_LARGE_BYTES_MAX);
+    if (bytes < large_bytes || bytes < 2 * kv->retention.left_bytes) return 0;
+    return store_revision_within_budget(kv->store, bytes / 2);
 }
 
 static void retention_report_early(struct kv *kv, store_revision revision, uint64_t limit, bool is_for_memory)
@@ -90,13 +99,14 @@ static void retention_report_early(struct kv *kv, store_revision revision, uint6
 static void retention_propose_compaction(struct kv *kv, struct replog_effects *effects)
 {
     struct kv_retention *retention = &kv->retention;
-    time_ns next_due = kv->time->now + RETENTION_REVISIONS_INTERVAL;
-    if (!retention->revisions_due.is_set) timer_set(&retention->revisions_due, next_due);
+    time_ns interval = retention_interval(kv), next_due = kv->time->now + interval;
+    if (!retention->due.is_set) timer_set(&retention->due, next_due);
     if (retention->compaction_index > kv->time->applied) return;
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the alarm would reject the compaction */
     store_revision kept = compactable_revision(kv);
-    bool due = retention_is_due(kv);
+    bool due = !timer_is_running(retention->due, kv->time->now);
     store_revision revision = due ? kept : 0;
+    if (interval == 0 && kept > store_compacted_revision(kv->store)) revision = MIN(kept, halving_revision(kv));
     uint64_t limit = quota_history_limit(kv);
     bool is_early = false;
     if (store_history_bytes(kv->store) > limit) {
@@ -118,7 +128,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
         retention->compaction_index = effects->raft.proposed_index;
         if (is_early) retention_report_early(kv, revision, limit, is_for_memory);
     }
-    if (due) timer_set(&retention->revisions_due, next_due);
+    if (due) timer_set(&retention->due, next_due);
 }
 
 /* ---- the budget ---- */

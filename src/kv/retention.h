@@ -3,9 +3,11 @@
  *
  * A client may compact any revision. In addition, the leader proposes to compact:
  *
- * - revisions older than `history_age`, if that is set;
+ * - revisions older than `history_age`, if that is set, once in that time and at least every hour, as etcd does;
  * - all but the last `history_revisions` revisions, every RETENTION_REVISIONS_INTERVAL, if that is set;
- * - revisions older than RETENTION_AGE_DEFAULT, if neither is set and the history exceeds RETENTION_BYTES_FREE;
+ * - if neither is set, up to half of the history, but nothing younger than RETENTION_AGE_DEFAULT. That happens once the
+ *   history is large, and has doubled since the last compaction. It is rare on purpose: each compaction makes some
+ *   clients with quiet watches, such as APISIX, reload everything;
  * - the oldest revisions, regardless of age, if the history exceeds its budget, or if memory is short (memory_policy.h).
  *   If the rules above would have kept them, the leader logs a warning and counts an early compaction.
  *
@@ -25,7 +27,11 @@
 /* How long history is kept by default. Clients are guaranteed ten minutes, but the default is 12: a watcher might wait
    up to 11 minutes for a progress notification, and must be able to resume from the revision of the previous one. */
 #define RETENTION_AGE_DEFAULT (720 * TIME_NS_PER_S)
-#define RETENTION_BYTES_FREE (64ull * 1024 * 1024)
+/* The history is large at this share of the leader's memory, within these bounds. */
+#define RETENTION_MEMORY_SHARE 8u
+#define RETENTION_LARGE_BYTES_MIN (64ull * 1024 * 1024)
+#define RETENTION_LARGE_BYTES_MAX (512ull * 1024 * 1024)
+#define RETENTION_AGE_INTERVAL_MAX (3600 * TIME_NS_PER_S)
 /* How often revision-based compaction runs. etcd uses the same interval. */
 #define RETENTION_REVISIONS_INTERVAL (300 * TIME_NS_PER_S)
 

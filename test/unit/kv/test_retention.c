@@ -28,10 +28,12 @@ static void put(struct harness *harness, uint32_t key)
 }
 
 /* Puts at a steady rate, and stores the newest revision of each second in `newest`. Compaction must follow with a delay
-   of at least `age_s`, and at most `late_s` more. */
-static void follow(struct harness *harness, store_revision *newest, int from_s, int to_s, int age_s, int late_s)
+   of at least `age_s`, and at most `late_s` more. Returns the number of compactions. */
+static int follow(struct harness *harness, store_revision *newest, int from_s, int to_s, int age_s, int late_s)
 {
+    int count = 0;
     for (int s = from_s; s < to_s; s++) {
+        store_revision before = compacted(harness);
         for (int i = 0; i < 5; i++) {
             put(harness, 1);
             harness_run(harness, TIME_NS_PER_S / 5);
@@ -39,7 +41,9 @@ static void follow(struct harness *harness, store_revision *newest, int from_s, 
         }
         newest[s + 1] = current(harness);
         if (s >= age_s + late_s) assert_true(compacted(harness) >= newest[s - age_s - late_s]);
+        count += compacted(harness) != before;
     }
+    return count;
 }
 
 TEST(test_by_age)
@@ -49,15 +53,15 @@ TEST(test_by_age)
     for (member_id id = 1; id <= 3; id++) harness->members[id].kv_config.history_age = 10 * TIME_NS_PER_S;
     static store_revision newest[100];
     member_id first = harness_elect(harness);
-    follow(harness, newest, 0, 30, 10, 1);
+    assert_in_range(follow(harness, newest, 0, 35, 10, 11), 2, 3); /* once in each period, as in etcd */
     assert_true(compacted(harness) > 50);
 
     /* Followers measure the age of revisions, too, so the next leader continues where this one stopped. */
     harness_crash(harness, first, true);
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
     assert_int_not_equal(harness_leader(harness), first);
-    harness_run(harness, 4 * TIME_NS_PER_S);
-    assert_true(compacted(harness) >= newest[28]);
+    harness_run(harness, 9 * TIME_NS_PER_S);
+    assert_true(compacted(harness) >= newest[33]);
 
     /* Without changes, the last revision stays readable. */
     harness_run(harness, 30 * TIME_NS_PER_S);
@@ -80,7 +84,7 @@ TEST(test_a_start_makes_nothing_older)
     harness_elect(harness);
     harness_run(harness, 9 * TIME_NS_PER_S);
     assert_int_equal(compacted(harness), 0);
-    harness_run(harness, 4 * TIME_NS_PER_S);
+    harness_run(harness, 14 * TIME_NS_PER_S);
     assert_int_equal(compacted(harness), current(harness));
     requests_end(harness);
 }
@@ -120,27 +124,34 @@ TEST(test_a_rejected_compaction_is_repeated)
     requests_end(harness);
 }
 
-/* Without a configured rule, little history is kept at any age, and much history only until it is old. */
+/* Without a configured rule, little history is kept at any age, and much history is halved whenever it has doubled. */
 TEST(test_by_itself)
 {
     enum { VALUE_BYTES = 1000000 };
     struct harness_options options = {
-        .count = 1, .seed = 44, .value_bytes = VALUE_BYTES, .history_bytes_budget = 4 * RETENTION_BYTES_FREE};
+        .count = 1, .seed = 44, .value_bytes = VALUE_BYTES, .history_bytes_budget = 4 * RETENTION_LARGE_BYTES_MIN};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
-    uint32_t enough = RETENTION_BYTES_FREE / VALUE_BYTES + 2;
-    for (uint32_t i = 0; i < enough / 2; i++) put(harness, 1);
-    store_revision first_half = current(harness);
+    uint32_t enough = RETENTION_LARGE_BYTES_MIN / VALUE_BYTES + 2;
+    for (uint32_t i = 0; i < enough - 4; i++) put(harness, 1);
+    store_revision old = current(harness);
     harness_run(harness, 2 * RETENTION_AGE_DEFAULT);
     assert_int_equal(compacted(harness), 0);
-    for (uint32_t i = 0; i < enough; i++) put(harness, 1);
-    harness_run(harness, TIME_NS_PER_S);
-    assert_in_range(compacted(harness), first_half, first_half);
-    for (uint32_t i = 0; i < enough / 2; i++) put(harness, 1);
-    harness_run(harness, 600 * TIME_NS_PER_S);
-    assert_int_equal(compacted(harness), first_half); /* ten minutes are guaranteed */
-    harness_run(harness, RETENTION_AGE_DEFAULT - 500 * TIME_NS_PER_S);
-    assert_int_equal(compacted(harness), current(harness));
+    for (uint32_t i = 0; i < 4; i++) put(harness, 1);
+    assert_in_range(compacted(harness), enough / 2 - 2, enough / 2 + 2);
+
+    /* The last twelve minutes stay, however large they are. */
+    for (uint32_t i = 0; i < 2 * enough; i++) put(harness, 1);
+    harness_run(harness, RETENTION_AGE_DEFAULT - 20 * TIME_NS_PER_S);
+    assert_int_equal(compacted(harness), old);
+
+    /* One compaction follows. What it leaves is large and old, but hasn't doubled. */
+    harness_run(harness, 60 * TIME_NS_PER_S);
+    store_revision last = compacted(harness);
+    assert_in_range(last, old + 1, current(harness) - enough);
+    for (uint32_t i = 0; i < 10; i++) put(harness, 1);
+    harness_run(harness, 2 * RETENTION_AGE_DEFAULT);
+    assert_int_equal(compacted(harness), last);
     assert_int_equal(harness->members[1].kv_status.early_compactions, 0);
     requests_end(harness);
 }

@@ -206,6 +206,12 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_SLOW_CALL] = {
         "slow_request_in_millis", "slow-request", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, HOUR_MS, NULL,
         "Log requests that take at least this long as `request stats`, at most one per second. 0 disables this."},
+    [SETTING_KEEPALIVE_INTERVAL] = {
+        "grpc_keepalive_interval_in_millis", "grpc-keepalive-interval", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, UINT32_MAX,
+        NULL, "Ping an HTTP/2 client that has been silent for this long, so that proxies keep its connection. 0 disables this."},
+    [SETTING_KEEPALIVE_TIMEOUT] = {
+        "grpc_keepalive_timeout_in_millis", "grpc-keepalive-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, UINT32_MAX,
+        NULL, "Close the connection if such a ping has no response for this long. 0 disables the pings."},
     [SETTING_CONSOLE] = {
         "console", "console", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
         "Serve the web console at /console/ on api_port. It has the permissions of the signed-in user."},

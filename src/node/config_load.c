@@ -76,6 +76,8 @@ static void config_set_defaults(struct config *config)
     set_default_number(config, SETTING_CONNECTION_MEMORY, server.connection_memory_max);
     set_default_number(config, SETTING_IDLE_TIMEOUT, (uint64_t)(server.idle_timeout / TIME_NS_PER_MS));
     set_default_number(config, SETTING_SLOW_CALL, (uint64_t)(server.slow_call / TIME_NS_PER_MS));
+    set_default_number(config, SETTING_KEEPALIVE_INTERVAL, (uint64_t)(server.keepalive_interval / TIME_NS_PER_MS));
+    set_default_number(config, SETTING_KEEPALIVE_TIMEOUT, (uint64_t)(server.keepalive_timeout / TIME_NS_PER_MS));
     set_default_number(config, SETTING_WATCH_PROGRESS, (uint64_t)(server.watch_progress_interval / TIME_NS_PER_MS));
 }
 

@@ -146,6 +146,8 @@ void context_server_config(const struct config *config, const struct configurati
     out->audits_reads = config_number(config, SETTING_AUDIT_READS) != 0;
     out->has_console = config_number(config, SETTING_CONSOLE) != 0;
     out->slow_call = (time_ns)config_number(config, SETTING_SLOW_CALL) * TIME_NS_PER_MS;
+    out->keepalive_interval = (time_ns)config_number(config, SETTING_KEEPALIVE_INTERVAL) * TIME_NS_PER_MS;
+    out->keepalive_timeout = (time_ns)config_number(config, SETTING_KEEPALIVE_TIMEOUT) * TIME_NS_PER_MS;
     out->member.cluster_token = config_text(config, SETTING_CLUSTER_TOKEN);
     out->member.force_start = config_number(config, SETTING_FORCE_START) != 0;
     out->member.force_new_cluster = config_number(config, SETTING_FORCE_NEW_CLUSTER) != 0;

@@ -70,6 +70,7 @@ struct http2_call {
     bool proposed;   /* the call has proposed a command, so it is a write */
     bool has_effect; /* and that may have been applied */
     enum failover_kind failover;
+    enum caller_patience patience;
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
     size_t waiting_bytes, kept_bytes;
     const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
@@ -122,6 +123,7 @@ static void call_submit_request(struct http2_call *call, const struct awaited_re
 {
     struct awaited_request own = *request;
     own.deadline = call->deadline;
+    if (call->plain == NULL) own.caller.patience = call->patience;
     if (own.wait == API_PROPOSE) call->proposed = true;
     count_waiting(call, waiting_bytes);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
@@ -590,6 +592,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     }
     begin_audit(call, token);
     call->caller.load = &call->load;
+    call->caller.patience = call->patience;
     connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;
     if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* a transient error prevented authentication */
@@ -611,7 +614,7 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
     const struct connections *clients = call->client->clients;
     bool awaits_request = call->failover == FAILS_OVER_IF_POSSIBLE && call->method->stream == NULL;
     enum etcd_error rejection = ETCD_ERROR_NONE;
-    etcd_rejects_for_state(clients->api, call->method, &rejection);
+    etcd_rejects_for_state(clients->api, call->method, call->patience, &rejection);
     if (call->needs_leader && lacks_a_leader(clients) && (!awaits_request || rejection != ETCD_ERROR_NONE))
         rejection = ETCD_ERROR_NO_LEADER;
     if (rejection == ETCD_ERROR_NONE && call_has_alternative(call)) rejection = ETCD_ERROR_ELSEWHERE;
@@ -629,7 +632,7 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
 static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
-    if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
+    if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs, call->patience)) return false;
     /* The node has no replog yet, so defer the call indefinitely. The client hasn't received the HTTP/2 server preface,
        so it can still choose another node. */
     if (clients->api->kv == NULL) return true;
@@ -700,6 +703,11 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         fail_grpc_call(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
         return;
     }
+    if (call->failover == FAILS_OVER_UNKNOWN)
+        call->patience = patience_of_client(request->http->headers, request->http->header_count);
+    /* These calls are rejected before their message is read. */
+    if (call->method->stream != NULL || !clients->api->caught_up)
+        connection_note_request(client, &call->forwarded, request->path, bytes_of(NULL, 0), &call->patience);
     call->waits_for_node = should_hold_call(call, call->began);
     if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
     if (call->waits_for_node) {
@@ -745,6 +753,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
         return;
     }
     if (call->failover == FAILS_OVER_IF_POSSIBLE && reject_for_failover(call, message)) return;
+    connection_note_request(client, &call->forwarded, bytes_of_string(call->method->path), message, &call->patience);
     struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(client));
     struct load_step step = load_step_begin(clients->api->load);
@@ -933,6 +942,8 @@ void connection_http2_free(struct client_connection *client)
 
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
 {
+    client->http2->received_at = connection_now(client);
+    timer_stop(&client->http2->keepalive_timeout);
     size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
     if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked.is_set)
         connection_review_shedding(client);
@@ -1003,6 +1014,22 @@ static void shed_streams(struct client_connection *client, time_ns now)
     http2->stream_round_count += has_tried;
 }
 
+/* Pings a silent client, so that proxies keep its connection, and resets the connection if the client is gone. */
+static void send_keepalive(struct client_connection *client, time_ns now)
+{
+    const struct server_config *config = client->clients->config;
+    struct client_http2 *http2 = client->http2;
+    bool could_respond = http2->preface_sent && !client->paused;
+    if (!could_respond || config->keepalive_interval == 0 || config->keepalive_timeout == 0) {
+        timer_stop(&http2->keepalive_timeout);
+    } else if (timer_has_expired(http2->keepalive_timeout, now)) {
+        connection_drop(client);
+    } else if (!http2->keepalive_timeout.is_set && now >= http2->received_at + config->keepalive_interval) {
+        timer_set(&http2->keepalive_timeout, now + config->keepalive_timeout);
+        http2_ping(http2->grpc);
+    }
+}
+
 void connection_http2_sweep(struct client_connection *client, time_ns now)
 {
     const struct connections *clients = client->clients;
@@ -1016,6 +1043,7 @@ void connection_http2_sweep(struct client_connection *client, time_ns now)
 
     struct http2_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) sweep_call(call, now);
+    send_keepalive(client, now);
     if (http2_sweep(http2_of(client), now)) notify_output(client);
 }
 
@@ -1035,7 +1063,7 @@ void connection_http2_stop(struct client_connection *client)
     struct http2_call *call;
     LIST_FOREACH (call, &http2->listed, in_list) {
         if (call->plain != NULL && is_streaming_call(call)) api_stream_stop(&call->plain->call.api);
-        if (call->stream != NULL && !etcd_stream_ends(call->stream)) etcd_stream_fail(call->stream, ETCD_ERROR_STOPPED);
+        if (call->stream != NULL) etcd_stream_stop(call->stream);
     }
     http2_shutdown(http2_of(client));
     notify_output(client);

@@ -11,6 +11,7 @@ server_sources = files(
     'host_header_check.c',
     'http_call.c',
     'jwt.c',
+    'patience.c',
     'peer_questions.c',
     'scheduler.c',
     'server.c',

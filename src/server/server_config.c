@@ -25,7 +25,9 @@ void server_config_defaults(struct server_config *config)
         .connection_memory_max = UNLIMITED_BYTES,
         .idle_timeout = 600 * TIME_NS_PER_S,
         .watch_progress_interval = ETCD_WATCH_PROGRESS_INTERVAL_DEFAULT,
-        .slow_call = 300 * TIME_NS_PER_MS, /* as in etcd */
+        .slow_call = 300 * TIME_NS_PER_MS, /* these three as in etcd */
+        .keepalive_interval = 7200 * TIME_NS_PER_S,
+        .keepalive_timeout = 20 * TIME_NS_PER_S,
         .token_ttl = AUTH_TOKEN_TTL_DEFAULT,
     };
     member_config_defaults(&config->member);

@@ -43,11 +43,12 @@ struct server_config {
     time_ns idle_timeout;           /* how long a client connection may stay open without a request */
     time_ns watch_progress_interval;
     struct platform platform;
-    bool has_console;       /* serve the web console's pages */
-    bool serves_as_learner; /* as a learner, accept all requests, like a follower */
-    time_ns slow_call;      /* requests that take this long are logged; 0 disables that logging */
-    time_ns token_ttl;      /* how long an auth token stays valid after its last use */
-    bool audits_reads;      /* the audit log also records read-only requests */
+    bool has_console;                              /* serve the web console's pages */
+    bool serves_as_learner;                        /* as a learner, accept all requests, like a follower */
+    time_ns keepalive_interval, keepalive_timeout; /* of HTTP/2 pings to silent clients; 0 disables them */
+    time_ns slow_call; /* requests that take this long are logged; 0 disables that logging */
+    time_ns token_ttl; /* how long an auth token stays valid after its last use */
+    bool audits_reads; /* the audit log also records read-only requests */
     /* If not NULL, the node serves no data while authentication is off, and enables it with this password for root.
        Borrowed. A witness ignores it. */
     const char *root_password;

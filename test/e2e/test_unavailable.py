@@ -1,5 +1,8 @@
 """Tests that a member which is cut off says so, and what still works there."""
 
+import concurrent.futures
+import http.client
+import json
 import socket
 
 import cluster as e2e
@@ -8,20 +11,36 @@ from backup_reports import frame
 GO_CLIENT = {"client-api-version": "3.7"}
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 KEY, SERIALIZABLE = b"\x0a\x01k", b"\x38\x01"
+WATCH, CREATE = "/etcdserverpb.Watch/Watch", b"\x0a\x03" + KEY
+DATA, PING = 0, 6
 
 
-def grpc_call(node, path, message, metadata=None):
-    """Sends a call with a deadline of an hour. Returns whether it got a message, rather than only a status."""
+def grpc_frames(node, path, message, metadata=None, pongs=0):
+    """Sends a call with a deadline of an hour. Yields the types of its DATA frames and of pings, until it or the connection ends."""
     headers = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc", "grpc-timeout": "1H"}
     block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in {**headers, **(metadata or {})}.items()).encode("ascii")
     body = b"\0" + len(message).to_bytes(4, "big") + message
     with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
         connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block) + frame(0, 1, 1, body))
-        while True:
-            head = frames.read(9)
-            frames.read(int.from_bytes(head[:3], "big"))
-            if head[3] == 0 or (head[3] == 1 and head[4] & 1):  # DATA, or the HEADERS that end the stream
-                return head[3] == 0
+        while head := frames.read(9):
+            payload = frames.read(int.from_bytes(head[:3], "big"))
+            if head[3] == 1 and head[4] & 1:  # the HEADERS that end the stream
+                return
+            if head[3] == PING and (pongs := pongs - 1) >= 0:
+                connection.sendall(frame(PING, 1, 0, payload))
+            if head[3] in (DATA, PING):
+                yield head[3]
+
+
+def grpc_call(*arguments):
+    """Returns whether the call got a message, rather than only a status."""
+    return DATA in grpc_frames(*arguments)
+
+
+def json_watch(node, user_agent, **options):
+    connection = http.client.HTTPConnection(node.api_host, node.api_port, e2e.WAIT_S)
+    connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": "aw==", **options}}), {"User-Agent": user_agent, "Connection": "close"})
+    return connection.getresponse()
 
 
 class UnavailableTest(e2e.TestCase):
@@ -55,6 +74,57 @@ class UnavailableTest(e2e.TestCase):
             node.resume()
         e2e.wait_until(lambda: grpc_call(alone, RANGE, KEY), "a linearizable read")
         self.assertEqual(alone.request("GET", "/v1/data/k").json()["v"], "v")
+
+    def test_a_client_that_returns_or_never_resumes_waits_as_with_etcd(self):
+        cluster = self.cluster(3, {"api-timeout": 1000 * e2e.WAIT_S}).start()
+        cluster.wait_until_writable()
+        alone = cluster.followers()[0]
+        others = [node for node in cluster.nodes if node is not alone]
+        apisix, asking, etcd3gw = json_watch(alone, "lua"), json_watch(alone, "", progress_notify=True), json_watch(alone, "python-requests/2")
+        python = grpc_frames(alone, WATCH, CREATE, {"user-agent": "grpc-python/1"})
+        self.assertEqual(next(python), DATA)
+        for node in others:
+            node.pause()
+
+        created, last = map(json.loads, apisix)
+        self.assertTrue(created["result"]["created"])
+        self.assertEqual((last["error"]["http_code"], last["error"]["http_status"]), (503, "Service Unavailable"))
+        self.assertEqual(len(list(asking)), 3)
+        self.assertEqual(json_watch(alone, "Patroni/4").status, 503)
+        patroni = json_watch(alone, "Patroni/4")
+        for _ in range(2):
+            self.assertFalse(grpc_call(alone, PUT, KEY, GO_CLIENT))
+
+        puts = [lambda: grpc_call(alone, PUT, KEY), lambda: alone.request("POST", "/v3/kv/put", {"key": "aw=="}).status == 200]
+        self.assertEqual([put() for put in puts], [False, False])
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            repeated = [pool.submit(put) for put in puts]
+            e2e.wait_until(lambda: alone.metrics()["etcd_server_proposals_pending"] == 2, "both puts to wait")
+            self.assertEqual(alone.request("POST", "/v3/kv/put", {"key": "b3RoZXI="}).status, 503)
+            for node in others:
+                node.resume()
+            self.assertEqual([put.result() for put in repeated], [True, True])
+        for watch in (patroni, etcd3gw):
+            self.assertIn(b"events", watch.readline() + watch.readline())
+        self.assertEqual(next(python), DATA)
+
+    def test_a_stop_tells_only_those_watches_their_revision_that_use_it(self):
+        (node,) = self.cluster(1).start().nodes
+        e2e.wait_until_writable(node)
+        go, python = grpc_frames(node, WATCH, CREATE, GO_CLIENT), grpc_frames(node, WATCH, CREATE, {"user-agent": "grpc-python/1"})
+        self.assertEqual((next(go), next(python)), (DATA, DATA))
+        apisix = json_watch(node, "lua")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(node.stop)
+            self.assertEqual((list(go).count(DATA), list(python).count(DATA)), (1, 0))
+            self.assertEqual([list(json.loads(line)) for line in apisix], [["result"], ["error"]])
+
+    def test_a_silent_client_is_pinged_until_it_stops_responding(self):
+        (node,) = self.cluster(1, {"grpc-keepalive-interval": 100, "grpc-keepalive-timeout": 3000}).start().nodes
+        e2e.wait_until_writable(node)
+        frames = grpc_frames(node, WATCH, CREATE, pongs=4)
+        self.assertEqual([next(frames) for _ in range(6)], [DATA] + 5 * [PING])
+        self.assertRaises(ConnectionResetError, next, frames)
 
 
 if __name__ == "__main__":

@@ -52,10 +52,12 @@ bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method 
     return method->resumes && api_is_unavailable(api) && !etcd_is_learner(api);
 }
 
-bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum etcd_error *out)
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum caller_patience patience,
+                            enum etcd_error *out)
 {
     enum error error = api_check_state(api, method->needs);
-    if (error == ERR_OK && etcd_ends_when_unavailable(api, method)) error = replog_unavailable_error(api->replog);
+    if (error == ERR_OK && etcd_ends_when_unavailable(api, method) && !caller_would_wait(patience))
+        error = replog_unavailable_error(api->replog);
     if (error == ERR_OK) return false;
 
     /* Prefer the error "no leader", because only that error tells a client that the request had no effect.
@@ -213,7 +215,8 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     audit_note_message(call->awaited_request.caller.audit, method->request, message);
     if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
     enum etcd_error rejection;
-    if (etcd_rejects_for_state(api, method, &rejection)) return etcd_fail(call, rejection);
+    if (etcd_rejects_for_state(api, method, call->awaited_request.caller.patience, &rejection))
+        return etcd_fail(call, rejection);
     if (!method->for_learners && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (etcd_fail_if(call, api_check_request_size(api, &call->awaited_request.caller, message.size))) return API_DONE;
     call->awaits_recheck = etcd_needs_auth_recheck(api, method, &call->awaited_request.caller);
@@ -228,7 +231,8 @@ static enum api_wait begin_after_barrier(struct etcd_call *call)
 {
     enum etcd_error rejection;
     call->awaits_recheck = false;
-    if (etcd_rejects_for_state(call->api, call->method, &rejection)) return etcd_fail(call, rejection);
+    if (etcd_rejects_for_state(call->api, call->method, call->awaited_request.caller.patience, &rejection))
+        return etcd_fail(call, rejection);
 
     struct buffer message = call->message;
     call->message = (struct buffer){0};

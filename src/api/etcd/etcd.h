@@ -56,7 +56,8 @@ const struct etcd_method *etcd_method_of(struct bytes path);
    site, its clients have no other member, and their watches continue once the link is back. */
 bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method *method);
 /* Returns true, and sets *out, if api_check_state rejects a call of this method. */
-bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum etcd_error *out);
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum caller_patience patience,
+                            enum etcd_error *out);
 /* Returns true if a slow member may send the call to another one: it is about keys or leases, and not about this member. */
 bool etcd_is_sheddable(const struct etcd_method *method);
 /* Returns true if the duration of a call depends on others or on the size of the store, as with a lock or a snapshot. */

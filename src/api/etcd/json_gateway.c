@@ -88,7 +88,9 @@ static bool gateway_rejects_unparsed(const struct api_call *call, const struct e
 {
     if (method->stream == NULL && body_bytes <= API_ANONYMOUS_BYTES_MAX) return false;
     *out = ETCD_ERROR_LEARNER;
-    if (call->api->host->is_witness || etcd_rejects_for_state(call->api, method, out)) return true;
+    if (call->api->host->is_witness ||
+        etcd_rejects_for_state(call->api, method, call->awaited_request.caller.patience, out))
+        return true;
     *out = etcd_error_of(api_check_request_size(call->api, &call->awaited_request.caller, body_bytes));
     if (*out == ETCD_ERROR_REQUEST_TOO_LARGE)
         api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_REQUEST_SIZE);
@@ -345,6 +347,7 @@ void etcd_text_stream_open(struct api_call *call, const struct etcd_method *meth
     text->format = format;
     etcd_stream_open(call->api, method, &call->awaited_request.caller, &to_text, text, &text->stream);
     text->stream->fragments_only_revisions = format->fragments_only_revisions;
+    text->stream->is_json = format == &etcd_json_lines;
 }
 
 void etcd_text_stream_request(struct api_call *call, struct bytes message)
@@ -393,7 +396,7 @@ bool api_stream_ends(const struct api_call *call)
 
 void api_stream_stop(struct api_call *call)
 {
-    if (!api_stream_ends(call)) etcd_stream_fail(call->stream->stream, ETCD_ERROR_STOPPED);
+    etcd_stream_stop(call->stream->stream);
 }
 
 void api_stream_tick(struct api_call *call, time_ns now)
@@ -436,11 +439,12 @@ static bool text_stream_write_line(const struct etcd_method *method, struct byte
     return true;
 }
 
+/* lua-resty-etcd throws without the two HTTP fields, which etcd sent up to 3.5. */
 static void write_error_line(enum grpc_status status, struct bytes text, struct buffer *out)
 {
-    json_append_format(out, "{'error':");
-    etcd_error_write_json(status, text, out);
-    json_append_format(out, "}\n");
+    int http_code = etcd_error_http_status(status);
+    json_append_format(out, "{'error':{'code':%d,'message':%.*s,'http_code':%d,'http_status':%s}}\n", (int)status,
+                       JSON_BYTES(text), http_code, http1_reason(http_code));
 }
 
 const struct etcd_text_format etcd_json_lines = {.content_type = API_JSON,

@@ -18,6 +18,7 @@
 #define CORACLE_API_ETCD_STREAM_H
 
 #include "api/etcd/etcd.h"
+#include "base/timer.h"
 
 struct etcd_stream;
 
@@ -60,7 +61,9 @@ struct etcd_stream {
     struct bytes received; /* the encoded message; valid only during the `request` handler */
     /* For Watch: the client needn't join fragments, so `fragment` is set only where a revision continues. */
     bool fragments_only_revisions;
-    bool finished; /* nothing more may be sent; the only remaining event is `close` */
+    bool is_json;      /* the client uses the JSON gateway */
+    struct timer stay; /* a client that has returned is not sent away again while it runs */
+    bool finished;     /* nothing more may be sent; the only remaining event is `close` */
 };
 
 /* ---- for the transport (struct api_carrier) ---- */
@@ -79,6 +82,8 @@ bool etcd_stream_ends(const struct etcd_stream *stream);
 
 /* Ends a stream whose method `resumes` with the error, which should be UNAVAILABLE. Does nothing to other streams. */
 void etcd_stream_send_away(struct etcd_stream *stream, enum etcd_error error);
+/* Called at shutdown. Ends the stream unless it would end by itself. */
+void etcd_stream_stop(struct etcd_stream *stream);
 
 /* These functions deliver events to the method, unless it has finished. If the method has one_request set, it gets only
    the first message. The client's permissions are checked again (etcd_check_caller) before each message, result and

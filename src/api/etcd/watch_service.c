@@ -763,13 +763,15 @@ static void watch_on_close(struct etcd_stream *base)
 }
 
 /* A client resumes after the last revision that it was told of. For a quiet key, that may have been compacted. Each
-   watch is told separately, because npm's etcd3 crashes on a notification for the whole stream. */
+   watch is told separately, because npm's etcd3 crashes on a notification for the whole stream. APISIX
+   throws or reloads on one that it hasn't asked for, and clients that never resume have no use for it. */
 static void watch_on_leave(struct etcd_stream *base)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct hash_cursor cursor = {0};
     for (struct stream_watch *watch; api_has_store(base->api) && (watch = next_watch(stream, &cursor)) != NULL;) {
-        if (is_up_to_date(stream, watch)) respond_progress(stream, watch->id);
+        bool is_welcome = watch->notifies || (!base->is_json && base->caller.patience != CALLER_STAYS);
+        if (is_welcome && is_up_to_date(stream, watch)) respond_progress(stream, watch->id);
     }
 }
 

@@ -526,7 +526,8 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "console") == 0) return "etcd-console";
     if (flag == FLAG_LOG_FORMAT)
         etcd_add_problem(given, flag, "is neither json nor console", "use one of these values");
-    if (flag != FLAG_PROGRESS && flag != FLAG_SLOW_CALL) return value;
+    if (!etcd_flag_is_duration(flag)) return value;
+    if (strcmp(value, "0") == 0) value = "0s"; /* the only duration that Go accepts without a unit */
     if (options_parse_number(value, &number) || !settings_parse_duration(value, UINT32_MAX, &number)) {
         etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
         return NULL;

@@ -96,7 +96,7 @@ static void store_yaml_value(struct yaml_reader *reader, const struct yaml_locat
     } else if (!append_yaml_value(reader, value, &text)) {
         add_yaml_problem(reader, location, "is neither a string nor a list of strings", "write KEY: VALUE");
     } else {
-        if ((flag == FLAG_PROGRESS || flag == FLAG_SLOW_CALL) && text.size > 0 && text.data[text.size - 1] <= '9')
+        if (etcd_flag_is_duration(flag) && text.size > 0 && text.data[text.size - 1] <= '9')
             buffer_append_string(&text, "ns");
         buffer_append_byte(&text, '\0');
         append_yaml_location(reader, location, &from);

@@ -29,6 +29,8 @@ enum etcd_flag_number {
     FLAG_STREAMS,
     FLAG_PROGRESS,
     FLAG_SLOW_CALL,
+    FLAG_KEEPALIVE_INTERVAL,
+    FLAG_KEEPALIVE_TIMEOUT,
     FLAG_LOG_LEVEL,
     FLAG_LOG_FORMAT,
     FLAG_LOG_OUTPUTS,
@@ -61,5 +63,11 @@ unsigned etcd_flag_find(struct bytes name);
 /* Normalizes the Go and YAML spellings of a boolean to the static string "true" or "false". Returns NULL if the text is
    neither. */
 const char *etcd_switch(const char *text);
+
+static inline bool etcd_flag_is_duration(size_t flag)
+{
+    return flag == FLAG_PROGRESS || flag == FLAG_SLOW_CALL || flag == FLAG_KEEPALIVE_INTERVAL ||
+           flag == FLAG_KEEPALIVE_TIMEOUT;
+}
 
 #endif

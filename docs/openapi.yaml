@@ -416,7 +416,7 @@ paths:
       parameters:
         - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, minimum: 1, maximum: 900, default: 6}}
         - {name: until, in: query, description: 'Its end, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
-        - {name: client, in: query, description: 'Only the load of this client id, user or host', schema: {type: string}}
+        - {name: client, in: query, description: 'Only the load of this client id, user, host or program', schema: {type: string}}
         - {name: limit, in: query, description: The most rows in a list, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
         - {name: hide_prefixes, in: query, description: Leaves out keys and prefixes, schema: {type: boolean, default: false}}
       responses:

@@ -259,12 +259,6 @@ static inline struct audit_client connection_for_audit(const struct client_conne
     };
 }
 
-/* Counts a rejection that has no call, or the connection's eviction. */
-static inline void connection_count_rejection(const struct client_connection *client, enum limit limit)
-{
-    rejections_add(&client->clients->api->host->rejections, limit, client->identity, 1);
-}
-
 /* Writes an audit line for a request that was rejected before it could be parsed. */
 static inline void connection_audit_unreadable(const struct client_connection *client,
                                                const struct forwarded_client *forwarded, enum error error)
@@ -351,6 +345,8 @@ struct load_client *connection_identify_program(struct client_connection *client
                                                 const struct http1_header *headers, size_t count);
 /* Corrects that user once the call is authenticated. `user_id` is 0 if there is none. */
 void connection_identify_user(struct client_connection *client, struct load_call *call, uint64_t user_id);
+/* Counts a rejection that has no call, or the connection's eviction. */
+void connection_count_rejection(const struct client_connection *client, enum limit limit);
 /* Ends the record, if it is in use, and logs the call if it was slow. */
 void connection_end_load(const struct client_connection *client, struct load_call *call);
 

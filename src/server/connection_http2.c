@@ -145,7 +145,8 @@ static void count_call_end(struct http2_call *call, enum grpc_status status)
     call->is_counted = false;
     call->calls->handled[status]++;
     duration_histogram_add(&call->calls->durations, now - call->began);
-    bool is_normal_end = status == GRPC_OK || (status == GRPC_CANCELLED && call->load.is_open_ended);
+    bool was_served = call->load.is_open_ended || call->load.phase == LOAD_IN_SENDING;
+    bool is_normal_end = status == GRPC_OK || (status == GRPC_CANCELLED && was_served);
     if (!is_normal_end) load_count_error(&call->load, grpc_status_name(status));
 }
 
@@ -793,6 +794,7 @@ static void http2_on_closed(void *user, struct http2_stream *http, uint32_t erro
     struct http2_call *call = http2_stream_user(http);
     enum error rejection = grpc_rejection(http);
     if (rejection != ERR_OK) audit_rejected(call->caller.audit, rejection);
+    if (rejection != ERR_OK) load_count_error(&call->load, error_code(rejection));
     if (rejection == ERR_TOO_LARGE) api_count_rejection(call->client->clients->api, &call->load, LIMIT_REQUEST_SIZE);
     if (rejection == ERR_OVERLOADED) api_count_rejection(call->client->clients->api, &call->load, LIMIT_STREAMS);
     http2_call_free(call);

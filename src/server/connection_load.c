@@ -91,3 +91,13 @@ void connection_end_load(const struct client_connection *client, struct load_cal
         load_call_end(call, connection_now(client), threshold > 0 ? threshold - TIME_NS_PER_MS : TIME_NS_NEVER);
     if (slow != NULL) log_slow_request(client, slow, call->method, call->error != NULL ? call->error : "OK");
 }
+
+void connection_count_rejection(const struct client_connection *client, enum limit limit)
+{
+    struct load_call call = {0};
+    load_call_begin(&call, client->clients->api->load, load_client_ref(client->identity), connection_now(client));
+    load_set_method(&call, "(rejected at a limit)", true);
+    load_count(&call, LOAD_ERRORS, 1);
+    api_count_rejection(client->clients->api, &call, limit);
+    connection_end_load(client, &call);
+}

@@ -58,6 +58,7 @@ class LoadTest(test_cli.CommandLine):
         for i in range(7):
             self.run_ok("put", f"/shop/carts/{i}", "secret")
         self.run_ok("bench", "--grpc", "--op=fill", "--keys=5000", "--keep", "--quiet", "--target=all")
+        self.assertEqual(self.nodes.nodes[0].request("PUT", "/v1/data/huge", headers={"Content-Length": 10**9}).status, 413)
         everything = json.dumps({"key": encoded("0"), "range_end": encoded("g\0")}).encode()
         with urllib.request.urlopen(f"http://{self.nodes.nodes[1].endpoint()}/v3/kv/range", everything) as response:
             large = response.read()
@@ -70,6 +71,7 @@ class LoadTest(test_cli.CommandLine):
         self.counted("requests", request="watch in /shop/carts/", requests=1, events=7)
         self.counted("prefixes", "since=2", prefix="/shop/idle/", watches=2)
         self.counted("prefixes", "since=2", prefix="/many/", watches=16)
+        self.counted("requests", request="(rejected at a limit)", errors=1)
         (watcher,) = [row for row in self.counted("clients", program="watcher", requests=3)["clients"] if row["program"] == "watcher"]
         opened = self.load(f"since=900&client={watcher['id']}")
         self.assertCountEqual([row["request"] for row in opened["requests"]], ["watch in /shop/carts/", "watch in /shop/idle/"])

@@ -9,6 +9,7 @@
 
 #define ANY "*"
 #define MEDIAN_SAMPLE_COUNT 15u
+#define DIVERSITY_SAMPLE_COUNT 32u
 /* Idle watches cause no work, but their owner should keep its row. */
 #define WATCH_SECOND_WEIGHT 1000u
 
@@ -56,6 +57,7 @@ size_t load_first_segment_bytes(struct bytes key)
 bool load_client_matches(const struct load_client *client, const char *text)
 {
     if (text[0] == '\0' || strcmp(text, client->user) == 0 || strcmp(text, client->host) == 0) return true;
+    if (strcmp(text, client->program) == 0) return true;
     char id[17];
     if (strlen(text) != sizeof id - 1) return false;
     text_format(id, sizeof id, "%016" PRIx64, client->id);
@@ -121,6 +123,28 @@ static void generalize_client(struct load_client *client, enum fold_level level)
     load_client_set_id(client);
 }
 
+static const char *text_at_level(const struct load_row *row, enum fold_level level)
+{
+    const char *texts[FOLD_LEVEL_COUNT] = {row->request.prefix, row->request.prefix, row->client.program,
+                                           row->client.host,    row->client.user,    row->request.method};
+    return texts[level];
+}
+
+/* Returns true if few of the newest light rows have the same text at this level as their neighbor. */
+static bool is_diverse(const struct load_table *table, enum fold_level level)
+{
+    uint32_t count = 0, same_count = 0;
+    const char *previous = "";
+    for (uint32_t i = table->count; i > 0 && count < DIVERSITY_SAMPLE_COUNT; i--) {
+        if (row_weight(&table->rows[i - 1]) > table->folded_work) continue;
+        const char *text = text_at_level(&table->rows[i - 1], level);
+        same_count += strcmp(text, previous) == 0;
+        previous = text;
+        count++;
+    }
+    return same_count <= count / 8;
+}
+
 /* Generalizes the light rows by one level, and merges those that have become equal. */
 static void fold_by_level(struct load_table *table, enum fold_level level)
 {
@@ -162,8 +186,11 @@ static void fold_light_rows(struct load_table *table)
 
     uint32_t light_count = 0;
     for (uint32_t i = 0; i < table->count; i++) light_count += row_weight(&table->rows[i]) <= table->folded_work;
-    for (enum fold_level level = 0; level < FOLD_LEVEL_COUNT && table->count > LOAD_ROWS_MAX - light_count / 2; level++)
-        fold_by_level(table, level);
+
+    /* The first round spares what the rows have in common, such as the program of a fleet. */
+    for (uint32_t i = 0; i < 2 * FOLD_LEVEL_COUNT && table->count > LOAD_ROWS_MAX - light_count / 2; i++) {
+        if (i >= FOLD_LEVEL_COUNT || is_diverse(table, i)) fold_by_level(table, i % FOLD_LEVEL_COUNT);
+    }
 }
 
 void load_table_add(struct load_table *table, const struct load_row *row)

@@ -147,7 +147,7 @@ static inline bool load_summary_wants_slow(const struct load_summary *summary, u
 }
 void load_summary_add_slow(struct load_summary *summary, const struct load_slow_request *slow);
 
-/* Adds another summary. Unless `client` is "", takes only the clients that have it as their user, host, or ID in 16 hex
+/* Adds another summary. Unless `client` is "", takes only the clients that have it as their user, host, program, or ID in 16 hex
    digits; the totals and the table by request are still those of all clients. */
 void load_summary_merge(struct load_summary *summary, const struct load_summary *other, const char *client);
 bool load_client_matches(const struct load_client *client, const char *text);

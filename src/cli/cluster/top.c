@@ -286,7 +286,8 @@ static int run_top(struct call_run *run)
         return cli_fail(CLI_USAGE, "unknown view \"%s\"; use clients, prefixes, requests or slowest", view);
     if (!top_parse_age("since", since_flag, &top.since_s)) return CLI_USAGE;
     if (!top_parse_age("until", until_flag, &top.until_s)) return CLI_USAGE;
-    if (top.since_s <= top.until_s) return cli_fail(CLI_USAGE, "--since must be longer ago than --until");
+    if (top.since_s <= top.until_s)
+        return cli_fail(CLI_USAGE, "--since must be longer ago than --until, which is now by default");
 
     /* A period in the past would slide away from what the user wants to see, so it is printed once. */
     bool prints_once = once_flag || run->remote.json || top.until_s > 0;
@@ -308,7 +309,7 @@ static const struct option_row top_flags[] = {
     OPT_TEXT("since", &since_flag, "DURATION",
              "Begin this long ago, up to 15m. The default is 6s, or 15m with --until."),
     OPT_TEXT("until", &until_flag, "DURATION", "End this long ago, and print once."),
-    OPT_TEXT("client", &client_flag, "NAME", "Show only the load of this user, host or client id."),
+    OPT_TEXT("client", &client_flag, "NAME", "Show only the load of this user, host or program."),
     OPT_SWITCH("once", &once_flag, "Print once, also in a terminal."),
 };
 

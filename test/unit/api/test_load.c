@@ -141,6 +141,8 @@ TEST(in_a_crowd_counts_are_exact_or_marked_and_a_late_culprit_comes_first)
     assert_int_equal(requests_in(response, "clients"), CALLS);
     assert_int_equal(requests_in(response, "requests"), CALLS);
     assert_string_equal(json_get_text(row_at(response, "clients", 0), "host"), "*");
+    assert_string_equal(json_get_text(row_at(response, "clients", 0), "program"), "app");
+    assert_string_equal(json_get_text(row_at(response, "clients", 0), "mostly"), "get in /t/*");
     assert_string_equal(json_get_text(row_at(response, "clients", 1), "host"), "0");
     assert_true(json_get_integer(row_at(response, "clients", 1), "requests") > sent[0] * 9 / 10);
     assert_string_equal(json_get_text(row_at(response, "prefixes", 1), "prefix"), "/t/0/");

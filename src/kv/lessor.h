@@ -68,7 +68,7 @@
  *
  * A lease can expire late. Each leader change adds the time without a leader, plus up to about a third of the old
  * leader's tenure, or one second if that is more. Checkpoints exclude the grace period, so it doesn't accumulate.
- * A pause of the leader's process adds its length, as when the host of all members is migrated.
+ * A long pause of the leader's process adds its length, as when the host of all members is migrated.
  *
  * ---- Limits ----
  *

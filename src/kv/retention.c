@@ -68,13 +68,17 @@ static time_ns retention_interval(const struct kv *kv)
     return MIN(kv->config.history_age, RETENTION_AGE_INTERVAL_MAX);
 }
 
-/* Returns the revision that halves the history, if that is due without a configured rule. Otherwise returns 0. */
-static store_revision halving_revision(const struct kv *kv)
+/* Returns the revision that halves the history, but at most `kept`, if that is due without a configured rule. Otherwise
+   returns 0. */
+static store_revision halving_revision(const struct kv *kv, store_revision kept)
 {
     uint64_t bytes = store_history_bytes(kv->store), share = kv->memory.measured.limit_bytes / RETENTION_MEMORY_SHARE;
     uint64_t large_bytes = MIN(MAX(share, RETENTION_LARGE_BYTES_MIN), RETENTION_LARGE_BYTES_MAX);
     if (bytes < large_bytes || bytes < 2 * kv->retention.left_bytes) return 0;
-    return store_revision_within_budget(kv->store, bytes / 2);
+
+    /* After a burst, hardly anything is old enough. Dropping that would disturb clients for nothing. */
+    if (kept < store_revision_within_budget(kv->store, bytes - bytes / BUDGET_SHARE_FREED)) return 0;
+    return MIN(kept, store_revision_within_budget(kv->store, bytes / 2));
 }
 
 static void retention_report_early(struct kv *kv, store_revision revision, uint64_t limit, bool is_for_memory)
@@ -106,7 +110,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
     store_revision kept = compactable_revision(kv);
     bool due = !timer_is_running(retention->due, kv->time->now);
     store_revision revision = due ? kept : 0;
-    if (interval == 0 && kept > store_compacted_revision(kv->store)) revision = MIN(kept, halving_revision(kv));
+    if (interval == 0) revision = halving_revision(kv, kept);
     uint64_t limit = quota_history_limit(kv);
     bool is_early = false;
     if (store_history_bytes(kv->store) > limit) {

@@ -162,7 +162,7 @@ static void replog_detect_pause(struct replog *replog, struct replog_effects *ef
     replog->last_event_at = now;
     if (!was_paused) return;
     PROBE(PAUSE_DETECTED);
-    replog->current.paused_total += now - expected;
+    if (now - expected >= replog->config.raft.election_timeout) replog->current.paused_total += now - expected;
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_RESUMED}, effects);
 }
 

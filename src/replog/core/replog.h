@@ -82,10 +82,10 @@ struct replog_current {
     bool diverged;        /* this member's state differs from the other members', so it serves no requests */
     bool disk_full;       /* as the leader, this member rejects commands that may grow the state */
     bool disk_exhausted;  /* it rejects all commands: the log has only space for elections */
-    bool unavailable;     /* the host should reject requests with replog_unavailable_error; they would time out */
+    bool unavailable;     /* the host must reject its clients' requests, with replog_unavailable_error */
     bool sheds;           /* this member is slow, so the host should send away the clients that have other endpoints */
     time_ns pause;        /* for how long this process has recently been paused at a time (health.h) */
-    time_ns paused_total; /* the part of `now` for which this process has certainly been paused */
+    time_ns paused_total; /* the sum of its pauses that lasted at least an election timeout */
     /* The state was released (restore.release), and the snapshot that replaces it isn't installed yet. The host must
        serve no data, not even for a read that has succeeded. */
     bool released;

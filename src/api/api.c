@@ -59,10 +59,10 @@ enum error api_check_state(const struct api *api, enum api_needs needs)
     return state->leader == 0 ? ERR_NO_LEADER : ERR_NOT_READY;
 }
 
-bool api_is_worth_waiting(const struct api *api, enum api_needs needs, enum caller_patience patience)
+bool api_is_worth_waiting(const struct api *api, enum api_needs needs)
 {
     /* Clients come to a removed node until its probes have failed. They should try another node at once. */
-    if (api->host->is_dormant || (api_is_unavailable(api) && !caller_would_wait(patience))) return false;
+    if (api->host->is_dormant || api_is_unavailable(api)) return false;
 
     enum error error = api_check_state(api, needs);
     return error == ERR_NO_LEADER || error == ERR_NOT_READY;

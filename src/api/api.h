@@ -207,8 +207,8 @@ bool api_awaits_auth(const struct api *api);
  */
 enum error api_check_state(const struct api *api, enum api_needs needs);
 /* Returns true if api_check_state fails now, but may succeed later. The server then defers the request for a limited
-   time, or until the node is unavailable if the client wouldn't wait then. */
-bool api_is_worth_waiting(const struct api *api, enum api_needs needs, enum caller_patience patience);
+   time, or until the node is unavailable. */
+bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
 
 /*
  * Returns the size of the largest request body that an HTTP parser should accept: the largest value and key as base64,

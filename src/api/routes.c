@@ -190,12 +190,12 @@ enum api_needs api_needs_of(const struct http1_request *request)
     return route != NULL ? needs_of_route(route) : API_NEEDS_NOTHING;
 }
 
-bool api_should_wait(const struct api *api, const struct http1_request *request, enum caller_patience patience)
+bool api_should_wait(const struct api *api, const struct http1_request *request)
 {
-    if (api->host->is_witness || !api_is_worth_waiting(api, API_NEEDS_CATCH_UP, patience)) return false;
+    if (api->host->is_witness || !api_is_worth_waiting(api, API_NEEDS_CATCH_UP)) return false;
     const struct route *route = find_route(request->path, METHOD(request->method));
     if (api->kv == NULL && route != NULL && !(route->properties & MAY_WAIT)) return false;
-    return api_is_worth_waiting(api, api_needs_of(request), patience);
+    return api_is_worth_waiting(api, api_needs_of(request));
 }
 
 bool api_is_status(const struct http1_request *request)

@@ -55,7 +55,7 @@ bool api_is_status(const struct http1_request *request);
 enum api_needs api_needs_of(const struct http1_request *request);
 /* Returns true if api_begin would reject the request only because the node has no replog yet, or hasn't caught up. The
    server then defers the request for a limited time. */
-bool api_should_wait(const struct api *api, const struct http1_request *request, enum caller_patience patience);
+bool api_should_wait(const struct api *api, const struct http1_request *request);
 
 /* Starts handling an HTTP request. Returns what the call waits for, or API_DONE if the response is complete. `request`
    is borrowed until the function returns. */

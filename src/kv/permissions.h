@@ -18,19 +18,6 @@ struct lease;
    of ID. */
 #define CALLER_ORIGIN_BIT (1ull << 63)
 
-/* What a client does when a member can't serve it (server/patience.h). */
-enum caller_patience {
-    CALLER_LEAVES,   /* it handles any rejection well: etcd's Go client, Coracle's own, and those of REST */
-    CALLER_UNTRIED,  /* it may have another member, so it is rejected */
-    CALLER_RETURNED, /* it has repeated a rejected request, which now waits for the request timeout */
-    CALLER_STAYS,    /* its library would never reopen a stream, so streams stay open, and requests wait */
-};
-
-static inline bool caller_would_wait(enum caller_patience patience)
-{
-    return patience == CALLER_RETURNED || patience == CALLER_STAYS;
-}
-
 /* The identity behind a request. Without credentials, all fields but `origin` are zero. */
 struct caller {
     uint64_t user;      /* the user's ID */
@@ -44,7 +31,7 @@ struct caller {
        arrived. If authentication is enabled by the time that permissions are checked, the request fails with
        ERR_NOT_READY, so that the client retries. */
     bool unchecked;
-    enum caller_patience patience;
+    bool never_resumes; /* the client wouldn't reopen a stream, so an unavailable member keeps it open */
     /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */
     struct audit_call *audit;
     struct load_call *load; /* its record for `coracle top` (api/status/load.h), or NULL; borrowed likewise */

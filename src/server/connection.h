@@ -52,7 +52,6 @@ struct http_call {
     struct http1_request *held;
     bool waits_for_node;
     time_ns began;
-    enum caller_patience patience;
     struct load_call load;
 };
 
@@ -182,7 +181,6 @@ struct connections {
     bool is_impaired;    /* at the last tick, this member was shedding clients, or was unavailable */
     struct timer failover_timer;   /* the first failover_check_deadline */
     struct hash_table shed_rounds; /* by address */
-    struct patience patience;
     struct staying_clients staying;
     struct timer staying_log;          /* set while this member sheds */
     struct timer sweep;                /* set while connections are open */
@@ -232,17 +230,6 @@ static inline uint64_t connection_origin(const struct client_connection *client,
                                          const struct forwarded_client *forwarded)
 {
     return forwarded->address[0] != '\0' ? forwarded->origin | CALLER_ORIGIN_BIT : client->flow.origin;
-}
-
-/* Changes *patience if the request repeats one that this member has rejected as unavailable. */
-static inline void connection_note_request(const struct client_connection *client,
-                                           const struct forwarded_client *forwarded, struct bytes path,
-                                           struct bytes body, enum caller_patience *patience)
-{
-    if (*patience != CALLER_UNTRIED || !api_is_unavailable(client->clients->api)) return;
-    /* A serializable read is rejected only once the store is released, so earlier ones don't count then. */
-    uint64_t sender = connection_origin(client, forwarded) + api_has_store(client->clients->api);
-    *patience = patience_note_request(&client->clients->patience, sender, path, body, connection_now(client));
 }
 
 /* Describes a request's client for the audit log. The result is borrowed from the arguments. */

@@ -70,7 +70,7 @@ struct http2_call {
     bool proposed;   /* the call has proposed a command, so it is a write */
     bool has_effect; /* and that may have been applied */
     enum failover_kind failover;
-    enum caller_patience patience;
+    bool never_resumes;                  /* as in struct caller */
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
     size_t waiting_bytes, kept_bytes;
     const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
@@ -123,7 +123,6 @@ static void call_submit_request(struct http2_call *call, const struct awaited_re
 {
     struct awaited_request own = *request;
     own.deadline = call->deadline;
-    if (call->plain == NULL) own.caller.patience = call->patience;
     if (own.wait == API_PROPOSE) call->proposed = true;
     count_waiting(call, waiting_bytes);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
@@ -388,7 +387,7 @@ static struct bytes text_for_failover(struct http2_call *call, struct bytes text
 static bool should_repeat_login(const struct http2_call *call, enum grpc_status status, struct bytes text)
 {
     if (status == GRPC_OK || call->failover != FAILS_OVER_IF_POSSIBLE) return false;
-    if (strcmp(call->method->path, "/etcdserverpb.Auth/Authenticate") != 0) return false;
+    if (!etcd_is_login(call->method)) return false;
     if (status == GRPC_UNAVAILABLE) return !bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_NO_LEADER)));
     return bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS)));
 }
@@ -593,7 +592,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     }
     begin_audit(call, token);
     call->caller.load = &call->load;
-    call->caller.patience = call->patience;
+    call->caller.never_resumes = call->never_resumes;
     connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;
     if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* a transient error prevented authentication */
@@ -615,7 +614,7 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
     const struct connections *clients = call->client->clients;
     bool awaits_request = call->failover == FAILS_OVER_IF_POSSIBLE && call->method->stream == NULL;
     enum etcd_error rejection = ETCD_ERROR_NONE;
-    etcd_rejects_for_state(clients->api, call->method, call->patience, &rejection);
+    etcd_rejects_for_state(clients->api, call->method, call->never_resumes, &rejection);
     if (call->needs_leader && lacks_a_leader(clients) && (!awaits_request || rejection != ETCD_ERROR_NONE))
         rejection = ETCD_ERROR_NO_LEADER;
     if (rejection == ETCD_ERROR_NONE && call_has_alternative(call)) rejection = ETCD_ERROR_ELSEWHERE;
@@ -633,7 +632,10 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
 static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
-    if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs, call->patience)) return false;
+    if (call->never_resumes && etcd_is_watch(call->method) && !call->needs_leader &&
+        patience_holds_watches(clients->api))
+        return now < call->deadline;
+    if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
     /* The node has no replog yet, so defer the call indefinitely. The client hasn't received the HTTP/2 server preface,
        so it can still choose another node. */
     if (clients->api->kv == NULL) return true;
@@ -704,11 +706,8 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         fail_grpc_call(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
         return;
     }
-    if (call->failover == FAILS_OVER_UNKNOWN)
-        call->patience = patience_of_client(request->http->headers, request->http->header_count);
-    /* These calls are rejected before their message is read. */
-    if (call->method->stream != NULL || !clients->api->caught_up)
-        connection_note_request(client, &call->forwarded, request->path, bytes_of(NULL, 0), &call->patience);
+    call->never_resumes =
+        call->method->resumes && patience_never_resumes(request->http->headers, request->http->header_count);
     call->waits_for_node = should_hold_call(call, call->began);
     if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
     if (call->waits_for_node) {
@@ -754,7 +753,6 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
         return;
     }
     if (call->failover == FAILS_OVER_IF_POSSIBLE && reject_for_failover(call, message)) return;
-    connection_note_request(client, &call->forwarded, bytes_of_string(call->method->path), message, &call->patience);
     struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(client));
     struct load_step step = load_step_begin(clients->api->load);

@@ -192,10 +192,11 @@ static void connections_on_drained(void *user)
 }
 
 /* A client that still wants the response half-closes right behind its request. One that does so later has timed out. */
-static bool has_given_up_login(const struct client_connection *client)
+static bool has_given_up_waiting(const struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
-    if (http1->pending.number == 0 || !http1->pending.is_password) return false;
+    bool awaits_login = http1->pending.number != 0 && http1->pending.is_password;
+    if (!awaits_login && !http1->call.waits_for_node) return false;
     return connection_now(client) > http1->call.began + TIME_NS_PER_S / 2;
 }
 
@@ -204,7 +205,7 @@ static void connections_on_ended(void *user)
 {
     struct client_connection *client = user;
     client->ended = true;
-    if (client->http1 != NULL && (connection_http1_is_endless(client) || has_given_up_login(client))) {
+    if (client->http1 != NULL && (connection_http1_is_endless(client) || has_given_up_waiting(client))) {
         /* If the response is an unbounded stream, such as a watch, assume that the client is gone. The stream might
            never send again, and then no failed write would reveal that the client has disconnected. */
         connection_drop(client);

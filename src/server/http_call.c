@@ -44,8 +44,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     struct caller *caller = &call->api.awaited_request.caller;
     struct forwarded_client forwarded = connection_forwarded_client(client, request->headers, request->header_count);
     uint64_t origin = connection_origin(client, &forwarded);
-    struct awaited_request awaited_request = {
-        .wait = API_DONE, .caller = {.origin = origin, .patience = call->patience, .load = &call->load}};
+    struct awaited_request awaited_request = {.wait = API_DONE, .caller = {.origin = origin, .load = &call->load}};
     bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client),
                                                 &client->flow, result, caller, &awaited_request);
     if (!is_known) {
@@ -58,7 +57,8 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         *caller = (struct caller){.problem = ERR_OVERLOADED};
     }
     caller->origin = origin;
-    caller->patience = call->patience;
+    caller->never_resumes =
+        etcd_is_json_path(request->path) && patience_never_resumes(request->headers, request->header_count);
     caller->load = &call->load;
     connection_identify_user(client, &call->load, caller->user);
     if (!api_is_check(request->path)) authenticator_set_owner(clients->authenticator, caller, &client->flow);
@@ -83,6 +83,13 @@ static void begin_held(struct http_call *call, const struct kv_result *result)
     mem_free(held);
 }
 
+/* Returns for how long after its arrival the request is deferred, as things stand. */
+static time_ns hold_time(const struct connections *clients, const struct http1_request *request)
+{
+    time_ns timeout = clients->config->api_timeout;
+    return api_should_wait(clients->api, request) ? timeout : patience_hold_time(clients->api, request, timeout);
+}
+
 void http_call_begin(struct http_call *call, const struct http1_request *request)
 {
     struct connections *clients = call->client->clients;
@@ -97,11 +104,7 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
                     call->began);
     load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
 
-    bool is_gateway = etcd_is_json_path(request->path);
-    call->patience = is_gateway ? patience_of_client(request->headers, request->header_count) : CALLER_LEAVES;
-    connection_note_request(call->client, &forwarded, request->path, request->body, &call->patience);
-    call->waits_for_node =
-        api_should_wait(clients->api, request, call->patience) && call->functions->hold(call, request);
+    call->waits_for_node = hold_time(clients, request) > 0 && call->functions->hold(call, request);
     if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);
 }
 
@@ -127,8 +130,7 @@ bool http_call_wait_is_over(const struct http_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
     if (!call->waits_for_node) return false;
-    return clients->stopped || now >= call->began + clients->config->api_timeout ||
-           !api_should_wait(clients->api, call->held, call->patience);
+    return clients->stopped || now - call->began >= hold_time(clients, call->held);
 }
 
 void http_call_resume_held(struct http_call *call)

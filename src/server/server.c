@@ -120,12 +120,10 @@ static time_ns now_of(const struct server *server)
 /* ---- clients ---- */
 
 /* Returns the deadline to pass to the replog. Returns 0, which selects the default timeout, if the client set no
-   deadline, or if its deadline exceeds a configured maximum (api_timeout_is_limit). On an
-   unavailable member, the default is always the maximum. */
+   deadline, or if its deadline exceeds a configured maximum (api_timeout_is_limit). */
 static time_ns deadline_of(const struct server *server, time_ns wanted)
 {
-    bool is_limited = server->config.api_timeout_is_limit || api_is_unavailable(&server->api);
-    bool too_late = is_limited && wanted > now_of(server) + server->config.api_timeout;
+    bool too_late = server->config.api_timeout_is_limit && wanted > now_of(server) + server->config.api_timeout;
     return too_late || wanted == TIME_NS_NEVER ? 0 : wanted;
 }
 
@@ -189,7 +187,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     if (request->wait == API_ASK_PEERS)
         return peer_questions_add(&server->questions, number, request->key, now_of(server));
     enum error unavailable = replog_unavailable_error(server->api.replog);
-    if (unavailable != ERR_OK && !caller_would_wait(request->caller.patience)) {
+    if (unavailable != ERR_OK) {
         if (request->command != NULL) entry_unref(request->command);
         return unavailable;
     }

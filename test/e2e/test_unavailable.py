@@ -75,7 +75,7 @@ class UnavailableTest(e2e.TestCase):
         e2e.wait_until(lambda: grpc_call(alone, RANGE, KEY), "a linearizable read")
         self.assertEqual(alone.request("GET", "/v1/data/k").json()["v"], "v")
 
-    def test_a_client_that_returns_or_never_resumes_waits_as_with_etcd(self):
+    def test_each_client_is_treated_as_its_retry_code_needs(self):
         cluster = self.cluster(3, {"api-timeout": 1000 * e2e.WAIT_S}).start()
         cluster.wait_until_writable()
         alone = cluster.followers()[0]
@@ -90,21 +90,20 @@ class UnavailableTest(e2e.TestCase):
         self.assertTrue(created["result"]["created"])
         self.assertEqual((last["error"]["http_code"], last["error"]["http_status"]), (503, "Service Unavailable"))
         self.assertEqual(len(list(asking)), 3)
-        self.assertEqual(json_watch(alone, "Patroni/4").status, 503)
-        patroni = json_watch(alone, "Patroni/4")
-        for _ in range(2):
-            self.assertFalse(grpc_call(alone, PUT, KEY, GO_CLIENT))
 
-        puts = [lambda: grpc_call(alone, PUT, KEY), lambda: alone.request("POST", "/v3/kv/put", {"key": "aw=="}).status == 200]
-        self.assertEqual([put() for put in puts], [False, False])
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            repeated = [pool.submit(put) for put in puts]
-            e2e.wait_until(lambda: alone.metrics()["etcd_server_proposals_pending"] == 2, "both puts to wait")
-            self.assertEqual(alone.request("POST", "/v3/kv/put", {"key": "b3RoZXI="}).status, 503)
-            for node in others:
-                node.resume()
-            self.assertEqual([put.result() for put in repeated], [True, True])
-        for watch in (patroni, etcd3gw):
+        patroni = http.client.HTTPConnection(alone.api_host, alone.api_port, e2e.WAIT_S)
+        self.addCleanup(patroni.close)
+        patroni.request("POST", "/v3/kv/put", '{"key": "aw=="}', {"User-Agent": "Patroni/4"})
+        for user_agent in ("lua-resty-http/0.16", "unknown", "unknown"):
+            self.assertEqual(json_watch(alone, user_agent).status, 503)
+        self.assertFalse(grpc_call(alone, WATCH, CREATE))
+        self.assertEqual(alone.request("POST", "/v3/kv/range", {"key": "aw==", "serializable": True}).status, 200)
+        late = json_watch(alone, "python-requests/2")
+
+        for node in others:
+            node.resume()
+        self.assertEqual(patroni.getresponse().status, 200)
+        for watch in (etcd3gw, late):
             self.assertIn(b"events", watch.readline() + watch.readline())
         self.assertEqual(next(python), DATA)
 

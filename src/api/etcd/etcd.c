@@ -52,11 +52,11 @@ bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method 
     return method->resumes && api_is_unavailable(api) && !etcd_is_learner(api);
 }
 
-bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum caller_patience patience,
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, bool never_resumes,
                             enum etcd_error *out)
 {
     enum error error = api_check_state(api, method->needs);
-    if (error == ERR_OK && etcd_ends_when_unavailable(api, method) && !caller_would_wait(patience))
+    if (error == ERR_OK && etcd_ends_when_unavailable(api, method) && !never_resumes)
         error = replog_unavailable_error(api->replog);
     if (error == ERR_OK) return false;
 
@@ -215,8 +215,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     audit_note_message(call->awaited_request.caller.audit, method->request, message);
     if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
     enum etcd_error rejection;
-    if (etcd_rejects_for_state(api, method, call->awaited_request.caller.patience, &rejection))
-        return etcd_fail(call, rejection);
+    if (etcd_rejects_for_state(api, method, false, &rejection)) return etcd_fail(call, rejection);
     if (!method->for_learners && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (etcd_fail_if(call, api_check_request_size(api, &call->awaited_request.caller, message.size))) return API_DONE;
     call->awaits_recheck = etcd_needs_auth_recheck(api, method, &call->awaited_request.caller);
@@ -231,8 +230,7 @@ static enum api_wait begin_after_barrier(struct etcd_call *call)
 {
     enum etcd_error rejection;
     call->awaits_recheck = false;
-    if (etcd_rejects_for_state(call->api, call->method, call->awaited_request.caller.patience, &rejection))
-        return etcd_fail(call, rejection);
+    if (etcd_rejects_for_state(call->api, call->method, false, &rejection)) return etcd_fail(call, rejection);
 
     struct buffer message = call->message;
     call->message = (struct buffer){0};

@@ -55,8 +55,9 @@ const struct etcd_method *etcd_method_of(struct bytes path);
 /* Returns true if this member is unavailable, and sends the method's streams elsewhere. A learner doesn't: at a second
    site, its clients have no other member, and their watches continue once the link is back. */
 bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method *method);
-/* Returns true, and sets *out, if api_check_state rejects a call of this method. */
-bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum caller_patience patience,
+/* Returns true, and sets *out, if api_check_state rejects a call of this method. `never_resumes` is as in struct
+   caller. */
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, bool never_resumes,
                             enum etcd_error *out);
 /* Returns true if a slow member may send the call to another one: it is about keys or leases, and not about this member. */
 bool etcd_is_sheddable(const struct etcd_method *method);
@@ -64,6 +65,8 @@ bool etcd_is_sheddable(const struct etcd_method *method);
 bool etcd_is_open_ended(const struct etcd_method *method);
 /* Returns true if the method belongs to the gRPC health service. */
 bool etcd_is_check(const struct etcd_method *method);
+bool etcd_is_login(const struct etcd_method *method);
+bool etcd_is_watch(const struct etcd_method *method);
 /* Returns the method's index, which is below API_METHODS_MAX. etcd_method_at is the inverse, and returns NULL past the
    last method. */
 size_t etcd_method_number(const struct etcd_method *method);

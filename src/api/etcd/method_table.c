@@ -22,6 +22,16 @@ size_t etcd_method_number(const struct etcd_method *method)
     CHECK(false);
 }
 
+bool etcd_is_login(const struct etcd_method *method)
+{
+    return strcmp(method->path, "/etcdserverpb.Auth/Authenticate") == 0;
+}
+
+bool etcd_is_watch(const struct etcd_method *method)
+{
+    return method == etcd_watch_service.methods;
+}
+
 bool etcd_is_open_ended(const struct etcd_method *method)
 {
     return method->stream != NULL && method->stream != &etcd_range_stream;

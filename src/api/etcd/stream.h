@@ -18,7 +18,6 @@
 #define CORACLE_API_ETCD_STREAM_H
 
 #include "api/etcd/etcd.h"
-#include "base/timer.h"
 
 struct etcd_stream;
 
@@ -61,9 +60,8 @@ struct etcd_stream {
     struct bytes received; /* the encoded message; valid only during the `request` handler */
     /* For Watch: the client needn't join fragments, so `fragment` is set only where a revision continues. */
     bool fragments_only_revisions;
-    bool is_json;      /* the client uses the JSON gateway */
-    struct timer stay; /* a client that has returned is not sent away again while it runs */
-    bool finished;     /* nothing more may be sent; the only remaining event is `close` */
+    bool is_json;  /* the client uses the JSON gateway */
+    bool finished; /* nothing more may be sent; the only remaining event is `close` */
 };
 
 /* ---- for the transport (struct api_carrier) ---- */

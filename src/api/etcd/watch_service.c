@@ -770,7 +770,7 @@ static void watch_on_leave(struct etcd_stream *base)
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct hash_cursor cursor = {0};
     for (struct stream_watch *watch; api_has_store(base->api) && (watch = next_watch(stream, &cursor)) != NULL;) {
-        bool is_welcome = watch->notifies || (!base->is_json && base->caller.patience != CALLER_STAYS);
+        bool is_welcome = watch->notifies || (!base->is_json && !base->caller.never_resumes);
         if (is_welcome && is_up_to_date(stream, watch)) respond_progress(stream, watch->id);
     }
 }

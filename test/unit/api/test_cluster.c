@@ -173,10 +173,10 @@ TEST_WITH(test_follower_shows_the_view_of_the_leader, setup, teardown)
 TEST_WITH(test_a_node_that_stands_by_defers_no_request, setup, teardown)
 {
     struct api without_log = {.host = &fixture.host};
-    assert_true(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP, CALLER_LEAVES));
+    assert_true(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
 
     fixture.host.is_dormant = true;
-    assert_false(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP, CALLER_LEAVES));
+    assert_false(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
     assert_int_equal(api_check_state(&without_log, API_NEEDS_CATCH_UP), ERR_NOT_READY);
 }
 

@@ -133,6 +133,9 @@ if unit_tests
         'compat/kubernetes': ['control_plane', 'helm', 'kubeadm', 'load', 'quota', 'slow_members'],
         'packaging/release': ['arm64', 'baseline', 'packages', 'publish', 'reproducible', 'static'],
     }
+    # test/compat/apps/APPLICATION/test_NAME.py. CI runs only those whose NAME is `quick`.
+    application_tests = {
+    }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
     depends = {
         'unit/layers': [coracle, coracle_sim, sim_one_seed_program, sim_sweeps_program],
@@ -156,6 +159,10 @@ if unit_tests
         'packaging/install/dev': [],
         'packaging/install/image': [],
     }
+    foreach application, names : application_tests
+        python_tests += {'compat/apps' / application: names}
+        depends += {'compat/apps' / application: []}
+    endforeach
     # Then the targets of other builds, as BUILD:TARGET. Meson can't build these, but passes them on to ./dev test. Flags decide which
     # builds `binary` and `simulator` are; usually release and sim. `dist` is what ./dev release builds.
     with_next_release = 'binary:coracle binary:coracle-next'

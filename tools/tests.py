@@ -27,7 +27,7 @@ CORES = len(os.sched_getaffinity(0))
 
 # The tests that ./dev test runs without arguments, as parts of their names, and those that --all leaves out.
 DEFAULT_TESTS = ("unit/", "fuzz/", "sim/archive", "sim/seeds", "e2e/cli", "e2e/hardening", "e2e/kill", "e2e/rest")
-NOT_IN_CI = ("compat/clients-built/", "compat/etcd-releases/", "compat/kubernetes/", "compat/s3-servers/", "packaging/fresh/", "packaging/release/")
+NOT_IN_CI = re.compile(r"compat/(apps/(?!.*/quick$)|(clients-built|etcd-releases|kubernetes|s3-servers)/)|packaging/(fresh|release)/")
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")
 COMPUTING_NICENESS = 5
@@ -50,7 +50,7 @@ def select(build_dir, parts):
         names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/"))]
     if build_dir.endswith(("tsan", "coverage")):  # the layering checks inspect object files, and run none of their code
         names = [name for name in names if not name.startswith("unit/layers/")]
-    return [name for name in names if any(part in name for part in parts) or not (parts or name.startswith(NOT_IN_CI))]
+    return [name for name in names if any(part in name for part in parts) or not (parts or NOT_IN_CI.match(name))]
 
 
 def packages_of(names):

@@ -74,7 +74,7 @@ class PageTest(unittest.TestCase):
     def test_ci_runs_a_test_of_each_promise(self):
         for promise, tests in rows("promise"):
             with self.subTest(promise):
-                self.assertTrue(any(not name.startswith(NOT_IN_CI) for name in self.full_names(tests)))
+                self.assertTrue(any(not NOT_IN_CI.match(name) for name in self.full_names(tests)))
 
     def test_the_versions_are_those_that_the_tests_pin(self):
         versions = {what: version for what, version, _, _ in rows("what")}
@@ -89,7 +89,7 @@ class PageTest(unittest.TestCase):
         for what, _, tests, run in rows("what"):
             with self.subTest(what):
                 for name in self.full_names(tests):
-                    if not name.startswith(NOT_IN_CI):
+                    if not NOT_IN_CI.match(name):
                         self.assertEqual(run, "CI")
                         continue
                     command, *parts = commands.get(run, [None])

@@ -135,6 +135,13 @@ if unit_tests
     }
     # test/compat/apps/APPLICATION/test_NAME.py. CI runs only those whose NAME is `quick`.
     application_tests = {
+        'cilium': ['suite'],
+        'kvtools': ['suite'],
+        'seaweedfs': ['faults'],
+        'tooz': ['quick'],
+        'traefik': ['faults'],
+        'vault': ['faults'],
+        'vitess': ['suite'],
     }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
     depends = {

@@ -159,13 +159,15 @@ class TestsTest(e2e.TestCase):
     FILES = sorted(e2e.REPOSITORY.glob("test/**/test_*.py"))
 
     def test_every_test_is_listed(self):
-        lists = re.findall(r"^        '([a-z0-9/-]+)': \[([^]]*)\]", (e2e.REPOSITORY / "test/meson.build").read_text(), re.MULTILINE)
+        entry = re.compile(r"^        '([a-z0-9/-]+)': \[([^]]*)\]", re.MULTILINE)
+        others, applications = (e2e.REPOSITORY / "test/meson.build").read_text().split("application_tests = {")
+        lists = entry.findall(others) + [(f"compat/apps/{name}", names) for name, names in entry.findall(applications.partition("}")[0])]
         listed = {(folder, name) for folder, names in lists for name in re.findall(r"'(\w+)'", names)}
         self.assertEqual(listed, {(str(file.parent.relative_to(e2e.REPOSITORY / "test")), file.stem.removeprefix("test_")) for file in self.FILES})
 
     def test_tests_that_run_go_declare_it(self):
         texts = {file: file.read_text() for file in self.FILES if file.name != "test_deploy.py"}
-        uses_go = r'"go",|go_test\(|build_programs\(|from s3_servers|"clients/go"|import (faults|fleet|s3_servers|test_control_plane|machine_guides)'
+        uses_go = r'"go",|go_test\(|build_programs\(|from s3_servers|"clients/go"|import (faults|fleet|go_suite|s3_servers|test_control_plane|machine_guides)'
         runs = {file for file, text in texts.items() if re.search(uses_go, text)}
         says = {file for file, text in texts.items() if re.search(r"^# needs: .*\bgo\b", text, re.MULTILINE)}
         self.assertGreater(len(runs), 5)

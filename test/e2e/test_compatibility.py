@@ -37,6 +37,13 @@ PINS = {
     "Node: etcd3": ("test/compat/clients/node/package.json", r'"etcd3": "(.+?)"'),
     "Java: jetcd": ("test/compat/clients-built/java/pom.xml", r"jetcd-core</artifactId>\s*<version>(.+?)<"),
     "Rust: etcd-client": ("test/compat/clients-built/rust/Cargo.toml", r'etcd-client = \{ version = "=(.+?)"'),
+    "Cilium's tests": ("test/compat/apps/go.mod", r"cilium/cilium v(\S+)"),
+    "Vitess's tests": ("test/compat/apps/go.mod", r"vitess\.io/vitess v(\S+)"),
+    "kvtools' tests": ("test/compat/apps/go.mod", r"kvtools/etcdv3 v(\S+)"),
+    "Vault": ("test/compat/apps/vault/test_faults.py", r'VERSION = "(.+?)"'),
+    "Traefik": ("test/compat/apps/traefik/test_faults.py", r'VERSION = "(.+?)"'),
+    "SeaweedFS' filer": ("test/compat/apps/seaweedfs/test_faults.py", r'VERSION = "(.+?)"'),
+    "tooz": ("test/compat/apps/tooz/requirements.txt", r"tooz==(\S+)"),
     "S3: versitygw": ("test/compat/s3/go.mod", r"versity/versitygw v(\S+)"),
     "S3: SeaweedFS": ("test/compat/s3-servers/test_seaweedfs.py", r'VERSION = "(.+?)"'),
     "S3: moto": ("test/compat/s3-servers/test_moto.py", r'VERSION = "(.+?)"'),
@@ -74,7 +81,7 @@ class PageTest(unittest.TestCase):
     def test_ci_runs_a_test_of_each_promise(self):
         for promise, tests in rows("promise"):
             with self.subTest(promise):
-                self.assertTrue(any(not name.startswith(NOT_IN_CI) for name in self.full_names(tests)))
+                self.assertTrue(any(not NOT_IN_CI.match(name) for name in self.full_names(tests)))
 
     def test_the_versions_are_those_that_the_tests_pin(self):
         versions = {what: version for what, version, _, _ in rows("what")}
@@ -89,7 +96,7 @@ class PageTest(unittest.TestCase):
         for what, _, tests, run in rows("what"):
             with self.subTest(what):
                 for name in self.full_names(tests):
-                    if not name.startswith(NOT_IN_CI):
+                    if not NOT_IN_CI.match(name):
                         self.assertEqual(run, "CI")
                         continue
                     command, *parts = commands.get(run, [None])

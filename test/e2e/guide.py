@@ -17,14 +17,15 @@ def fenced_blocks(text):
 
 
 class Page:
-    """A page, such as "guides/backup". The test case fails unless it has taken each `sh` block by the time that it ends."""
+    """A page, such as "guides/backup". The test case, if one is given, fails unless it has taken each `sh` block by the time that it ends."""
 
     def __init__(self, test, name):
         self.name = name
         self.text = (DOCS / f"{name}.md").read_text()
         self.blocks = fenced_blocks(self.text)
         self.untaken = [body for language, body in self.blocks if language == "sh"]
-        test.addCleanup(lambda: test.assertEqual(self.untaken, [], f"these commands of docs/{name}.md weren't run"))
+        if test:
+            test.addCleanup(lambda: test.assertEqual(self.untaken, [], f"these commands of docs/{name}.md weren't run"))
 
     def block(self, containing, language="sh"):
         """Returns the one block of this language that contains the text."""

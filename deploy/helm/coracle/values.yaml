@@ -38,7 +38,7 @@ fullnameOverride: ""
 commonLabels: {}
 # -- Annotations for all objects, but not for the pods and claims that Kubernetes creates from them.
 commonAnnotations: {}
-# -- The cluster's DNS domain, for the names in cert-manager's certificate.
+# -- The cluster's DNS domain, for the names in cert-manager's certificate and in the release's notes.
 clusterDomain: cluster.local
 
 auth:
@@ -184,6 +184,8 @@ service:
   type: ClusterIP
   # -- Its port on the machines, with the type `NodePort` or `LoadBalancer`. By default, Kubernetes chooses one.
   nodePort: 0
+  # -- `PreferClose` keeps clients in their zone while it has a ready member. It needs Kubernetes 1.31; from 1.34 on, use `PreferSameZone` or `PreferSameNode`.
+  trafficDistribution: ""
   # -- Its annotations.
   annotations: {}
 

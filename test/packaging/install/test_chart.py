@@ -23,6 +23,7 @@ sys.path[:0] = [str(REPOSITORY / "test/e2e"), str(REPOSITORY / "tools")]
 
 import cluster as e2e  # noqa: E402
 import manifests  # noqa: E402
+from guide import Page  # noqa: E402
 from test_catching_up import encoded  # noqa: E402
 
 CHART = manifests.CHART
@@ -66,7 +67,7 @@ RELEASES = {
         "podLabels": {"raft-cluster/id": "wrong"},
         "commonAnnotations": {"owner": "a"},
         "jobs": {"podAnnotations": {"sidecar.istio.io/inject": "false"}, "podLabels": {"egress": "api"}},
-        "service": {"type": "NodePort", "nodePort": 32379},
+        "service": {"type": "NodePort", "nodePort": 32379, "trafficDistribution": "PreferClose"},
         "imagePullSecrets": [{"name": "own-registry"}],
         "nodeSelector": {"disk": "ssd"},
         "dnsConfig": {"options": [{"name": "timeout", "value": "1"}]},
@@ -209,6 +210,25 @@ class FilesTest(e2e.TestCase):
 
 
 class ValuesTest(e2e.TestCase):
+    def test_only_the_service_for_clients_prefers_a_zone(self):
+        self.assertEqual(release("everything")["Service", "coracle"]["spec"]["trafficDistribution"], "PreferClose")
+        self.assertNotIn("trafficDistribution", release("everything")["Service", "coracle-peers"]["spec"])
+        self.assertNotIn("trafficDistribution", release("default")["Service", "coracle"]["spec"])  # Kubernetes 1.26 would reject it
+
+    def test_the_notes_and_the_values_for_apisix_list_all_members(self):
+        def addresses(values):
+            result = helm("install", "coracle", CHART, "--namespace=shop", "--dry-run=client", values=values)
+            self.assertEqual(result.returncode, 0, result.stderr)
+            return re.findall(r"^  (http\S+)$", result.stdout.partition("\nNOTES:")[2], re.M)
+
+        (documented,) = parse_yaml(Page(None, "guides/from-bitnami").block("# APISIX's values", "yaml").replace("NAMESPACE", "shop"))
+        self.assertEqual(addresses({}), documented["externalEtcd"]["host"])
+
+        objects = release("everything")
+        domain = f"{objects['StatefulSet', 'coracle']['spec']['serviceName']}.shop.svc.cluster.local"
+        self.assertEqual(addresses({**RELEASES["everything"], "replicaCount": 5}), [f"https://coracle-{i}.{domain}:2379" for i in range(5)])
+        self.assertIn(f"*.{domain}", objects["Certificate", "coracle"]["spec"]["dnsNames"])
+
     def test_mistakes_are_rejected(self):
         for values, message in [
             ({"replicaCount": 0}, "replicaCount"),
@@ -236,6 +256,7 @@ class ValuesTest(e2e.TestCase):
             ({"restore": {"existingClaim": "own"}}, "would start empty"),
             ({"metrics": {"prometheusRule": {"enabled": True}}}, "needs metrics.serviceMonitor.enabled"),
             ({"rbac": {"create": False}}, "nothing can generate passwords"),
+            ({"service": {"trafficDistribution": "Close"}}, "trafficDistribution"),
             ({"service": {"nodePort": 32379}}, "needs the service.type"),
             ({"persistence": {"enabled": False}, "replicaCount": 2}, "lose their quorum"),
             ({"fullnameOverride": "1st"}, "isn't a valid name"),

@@ -27,6 +27,9 @@ metadata:
   {{- include "coracle.metadata" (list . "member" "" (pick .Values.service "annotations")) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector:
     {{- include "coracle.selectorLabels" (list . "member") | nindent 4 }}
   ports:

@@ -190,6 +190,23 @@ class FaultyCluster:
         self.process.communicate()
 
 
+class SlowDisks:
+    """Three disks for members that the caller starts, and stops before close(). build() must have been called."""
+
+    def __init__(self):
+        program = [*ISOLATED, draw.ROOT / "build/etcd-programs/faultbench", "disks"]
+        self.process = subprocess.Popen(program, env=ENVIRONMENT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.directories = [pathlib.Path(f"/proc/{self.process.pid}/root{path}") for path in json.loads(self.process.stdout.readline())]
+
+    def delay_flushes(self, seconds):
+        print(f"{seconds}s", file=self.process.stdin, flush=True)
+        if not self.process.stdout.readline():
+            raise Broken(f"faultbench exited with code {self.process.wait()}")
+
+    def close(self):
+        self.process.communicate()
+
+
 # ---- The benchmark ----
 
 

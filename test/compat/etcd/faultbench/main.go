@@ -3,6 +3,7 @@
 //
 //	faultbench [flags] load STORE...    sends a load before, during and after the faults, and prints the result
 //	faultbench [flags] serve STORE...   leaves the load to other programs; see serve
+//	faultbench disks                    only provides disks, for members that others start; see serveDisks
 //	faultbench check                    only sets up a network and a disk
 //
 // STORE is a command that takes etcd's flags. Results go to stdout as JSON. Exit code 77 means that this machine can't
@@ -93,6 +94,27 @@ func serve(ctx context.Context, c *cluster, plan *faultPlan) error {
 	}
 }
 
+// serveDisks prints the mount points, and again after each line of its input, which is the duration of all flushes.
+func serveDisks(c *cluster) error {
+	var mountPoints []string
+	for _, m := range c.members {
+		mountPoints = append(mountPoints, m.disk.mountPoint())
+	}
+	for input := bufio.NewScanner(os.Stdin); ; {
+		json.NewEncoder(os.Stdout).Encode(mountPoints)
+		if !input.Scan() {
+			return input.Err()
+		}
+		delay, err := time.ParseDuration(input.Text())
+		if err != nil {
+			return err
+		}
+		for _, m := range c.members {
+			m.disk.flushDelayNs.Store(delay.Nanoseconds())
+		}
+	}
+}
+
 func runMode(ctx context.Context, c *cluster, mode string) error {
 	faults, err := parseFaults(*faultList)
 	if err != nil {
@@ -135,12 +157,16 @@ func runCluster(mode string, store []string) (exitCode int, err error) {
 	if mode == "check" {
 		return 0, nil
 	}
-	if err := c.start(store); err != nil {
-		return 1, err
-	}
 
 	done := make(chan error, 1)
-	go func() { done <- runMode(ctx, c, mode) }()
+	if mode == "disks" {
+		go func() { done <- serveDisks(c) }()
+	} else {
+		if err := c.start(store); err != nil {
+			return 1, err
+		}
+		go func() { done <- runMode(ctx, c, mode) }()
+	}
 	select {
 	case err = <-done:
 	case <-ctx.Done():

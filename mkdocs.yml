@@ -110,6 +110,9 @@ nav:
       - Write clients:
           - guides/scripts.md
           - guides/recipes.md
+      - Run applications:
+          - guides/patroni.md
+          - guides/apisix.md
       - Move from etcd:
           - guides/beside-etcd.md
           - guides/from-etcd.md

@@ -135,8 +135,10 @@ if unit_tests
     }
     # test/compat/apps/APPLICATION/test_NAME.py. CI runs only those whose NAME is `quick`.
     application_tests = {
+        'apisix': ['long', 'quick'],
         'cilium': ['suite'],
         'kvtools': ['suite'],
+        'patroni': ['faults', 'quick'],
         'seaweedfs': ['faults'],
         'tooz': ['quick'],
         'traefik': ['faults'],
@@ -207,7 +209,7 @@ if unit_tests
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13', 'packaging/fresh/dockerfile']
     alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota']
     # Beside other tests, a member could be slow without a fault.
-    alone += ['chaos/slow_members', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members']
+    alone += ['chaos/slow_members', 'compat/apps/patroni/faults', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
     without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']

@@ -17,6 +17,7 @@ readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
 # Later versions of pymdown-extensions need a newer Python than Debian 12 has.
 readonly MKDOCS_PACKAGES=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
+readonly PATRONI_PACKAGES=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary==2.9.13 urllib3==2.8.1)
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
 readonly GO_VERSION=1.26.0 # etcd's modules require it
@@ -173,8 +174,8 @@ check_versions() {
 }
 
 # need PACKAGE...: installs the missing packages, which have Debian's names. Some names are special: `go` is a Go that is new
-# enough, `helm` isn't in Debian, `mkdocs` comes from PyPI, `docker-registry`, `nginx` and `promtool` are unpacked but not installed,
-# because their packages start a service, and `sanitizers` come with Debian's gcc.
+# enough, `helm` isn't in Debian, `mkdocs` and `patroni` come from PyPI, `docker-registry`, `nginx`, `postgresql` and `promtool` are
+# unpacked but not installed, because their packages start a service, and `sanitizers` come with Debian's gcc.
 need() {
     local package missing=()
     if ! has_apt; then
@@ -190,6 +191,8 @@ need() {
         go) need_go ;;
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
+        patroni) need_from_pypi patroni "${PATRONI_PACKAGES[@]}" ;;
+        postgresql) need_postgresql ;;
         docker-registry | nginx) unpack "$package" "$package" ;;
         promtool) unpack promtool prometheus ;;
         *) if [ -n "${installed[$package]:-}" ] || has "$package"; then installed[$package]=yes; else missing+=("${package#*:}"); fi ;;
@@ -279,14 +282,34 @@ need_ruff() {
     build/ruff/bin/pip install --quiet --disable-pip-version-check "ruff==$RUFF_VERSION" || die "could not fetch ruff from PyPI"
 }
 
-# Installs MkDocs and its theme from PyPI into build/mkdocs, because Debian 12's MkDocs can't check anchors.
-need_mkdocs() {
-    [ "$(cat build/mkdocs/installed 2>/dev/null)" != "${MKDOCS_PACKAGES[*]}" ] || return 0
+# need_from_pypi NAME ARGUMENT...: runs `pip install` in the virtual environment build/NAME.
+need_from_pypi() {
+    [ "$(cat "build/$1/installed" 2>/dev/null)" != "${*:2}" ] || return 0
     need python3 python3-venv
-    say "fetching MkDocs"
-    "$(system_python)" -m venv --clear build/mkdocs
-    build/mkdocs/bin/pip install --quiet --disable-pip-version-check --no-compile "${MKDOCS_PACKAGES[@]}" || die "could not fetch MkDocs from PyPI"
-    say "${MKDOCS_PACKAGES[*]}" >build/mkdocs/installed
+    say "fetching $1"
+    "$(system_python)" -m venv --clear "build/$1"
+    "build/$1/bin/pip" install --quiet --disable-pip-version-check "${@:2}" || die "could not fetch $1 from PyPI"
+    say "${*:2}" >"build/$1/installed"
+}
+
+# Debian 12's MkDocs can't check anchors.
+need_mkdocs() {
+    need_from_pypi mkdocs --no-compile "${MKDOCS_PACKAGES[@]}"
+}
+
+# Unpacks Debian's server and client under build/postgresql, and installs the server's libraries, except the one for JIT.
+need_postgresql() {
+    local server libraries
+    if [ ! -e build/postgresql/libraries ]; then
+        rm -rf build/postgresql
+        unpack postgresql postgresql # it only names the version
+        server=$(dpkg-deb --field build/postgresql/postgresql_*.deb Depends | grep -oE 'postgresql-[0-9]+')
+        unpack postgresql "$server"
+        unpack postgresql "${server/-/-client-}"
+        dpkg-deb --field build/postgresql/"$server"_*.deb Depends | grep -oE '\blib[^ ,]+' | grep -v llvm >build/postgresql/libraries
+    fi
+    mapfile -t libraries <build/postgresql/libraries
+    need tzdata "${libraries[@]}"
 }
 
 # Provides llhttp, with which a fuzz target compares our HTTP/1.1 parser. Debian 13 has it as a library. Debian 12 only has its C

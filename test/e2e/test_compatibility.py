@@ -37,6 +37,7 @@ PINS = {
     "Node: etcd3": ("test/compat/clients/node/package.json", r'"etcd3": "(.+?)"'),
     "Java: jetcd": ("test/compat/clients-built/java/pom.xml", r"jetcd-core</artifactId>\s*<version>(.+?)<"),
     "Rust: etcd-client": ("test/compat/clients-built/rust/Cargo.toml", r'etcd-client = \{ version = "=(.+?)"'),
+    "Patroni": ("tools/setup.sh", r"patroni==(\S+)"),
     "Cilium's tests": ("test/compat/apps/go.mod", r"cilium/cilium v(\S+)"),
     "Vitess's tests": ("test/compat/apps/go.mod", r"vitess\.io/vitess v(\S+)"),
     "kvtools' tests": ("test/compat/apps/go.mod", r"kvtools/etcdv3 v(\S+)"),

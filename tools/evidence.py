@@ -14,7 +14,7 @@ After Ctrl-C, the page has the results of the rows that were finished. After a c
 before you continue, since a release is only built from a clean tree.
 
 A clone can run one row at a time. To run two at once, or to keep the tree clean, collect the results outside of it:
-  one/dev evidence --results=/var/tmp/evidence chaos-hour &
+  one/dev evidence --results=/var/tmp/evidence chaos-long &
   two/dev evidence --results=/var/tmp/evidence sweeps-odd
   one/dev evidence --results=/var/tmp/evidence --write
 
@@ -46,8 +46,8 @@ SIMULATED = ["meson.build", "include", "proto", "src", "test/sim"]
 PROGRESS_EVERY_S = 20
 RESULT_CHARACTERS_MAX = 400
 
-Row = collections.namedtuple("Row", "name long command what result when")
-ROW = re.compile(r"^\| ([a-z0-9-]+)( \(long\))? \| `([^`]+)` \| (.*?) \| (.*?) \| (.*?) ?\|$", re.MULTILINE)
+Row = collections.namedtuple("Row", "name long command claim result when")
+ROW = re.compile(r"^\| ([^|\n]*?) ?\| ([a-z0-9-]+)( \(long\))? \| `([^`]+)` \| (.*?) \| (.*?) ?\|$", re.MULTILINE)
 
 # For each command of ./dev, or section of the benchmarks: patterns of the lines that are its result, and how to write each line.
 # All patterns must be found, except those in OPTIONAL.
@@ -65,6 +65,7 @@ RESULTS = {
     "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 in flight: \3"), ETCD],
     "charts": [(r"^drew \d+ charts.*", r"\g<0>"), ETCD],
     "faults": [(r"^coracle .* reaches (\d+ of \d+) goals", r"\1 goals are reached")],
+    "fleet": [(r"^([\w-]+): [\d,]+ ", r"\1: no goal missed")],
     "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],
@@ -80,7 +81,8 @@ FAILED_TEST = r"^ *\d+/\d+ (?:.* )?(\S+/\S+) +(?:FAIL|TIMEOUT|ERROR) "
 
 
 def rows_of(page):
-    return [Row(name, bool(long), *rest) for name, long, *rest in ROW.findall(page)]
+    """A row whose claim is empty supports the claim above it."""
+    return [Row(name, bool(long), command, claim, *rest) for claim, name, long, command, *rest in ROW.findall(page)]
 
 
 def words_of(command):
@@ -186,8 +188,8 @@ def write(directory):
     results = load(directory)
 
     def renew(line):
-        row = results.get(line[1])
-        return line[0] if row is None or row.command != line[3] else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
+        row = results.get(line[2])
+        return line[0] if row is None or row.command != line[4] else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
 
     (ROOT / PAGE).write_text(ROW.sub(renew, (ROOT / PAGE).read_text()))
     if directory == OWN_DIRECTORY:

@@ -28,15 +28,16 @@ class PageTest(unittest.TestCase):
     rows = evidence.rows_of(page)
 
     def test_the_readme_still_says_what_is_quoted(self):
-        quotes = re.findall(r"(?:^> .*\n)+", self.page, re.MULTILINE)
+        quotes = [quote.strip('"') for row in self.rows for quote in re.findall(r'\*\*.*?\*\*|".*?"', row.claim)]
         self.assertGreater(len(quotes), 5)
         for quote in quotes:
-            for part in in_one_line(quote.replace("\n> ", " ")[2:]).split(" … "):
-                self.assertTrue(part in self.readme, f"the README doesn't say this any more: {part}")
+            self.assertTrue(quote in self.readme, f"the README doesn't say this any more: {quote}")
 
-    def test_each_bold_claim_of_the_readme_is_quoted(self):
+    def test_each_bold_claim_of_the_readme_has_a_row(self):
+        introduction = in_one_line(self.page.partition("\n## ")[0])  # repeats the README's warning
+        quoted = introduction + " ".join(row.claim for row in self.rows)
         for claim in re.findall(r"\*\*.*?\*\*", self.readme):
-            self.assertTrue(claim in in_one_line(self.page), f"{evidence.PAGE} has no evidence for {claim}")
+            self.assertTrue(claim in quoted, f"{evidence.PAGE} has no evidence for {claim}")
 
     def test_the_home_page_claims_only_what_the_readme_does(self):
         claims = re.findall(r"^\* \*\*.*(?:\n  .*)*", read("docs/index.md"), re.MULTILINE)
@@ -44,8 +45,9 @@ class PageTest(unittest.TestCase):
         for claim in claims:
             self.assertTrue(in_one_line(claim).replace("](", "](docs/") in self.readme, f"the README doesn't say this: {claim}")
 
-    def test_each_line_of_a_table_is_a_row_with_its_own_name(self):
-        lines = re.findall(r"^\| (?!name |--- )", self.page, re.MULTILINE)
+    def test_each_line_of_the_claims_is_a_row_with_its_own_name(self):
+        claims = self.page.partition("\n## Claims\n")[2].partition("\n## ")[0]
+        lines = re.findall(r"^\| (?!claim |--- )", claims, re.MULTILINE)
         self.assertEqual(len({row.name for row in self.rows}), len(lines))
 
     def test_each_fuzz_target_is_in_one_row(self):
@@ -57,7 +59,7 @@ class PageTest(unittest.TestCase):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
         tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
-        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults"]
+        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults", "fleet"]
         parsers = {
             "test": "tools/tests.py",
             "fuzz": "tools/tests.py",
@@ -88,13 +90,13 @@ class ToolTest(e2e.TestCase):
 
     PAGE = """\
 Some text.
-| good | `./dev test good` | a | old | 2020-01-01 1234 |
-| bad | `./dev test bad` | b | old | |
-| silent | `./dev chaos` | c | old | 2020-01-01 1234 |
-| stuck (long) | `./dev sim` | d | old | 2020-01-01 1234 |
-| seeds (long) | `./dev sim --first=$FIRST_SEED --state=$STATE` | f | no run is on record | |
-| fuzz (long) | `./dev fuzz a` | g | no run is on record | |
-| endless (long) | `./dev test endless` | e | old | 2020-01-01 1234 |
+| a | good | `./dev test good` | old | 2020-01-01 1234 |
+| | bad | `./dev test bad` | old | |
+| | silent | `./dev chaos` | old | 2020-01-01 1234 |
+| d | stuck (long) | `./dev sim` | old | 2020-01-01 1234 |
+| | seeds (long) | `./dev sim --first=$FIRST_SEED --state=$STATE` | no run is on record | |
+| | fuzz (long) | `./dev fuzz a` | no run is on record | |
+| | endless (long) | `./dev test endless` | old | 2020-01-01 1234 |
 """
     DEV = """\
 #!/bin/bash

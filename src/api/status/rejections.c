@@ -15,24 +15,25 @@ static const struct {
     [LIMIT_CONNECTIONS] = {"connections", "raise the open files limit and, if it is set, ", "--max-connections",
                            "CORACLE_MAX_CONNECTIONS"},
     [LIMIT_MEMORY] = {"memory", SPREAD_CLIENTS, "--connection-memory-bytes", "CORACLE_CONNECTION_MEMORY_BYTES"},
-    [LIMIT_REQUESTS] = {"requests", "send fewer or smaller requests at once"},
+    [LIMIT_REQUESTS] = {"requests", "send fewer or smaller requests at once", "", ""},
     [LIMIT_WATCHES] = {"watches", SPREAD_CLIENTS, "--connection-memory-bytes", "CORACLE_CONNECTION_MEMORY_BYTES"},
     [LIMIT_LEASES] = {"leases", "revoke unused leases, add memory, or, if it is set, raise ", "--quota-bytes",
                       "--quota-backend-bytes"},
-    [LIMIT_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost"},
+    [LIMIT_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost", "", ""},
     [LIMIT_QUOTA] = {"quota", "delete keys and compact, or raise ", "--quota-bytes", "--quota-backend-bytes"},
-    [LIMIT_PREFIX_QUOTA] = {"prefix_quota",
-                            "delete keys below the prefix, or raise its limit with `coracle quota set`"},
+    [LIMIT_PREFIX_QUOTA] = {"prefix_quota", "delete keys below the prefix, or raise its limit with `coracle quota set`",
+                            "", ""},
     [LIMIT_MEMORY_FULL] = {"memory_full", "delete keys, add memory, or, if it is set, raise ", "--memory-limit-bytes",
                            "CORACLE_MEMORY_LIMIT_BYTES"},
-    [LIMIT_DISK_FULL] = {"disk_full", "free disk space, or delete keys and compact"},
-    [LIMIT_REQUEST_SIZE] = {"request_size", "send smaller requests or, for large values, raise --max-request-bytes"},
-    [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops"},
-    [LIMIT_COST] = {"cost", "read or change fewer keys in one request"},
-    [LIMIT_STREAMS] = {"streams", "use more connections or, if it is set, raise --max-concurrent-streams"},
-    [LIMIT_SNAPSHOTS] = {"snapshots", "download fewer snapshots at once, and read them faster"},
-    [LIMIT_HANDSHAKES] = {"handshakes",
-                          "keep connections open, and block hosts that don't finish their TLS handshakes"},
+    [LIMIT_DISK_FULL] = {"disk_full", "free disk space, or delete keys and compact", "", ""},
+    [LIMIT_REQUEST_SIZE] = {"request_size", "send smaller requests or, for large values, raise --max-request-bytes", "",
+                            ""},
+    [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops", "", ""},
+    [LIMIT_COST] = {"cost", "read or change fewer keys in one request", "", ""},
+    [LIMIT_STREAMS] = {"streams", "use more connections or, if it is set, raise --max-concurrent-streams", "", ""},
+    [LIMIT_SNAPSHOTS] = {"snapshots", "download fewer snapshots at once, and read them faster", "", ""},
+    [LIMIT_HANDSHAKES] = {"handshakes", "keep connections open, and block hosts that don't finish their TLS handshakes",
+                          "", ""},
 };
 
 const char *limit_name(enum limit limit)
@@ -43,7 +44,7 @@ const char *limit_name(enum limit limit)
 void limit_append_remedy(enum limit limit, bool as_etcd, struct buffer *out)
 {
     const char *flag = as_etcd ? limit_texts[limit].etcd_flag : limit_texts[limit].flag;
-    buffer_append_format(out, "%s%s", limit_texts[limit].remedy, flag != NULL ? flag : "");
+    buffer_append_format(out, "%s%s", limit_texts[limit].remedy, flag);
 }
 
 static void tally_rejections(struct rejection_tally *tally, const struct load_client *client, uint64_t count)

@@ -68,6 +68,7 @@ enum {
     IS_STATIC = 8,    /* the response doesn't depend on the cluster */
     ON_WITNESS = 16,  /* a witness serves this route; IS_STATUS and IS_CHECK imply that */
     WITHOUT_LOG = 32, /* with IS_STATUS: a node that has no replog serves this route, too */
+    SHOWS_KEYS = 64,  /* with IS_STATUS: the node must have caught up anyway, to know who may see them */
 };
 
 static const struct route {
@@ -100,7 +101,7 @@ static const struct route {
     {"/v1/backups", METHOD(HTTP1_DELETE), api_backups_forget, MAY_WAIT, {"target", "last_backup"}},
     {"/v1/cluster", READS, api_cluster, IS_STATUS, {NULL}},
     {"/v1/findings", READS, api_diagnostics, IS_STATUS | WITHOUT_LOG, {"hide_prefixes"}},
-    {"/v1/load", READS, api_load, IS_STATUS, {"since", "until", "client", "limit", "hide_prefixes"}},
+    {"/v1/load", READS, api_load, IS_STATUS | SHOWS_KEYS, {"since", "until", "client", "limit", "hide_prefixes"}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, 0, {NULL}},
     {"/v1/cluster/members", READS, api_members, 0, {NULL}},
     {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, 0, {NULL}},
@@ -177,6 +178,7 @@ static bool is_cross_origin_access(const struct http1_request *request)
 static enum api_needs needs_of_route(const struct route *route)
 {
     if (route->properties & (IS_CHECK | IS_STATIC | WITHOUT_LOG)) return API_NEEDS_NOTHING;
+    if (route->properties & SHOWS_KEYS) return API_NEEDS_CATCH_UP;
     return route->properties & IS_STATUS ? API_NEEDS_LOG : API_NEEDS_CATCH_UP;
 }
 

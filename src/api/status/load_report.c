@@ -369,12 +369,10 @@ void load_report_write_json(struct bytes encoded_query, const struct load_report
 
 /* ---- the route; call->key has the encoded query ---- */
 
-/* Until it has caught up, a member can't know whether authentication is on, or who is root. */
 static enum error check_load_caller(const struct api_call *call)
 {
-    enum error error = api_check_state(call->api, API_NEEDS_CATCH_UP);
     if (call->api->host->is_witness) return ERR_WITNESS;
-    return error != ERR_OK ? error : permissions_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
+    return permissions_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
 }
 
 static enum api_wait finish_load(struct api_call *call, const struct kv_result *result)

@@ -708,8 +708,9 @@ time_ns proposals_deadline(const struct replog *replog)
 
 void proposals_free(struct replog *replog)
 {
-    for (uint32_t i = 0; i < REQUEST_SLOTS; i++) {
-        if (replog->writes[i].entry != NULL) entry_unref(replog->writes[i].entry);
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct proposal *write = proposal_find(replog, sequence);
+        if (write != NULL) entry_unref(write->entry);
     }
     mem_free(replog->writes);
     struct waiting_proposals *waiting = &replog->waiting_proposals;

@@ -36,10 +36,11 @@ void health_window_add(struct health_window *window, time_ns now, time_ns value)
 static time_ns peak_of_rank(const struct health_window *window, uint32_t count, uint32_t rank)
 {
     CHECK(rank >= 1 && rank <= USUAL_RANK);
-    time_ns highest[USUAL_RANK + 1] = {0}; /* in descending order */
+    time_ns highest[USUAL_RANK] = {0}; /* in descending order */
     for (uint32_t age = 0; age < count; age++) {
         time_ns peak = window->peaks[age];
-        uint32_t slot = rank;
+        if (peak <= highest[rank - 1]) continue;
+        uint32_t slot = rank - 1;
         for (; slot > 0 && peak > highest[slot - 1]; slot--) highest[slot] = highest[slot - 1];
         highest[slot] = peak;
     }

@@ -17,10 +17,7 @@ void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct b
 
 static bool slot_bytes_are_zero(struct bytes bytes)
 {
-    for (size_t i = 0; i < bytes.size; i++) {
-        if (bytes.data[i] != 0) return false;
-    }
-    return true;
+    return bytes.size == 0 || (bytes.data[0] == 0 && memcmp(bytes.data, bytes.data + 1, bytes.size - 1) == 0);
 }
 
 /* Returns what is wrong with the slot at `offset`, or NULL if it is good. */

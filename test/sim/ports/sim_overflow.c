@@ -25,7 +25,10 @@ static bool commit_slabs(size_t offset, size_t size_bytes)
 
 static void discard_slabs(size_t offset, size_t size_bytes)
 {
-    CHECK(madvise((void *)(port.begin + offset), size_bytes, MADV_DONTNEED) == 0);
+    void *slabs = (void *)(port.begin + offset);
+    UNPOISON(slabs, size_bytes);
+    memset(slabs, 0, size_bytes); /* like MADV_DONTNEED, but without page faults at the next use */
+    POISON(slabs, size_bytes);
 }
 
 static enum mem_shortage draw_shortage(size_t allocated_bytes, uint64_t expected_bytes)

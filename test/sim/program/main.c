@@ -6,6 +6,7 @@
 #include "codec/json.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -334,6 +335,10 @@ int main(int argument_count, char **arguments)
 {
     terminal_protect();
     json_parse_init(1);
+    /* Each start of a node allocates megabytes. Keep what is freed, or the kernel must supply those pages again. */
+    mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    mallopt(M_TRIM_THRESHOLD, 256 << 20);
+
     struct sim_options options;
     struct buffer problems = {0}, help = {0};
     enum options_outcome outcome = sim_options_read(argument_count - 1, arguments + 1, &options, &problems, &help);

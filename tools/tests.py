@@ -157,19 +157,69 @@ def log_of(build_dir, base="testlog"):
 # ---- ./dev fuzz ----
 
 
-def run_fuzzers(phases, build, parts, arguments, testing):
-    """Returns true if nothing was found."""
+def build_fuzzers(phases, build, parts, testing):
+    """Returns the names of their tests."""
     build_dir = f"build/{build}"
     phases.require(build_dir, shell(f'need "${{FUZZ_PACKAGES[@]}}"; need_llhttp; build {build} build.ninja', testing))
     names = select(build_dir, parts)
     if not names:
         sys.exit(f"dev: no fuzz target has {' '.join(parts)} in its name; they are in test/fuzz/")
     phases.require(build_dir, shell(shlex.join(["build", build, *targets_of(build_dir, names)["checked"]]), testing))
-    return phases.wait(phases.start("fuzzing", meson_test(build_dir, 0, "--timeout-multiplier=0", f"--test-args={arguments}", *names)))
+    return names
+
+
+def run_fuzzers(phases, build, parts, arguments, testing):
+    """Returns true if nothing was found."""
+    names = build_fuzzers(phases, build, parts, testing)
+    return phases.wait(phases.start("fuzzing", meson_test(f"build/{build}", 0, "--timeout-multiplier=0", f"--test-args={arguments}", *names)))
+
+
+def call_fuzzer(phases, name, *arguments, **options):
+    """Runs a fuzzer with the flags and the environment of its test, but on other inputs. Returns true if it succeeded."""
+    (test,) = (test for test in introspect("build/fuzz", "tests") if test["name"] == name)
+    flags = [word for word in test["cmd"] if word.startswith("-")]
+    return phases.wait(phases.start("fuzzing", [test["cmd"][0], *flags, *arguments], env=os.environ | test["env"], **options))
+
+
+def minimize_corpus(phases, name):
+    """Keeps only the inputs that add coverage. Returns false, and keeps all, if that fails."""
+    corpus = pathlib.Path("build/fuzz/corpus", name.removeprefix("libfuzzer/"))
+    with tempfile.TemporaryDirectory(dir="build/fuzz") as scratch:
+        merged, log = pathlib.Path(scratch, "merged"), pathlib.Path(scratch, "log")
+        with open(log, "w") as file:
+            if not call_fuzzer(phases, name, "-merge=1", merged, corpus, stdout=file, stderr=file):
+                print(f"{log.read_text(errors='replace')}dev: could not minimize {corpus}")
+                return False
+
+        print(f"{corpus}: kept {len(os.listdir(merged))} of {len(os.listdir(corpus))} inputs")
+        corpus.rename(pathlib.Path(scratch, "old"))
+        merged.rename(corpus)
+    return True
+
+
+def replay_input(phases, path):
+    name = f"libfuzzer/{path.name.partition('-')[0]}"
+    if not path.is_file() or name not in build_fuzzers(phases, "fuzz", [name], testing=False):
+        sys.exit("dev: --replay takes a file that a fuzzer wrote, such as build/fuzz/test/fuzz/http1-crash-HASH")
+    return call_fuzzer(phases, name, path)
 
 
 def fuzz(phases, options):
-    return run_fuzzers(phases, "fuzz", options.parts, f"-max_total_time={options.seconds}", testing=False)
+    if options.replay:
+        return replay_input(phases, options.replay)
+
+    passed = run_fuzzers(phases, "fuzz", options.parts, f"-max_total_time={options.seconds}", testing=False)
+    replays = []
+    for name, result in test_report.results([log_of("build/fuzz")]):
+        if result["result"] != "OK":
+            written = re.search(r"Test unit written to (.*)", result.get("stderr", ""))
+            replays.append(f"--replay={os.path.relpath(written[1])}" if written else f"--seconds={options.seconds} {name}")
+        elif options.minimize:  # not after a failure, since merging drops the inputs that crash
+            passed &= minimize_corpus(phases, name)
+
+    for replay in replays:
+        print(f"replay: ./dev fuzz {replay}")
+    return passed
 
 
 # ---- ./dev test ----
@@ -282,6 +332,8 @@ def parse_arguments():
     of_fuzz.set_defaults(run=fuzz)
     of_fuzz.add_argument("parts", nargs="*", metavar="NAME")
     of_fuzz.add_argument("--seconds", type=int, default=60, metavar="N")
+    of_fuzz.add_argument("--minimize", action="store_true")
+    of_fuzz.add_argument("--replay", type=pathlib.Path, metavar="FILE")
 
     return {"test": of_test, "fuzz": of_fuzz}[sys.argv[1]].parse_intermixed_args(sys.argv[2:])
 

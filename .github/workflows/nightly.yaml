@@ -1,0 +1,64 @@
+# Searches for bugs each night. The log of a failed job ends with the commands that replay its failures.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "23 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency: nightly # each run continues with the corpus of the last one
+
+jobs:
+  soak:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [sim, fuzz, chaos, apps]
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --privileged --init # as in ci.yaml
+    steps:
+      - name: Install git, without which the checkout has no history
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - name: Trust the checkout, which belongs to another user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        if: matrix.part == 'apps'
+        with:
+          init-shell: none
+      - name: Install zstd now, since a cache is found only with the compression that saved it
+        if: matrix.part == 'fuzz'
+        run: apt-get install --yes --no-install-recommends zstd
+      - uses: actions/cache/restore@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        if: matrix.part == 'fuzz'
+        with:
+          path: build/fuzz/corpus
+          key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: corpus-
+      - run: ./dev soak --minutes=120 ${{ matrix.part }}
+        timeout-minutes: 240 # of the step, so that the logs of a hang are uploaded
+      - name: Keep the corpus, also after a failure
+        uses: actions/cache/save@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        if: always() && matrix.part == 'fuzz'
+        with:
+          path: build/fuzz/corpus
+          key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
+      - name: Upload the failures, to be unpacked into build/
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        if: failure()
+        with:
+          name: failures-${{ matrix.part }}
+          path: |
+            build/*.log
+            build/*/meson-logs/
+            build/chaos-failures/
+            build/fuzz/test/fuzz/*-*-*
+            build/soak/
+          retention-days: 30

@@ -124,7 +124,7 @@ if unit_tests
             'witness',
         ],
         'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
-        'packaging/install': ['chart', 'dev', 'image', 'package', 'texts'],
+        'packaging/install': ['chart', 'dev', 'image', 'package', 'texts', 'workflows'],
         'packaging/fresh': ['debian12', 'debian13', 'dockerfile'],
         'chaos': ['judges', 'lossyfs', 'run', 'slow_members'],
         'compat/clients': ['etcdctl', 'go', 'manual', 'node', 'prometheus', 'python'],
@@ -167,6 +167,7 @@ if unit_tests
         'packaging/install/chart': [],
         'packaging/install/dev': [],
         'packaging/install/image': [],
+        'packaging/install/workflows': [],
     }
     foreach application, names : application_tests
         python_tests += {'compat/apps' / application: names}
@@ -181,6 +182,7 @@ if unit_tests
         'packaging/fresh': '',
         'packaging/fresh/dockerfile': 'binary:coracle release:coracle',
         'packaging/install/dev': '',
+        'packaging/install/workflows': '',
         'explore/bounds': 'release:test/explore/coracle-explore',
         'explore/mutants': 'sim:test/explore/coracle-explore',
         'sim': 'simulator:coracle-sim',

@@ -16,8 +16,8 @@ readonly RELEASE_PACKAGES=(binutils ca-certificates debhelper lintian rpm)
 readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
 # Later versions of pymdown-extensions need a newer Python than Debian 12 has.
-readonly MKDOCS_PACKAGES=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
-readonly PATRONI_PACKAGES=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary==2.9.13 urllib3==2.8.1)
+readonly MKDOCS_REQUIREMENTS=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
+readonly PATRONI_REQUIREMENTS=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary==2.9.13 urllib3==2.8.1)
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
 readonly GO_VERSION=1.26.0 # etcd's modules require it
@@ -191,7 +191,7 @@ need() {
         go) need_go ;;
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
-        patroni) need_from_pypi patroni "${PATRONI_PACKAGES[@]}" ;;
+        patroni) need_from_pypi patroni "${PATRONI_REQUIREMENTS[@]}" ;;
         postgresql) need_postgresql ;;
         docker-registry | nginx) unpack "$package" "$package" ;;
         promtool) unpack promtool prometheus ;;
@@ -294,7 +294,7 @@ need_from_pypi() {
 
 # Debian 12's MkDocs can't check anchors.
 need_mkdocs() {
-    need_from_pypi mkdocs --no-compile "${MKDOCS_PACKAGES[@]}"
+    need_from_pypi mkdocs --no-compile "${MKDOCS_REQUIREMENTS[@]}"
 }
 
 # Unpacks Debian's server and client under build/postgresql, and installs the server's libraries, except the one for JIT.

@@ -32,7 +32,7 @@ def run(*command):
 def packages_of_all_commands():
     """Returns the Debian packages that a command of ./dev or a test may install."""
     script = "".join((REPOSITORY / name).read_text() for name in ("dev", "tools/build.sh", "tools/lint.sh", "tools/local_cluster.sh"))
-    lists = re.findall(r"^readonly (?!MKDOCS)\w+_PACKAGES=\(([^)]*)\)", (REPOSITORY / "tools/setup.sh").read_text(), re.MULTILINE)
+    lists = re.findall(r"^readonly \w+_PACKAGES=\(([^)]*)\)", (REPOSITORY / "tools/setup.sh").read_text(), re.MULTILINE)
     lists += [re.sub(r'"\S+"', "", line) for line in re.findall(r"^ +need ([^$\n].*)$", script, re.MULTILINE)]
     for path in REPOSITORY.glob("test/**/test_*.py"):
         lists += re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE)

@@ -105,7 +105,7 @@ static bool insert_row(struct load_table *table, const struct load_row *row, uin
     return true;
 }
 
-/* What a row gives up when it is folded, in this order. */
+/* What a row gives up when it is folded. Each round of fold_light_rows tries them in this order. */
 enum fold_level { FOLD_SECOND_SEGMENT, FOLD_PREFIX, FOLD_PROGRAM, FOLD_HOST, FOLD_USER, FOLD_METHOD, FOLD_LEVEL_COUNT };
 
 static void generalize_request(struct load_request *request, enum fold_level level)

@@ -15,11 +15,15 @@
 #include <sys/param.h>
 
 #include "base/probe.h"
+#include "base/random.h"
 #include "replog/core/replog_internal.h"
 
 #define REPORT_INTERVAL (100 * TIME_NS_PER_MS)
 /* On a healthy link, at most this much time passes between two echoes. */
 #define ECHO_GAP_MAX (5 * REPORT_INTERVAL / 2)
+/* Each interval differs by up to this much. A CPU limit also has a period of 100 ms, and a timer that fell in step with
+   it would never be late, so the pauses would count against the disk. */
+#define REPORT_JITTER (REPORT_INTERVAL / 5)
 #define FRESH_TIME TIME_NS_PER_S
 /* By this time after a member has caught up, its peers have forgotten that it was down. */
 #define SETTLING_TIME (6 * HEALTH_PEAK_PERIOD)
@@ -441,7 +445,8 @@ void monitor_flush(struct replog *replog, struct replog_effects *effects)
         monitor_set_shedding(replog, false);
 
     monitor_measure(replog);
-    timer_set(&monitor->report_timer, now + REPORT_INTERVAL);
+    time_ns jitter = (time_ns)(random_mix((uint64_t)now) % (2 * REPORT_JITTER)) - REPORT_JITTER;
+    timer_set(&monitor->report_timer, now + REPORT_INTERVAL + jitter);
     if (monitor->own.statement.link_count > 0) monitor_send(replog, monitor_judge(replog, effects), effects);
 }
 

@@ -3,6 +3,7 @@
 #include "../unit.h"
 #include "clients_fixture.h"
 #include "server/connection.h"
+#include "test/sim/sweeps/sim_script.h"
 
 static struct clients_fixture fixture;
 
@@ -82,4 +83,24 @@ TEST_WITH(an_unauthenticated_client_gets_nobody_parked, begin, finish)
 {
     show_other_endpoints(connect_by_http2(), 0);
     assert_false(is_parked(connect_by_http2()));
+}
+
+/* Shedding allows for the pauses of a member, and so does the judgment of its disk. */
+TEST(pauses_are_noticed_under_a_cpu_limit_with_the_usual_period)
+{
+    struct server_config config;
+    struct sim_script script;
+    sim_script_config(&config);
+    config.member.election_timeout = TIME_NS_PER_S;
+    sim_script_begin(&script, 1, &config, 3);
+    sim_script_start_all(&script);
+    assert_true(sim_script_settle(&script, true, 10 * TIME_NS_PER_S));
+
+    for (unsigned period = 0; period < 200; period++) {
+        sim_world_pause(&script.world, 2, script.world.now + 90 * TIME_NS_PER_MS);
+        sim_script_run(&script, 100 * TIME_NS_PER_MS);
+        time_ns pause = replog_current(server_replog(script.cluster.nodes[2].server))->pause;
+        if (period >= 40) assert_in_range(pause, 45 * TIME_NS_PER_MS, 100 * TIME_NS_PER_MS);
+    }
+    sim_script_end(&script);
 }

@@ -8,6 +8,8 @@
  * limited by request_bytes_max. While more than response_bytes_max (2 MiB) are queued for a client, it gets only small
  * responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to writes
  * can't be deferred, so only the global memory limit (connections.h) bounds them.
+ *
+ * A request is counted only while its call waits. So it is freed after that: the client decides when the call closes.
  */
 #include "api/etcd/stream.h"
 
@@ -199,13 +201,22 @@ static void free_spare(struct http2_call *call)
     mem_free(call);
 }
 
-/* Returns the call struct to the pool that all connections share. `message` is the call's request buffer, which stays
-   with the struct if it is small. */
-static void recycle_call(struct http2_call *call, struct buffer message)
+/* Frees what a unary call has kept of its request. A small buffer stays, for the next call of the pooled struct. */
+static void free_unary_request(struct http2_call *call)
 {
-    struct connections *clients = call->client->clients;
+    struct buffer message = call->etcd.message;
+    call->etcd.message = (struct buffer){0};
+    etcd_call_free(&call->etcd);
     if (message.capacity > SPARE_MESSAGE_BYTES_MAX) buffer_free(&message);
     buffer_clear(&message);
+    call->etcd.message = message;
+}
+
+/* Returns the call struct to the pool that all connections share. */
+static void recycle_call(struct http2_call *call)
+{
+    struct connections *clients = call->client->clients;
+    struct buffer message = call->etcd.message;
     memset(call, 0, offsetof(struct http2_call, load));
     call->etcd.message = message;
     if (free_list_push(&clients->spares, call)) {
@@ -250,13 +261,11 @@ static void http2_call_free(struct http2_call *call)
     mem_free(call->plain);
     /* Cancel the call's requests only now, because closing its stream might have submitted more. */
     request_group_cancel(&call->requests);
-    struct buffer message = call->etcd.message; /* the buffer is reused when the pooled struct serves another call */
-    call->etcd.message = (struct buffer){0};
-    etcd_call_free(&call->etcd);
+    free_unary_request(call);
     audit_call_free(call->caller.audit);
     connection_end_load(call->client, &call->load);
     buffer_free(&call->token);
-    recycle_call(call, message);
+    recycle_call(call);
 }
 
 /* ---- streamed responses ---- */
@@ -718,6 +727,12 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     grpc_pause(http);
 }
 
+static void resume_authenticated_call(struct http2_call *call)
+{
+    buffer_free(&call->token);
+    grpc_resume(call->http);
+}
+
 /* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
 static void continue_unary_call(struct http2_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
@@ -727,13 +742,14 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
         open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
     } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
-        /* If the call has built a log entry, the entry isn't submitted. etcd_call_free frees it later. */
         api_count_rejection(call->client->clients->api, &call->load, LIMIT_REQUESTS);
         fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS);
     } else {
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
         call_submit_request(call, &request, call->etcd.message.capacity);
+        return;
     }
+    free_unary_request(call);
 }
 
 static void http2_on_message(void *user, struct http2_stream *http, struct bytes message)
@@ -809,7 +825,7 @@ static void http2_on_result(struct pending *pending, const struct kv_result *res
         return;
     }
     if (call->identifying) {
-        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) grpc_resume(call->http);
+        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) resume_authenticated_call(call);
         return;
     }
     struct buffer *out = scratch_buffer(clients);
@@ -843,6 +859,7 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
     }
     load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
+    api_call_free(&http_call->api);
     client->http2->preface_sent = true;
     notify_output(client);
 }
@@ -850,6 +867,7 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
 static void http2_on_open_stream(struct http_call *http_call)
 {
     struct http2_call *call = call_of(http_call);
+    api_call_free(&http_call->api); /* the stream has its own copy of the request */
     call->deadline = TIME_NS_NEVER;
     list_call(call);
 }
@@ -863,9 +881,9 @@ static void http2_on_wait(struct http_call *http_call, const struct awaited_requ
 
 static bool http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)
 {
-    if (exceeds_waiting_limit(http_call->client, request->body.size)) return false;
+    if (exceeds_waiting_limit(http_call->client, http1_request_bytes(request))) return false;
     http_call->held = http1_request_copy(request);
-    count_waiting(call_of(http_call), sizeof *request + request->body.size);
+    count_waiting(call_of(http_call), http1_request_bytes(request));
     list_call(call_of(http_call));
     return true;
 }
@@ -973,7 +991,7 @@ static void resume_held_call(struct http2_call *call, time_ns now)
     } else if (call->waits_for_node && !should_hold_call(call, now)) {
         call->waits_for_node = false;
         count_waiting(call, 0);
-        if (begin_grpc_call(call, buffer_bytes(&call->token))) grpc_resume(call->http);
+        if (begin_grpc_call(call, buffer_bytes(&call->token))) resume_authenticated_call(call);
     }
 }
 

@@ -712,6 +712,76 @@ TEST_WITH(test_large_requests_of_unauthenticated_clients, NULL, close_fixture)
     assert_in_range(fixture.node.host.rejections.totals[LIMIT_MEMORY], 80, 100);
 }
 
+/* ---- what calls retain ---- */
+
+static char long_text[15001];
+
+static void append_pending_login(struct buffer *frames, uint32_t stream, struct buffer *text)
+{
+    buffer_append_format(text, "/v1/data/%s", long_text);
+    frame_append_request(frames, stream, "GET", buffer_string(text), "authorization: token", true);
+}
+
+static void append_stream_with_token(struct buffer *frames, uint32_t stream, struct buffer *text)
+{
+    buffer_append_format(text, "token: %s", long_text);
+    frame_append_call(frames, stream, "/etcdserverpb.Watch/Watch", buffer_string(text));
+}
+
+static void append_grpc_range(struct buffer *frames, uint32_t stream, struct buffer *text)
+{
+    protobuf_append_bytes(text, 1, bytes_of_string(long_text));
+    frame_append_call(frames, stream, "/etcdserverpb.KV/Range", NULL);
+    frame_append_message(frames, stream, buffer_bytes(text), true);
+}
+
+static void append_json_range(struct buffer *frames, uint32_t stream, struct buffer *text)
+{
+    buffer_append_format(text, "{\"key\":\"%s\"}", long_text);
+    frame_append_request(frames, stream, "POST", "/v3/kv/range", NULL, false);
+    frame_append(frames, FRAME_DATA, FLAG_END_STREAM, stream, buffer_bytes(text));
+}
+
+/* The client reads no response. What its calls keep of their requests must be part of its budget. */
+static void assert_calls_are_counted(void (*append)(struct buffer *, uint32_t, struct buffer *), bool completes)
+{
+    memset(long_text, 'x', sizeof long_text - 1);
+    clients_open(&fixture, 64 * MIB);
+    struct client_socket *socket = connect_silent();
+    size_t before = clients_memory();
+    for (uint32_t stream = 1; stream < 400; stream += 2) {
+        struct buffer frames = {0}, text = {0};
+        append(&frames, stream, &text);
+        socket_send(socket, buffer_bytes(&frames));
+        buffer_free(&frames);
+        buffer_free(&text);
+        if (completes) clients_settle(&fixture);
+        connections_iteration_end(fixture.clients);
+    }
+    assert_int_equal(fixture.request_count, completes ? 0 : 200);
+    assert_in_range(clients_memory() - before, 1, 2 * fixture.node.api.memory.buffer_bytes);
+}
+
+TEST_WITH(test_memory_of_requests_that_await_authentication, NULL, close_fixture)
+{
+    assert_calls_are_counted(append_pending_login, false);
+}
+
+TEST_WITH(test_memory_of_auth_tokens, NULL, close_fixture)
+{
+    assert_calls_are_counted(append_stream_with_token, true);
+}
+
+TEST_WITH(test_memory_of_finished_grpc_calls, NULL, close_fixture)
+{
+    assert_calls_are_counted(append_grpc_range, true);
+}
+
+TEST_WITH(test_memory_of_finished_plain_requests, NULL, close_fixture)
+{
+    assert_calls_are_counted(append_json_range, true);
+}
+
 /* ---- crowds ---- */
 
 static void connect_watchers(uint32_t count, const char *user)

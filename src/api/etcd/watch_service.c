@@ -641,6 +641,9 @@ static void large_response_send_part(struct watch_stream *stream)
     bool fragments_like_etcd = watch->fragments && !stream->stream.fragments_only_revisions;
     uint64_t bytes_max =
         fragments_like_etcd ? small_events_bytes_max(stream->stream.api) : etcd_stream_part_bytes(&stream->stream);
+    /* Each part is an HTTP chunk, and etcd3gw's watch ends at one that isn't a complete message. */
+    if (stream->stream.is_json && stream->stream.caller.never_resumes)
+        bytes_max = stream->stream.api->host->value_bytes_max;
     uint32_t first = large->sent_count, end = watch_events_part_end(large->events, first, bytes_max);
     bool is_last = end == watch_events_count(large->events);
 

@@ -882,6 +882,26 @@ TEST_WITH(test_a_crowd_lists, NULL, close_fixture)
     for (uint32_t i = 0; i < 200; i++) assert_true(fixture.sockets[i].received_bytes > 200 * sizeof value);
 }
 
+/* etcd3gw parses each HTTP chunk as one message, and its watch ends silently if that fails. */
+TEST_WITH(test_a_crowd_splits_no_message_for_etcd3gw, NULL, close_fixture)
+{
+    static const uint8_t value[1000];
+    clients_open(&fixture, 16 * MIB);
+    struct client_socket *socket = clients_connect(&fixture);
+    socket_say_text(socket, "POST /v3/watch HTTP/1.1\r\nHost: h\r\nUser-Agent: python-requests/2.32\r\n"
+                            "Content-Length: 33\r\n\r\n{\"create_request\":{\"key\":\"aw==\"}}");
+    clients_settle(&fixture);
+    socket_take(socket);
+    while (!client_memory_is_short(&fixture.node.api.memory)) clients_connect(&fixture);
+
+    for (unsigned i = 0; i < 10; i++) fixture_put(&fixture.node, bytes_of_string("k"), bytes_of(value, sizeof value));
+    clients_settle(&fixture);
+    char *chunk;
+    size_t chunk_bytes = strtoul(socket_take(socket), &chunk, 16);
+    assert_true(chunk_bytes > 10 * sizeof value);
+    assert_int_equal(strlen(chunk), chunk_bytes + 2 * strlen("\r\n"));
+}
+
 TEST_WITH(test_events_for_a_crowd_share_sends, NULL, close_fixture)
 {
     clients_open(&fixture, 1024 * MIB);

@@ -39,8 +39,9 @@
 #define HTTP2_HEADER_LIST_BYTES_MAX HTTP1_HEADERS_BYTES_MAX
 #define HTTP2_HEADER_COUNT_MAX 100u /* excluding the four pseudo-headers */
 #define HTTP2_CONTINUATIONS_MAX 8u
-/* So high that memory is the limit. Clients wait silently at this one, which deadlocks those that queue for a lock. */
-#define HTTP2_STREAMS_MAX_DEFAULT 1000000u
+/* Clients wait silently at this limit, so a low one deadlocks those that queue for a lock. But a connection's streams
+   are swept and freed in one step, which must take far less than an election timeout. */
+#define HTTP2_STREAMS_MAX_DEFAULT 100000u
 
 /* etcd allows a gRPC message this much overhead on top of the request size limit, which is 1.5 MiB by default. */
 #define GRPC_MESSAGE_BYTES_AROUND (512u * 1024)

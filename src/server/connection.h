@@ -121,7 +121,7 @@ struct client_connection {
     struct client_http2 *http2;
     struct buffer out;
     bool only_checks; /* serves only health checks and metrics */
-    bool dead;        /* the socket is closed; the next flush frees this struct */
+    bool dead;        /* the socket is closed; a flush frees this struct */
     bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
@@ -167,8 +167,8 @@ struct connections {
     uint32_t dirty_count, dirty_capacity;
     /* Connections that have only watch events to send. They are flushed in order, as the budget allows. */
     struct client_queue with_events;
-    uint32_t event_send_count; /* in this iteration */
-    bool is_pumping;           /* inside connections_pump_events */
+    uint32_t event_send_count, freed_stream_count; /* in this iteration */
+    bool is_pumping;                               /* inside connections_pump_events */
     uint32_t open_count;
     size_t guest_bytes;   /* the guests' part of api->memory.buffer_bytes */
     size_t flushed_bytes; /* api->memory.buffer_bytes after the last flush */
@@ -280,7 +280,7 @@ void connection_touch(struct client_connection *client);
 void connection_update_owner(struct client_connection *client);
 /* Adapts the connection's reservation to its number of streams. Call it at each sweep. */
 void connection_update_reservation(struct client_connection *client);
-/* Marks the connection as dead after its socket was closed. The next flush frees the struct, because functions further
+/* Marks the connection as dead after its socket was closed. A later flush frees the struct, because functions further
    up the call stack might still use it. */
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */

@@ -14,6 +14,8 @@
    (light flows, scheduler.h) are flushed even when the budget is exhausted. */
 #define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
 #define SENDS_PER_ITERATION_MAX (FLUSH_WORK_MAX / WORK_SEND)
+/* Once an iteration has freed this many streams, further closed connections wait for the next one. */
+#define FREED_STREAMS_MAX 8192u
 /* The work that a resumed connection may do before it yields again (scheduler.h). */
 #define QUANTUM_WORK (WORK_STEP_MAX / 2)
 /* Buffered responses are flushed before the end of the iteration once they exceed this size. */
@@ -429,7 +431,8 @@ void connections_flush(struct connections *clients)
     for (uint32_t i = 0; i < count; i++) {
         struct client_connection *client = clients->dirty[i];
         if (client == NULL) continue;
-        if (client->dead) {
+        if (client->dead && clients->freed_stream_count < FREED_STREAMS_MAX) {
+            if (client->http2 != NULL) clients->freed_stream_count += http2_stream_count(client->http2->grpc);
             free_connection(client);
         } else {
             clients->dirty[clients->dirty_count++] = client;
@@ -474,7 +477,7 @@ bool connections_iteration_end(struct connections *clients)
 {
     load_advance(clients->api->load, loop_now(clients->ports->loop));
     clients->iteration++;
-    clients->event_send_count = 0;
+    clients->event_send_count = clients->freed_stream_count = 0;
     clients->flush_left = FLUSH_WORK_MAX;
     bool more = scheduler_next_iteration(&clients->awaited_requests.scheduler);
     return more || clients->dirty_count > 0 || !TAILQ_EMPTY(&clients->with_events);

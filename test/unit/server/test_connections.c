@@ -920,6 +920,25 @@ TEST_WITH(test_events_for_a_crowd_share_sends, NULL, close_fixture)
 
 /* ---- iterations ---- */
 
+TEST_WITH(test_many_streams_close_at_once, NULL, close_fixture)
+{
+    clients_open(&fixture, 1024 * MIB);
+    for (uint32_t i = 0; i < 20; i++) {
+        struct buffer frames = {0};
+        for (uint32_t j = 0; j < 1000; j++) frame_append_call(&frames, 2 * j + 1, "/etcdserverpb.Watch/Watch", NULL);
+        socket_send(connect_silent(), buffer_bytes(&frames));
+        buffer_free(&frames);
+        clients_settle(&fixture);
+    }
+    assert_int_equal(fixture.node.host.watch_streams, 20000);
+
+    for (uint32_t i = 0; i < 20; i++) fixture.sockets[i].handler->ended(fixture.sockets[i].user);
+    clients_run_iteration(&fixture);
+    assert_in_range(fixture.node.host.watch_streams, 10000, 19000);
+    clients_settle(&fixture);
+    assert_int_equal(fixture.node.host.watch_streams, 0);
+}
+
 #define LEASE_KEYS 10000
 #define LEASE_QUESTIONS 80u
 

@@ -78,6 +78,29 @@ class DeletedFilesTest(e2e.TestCase):
         self.assertEqual(done.returncode, 0, done)
         node.kill()
 
+    def test_writes_survive_if_a_copy_replaces_the_directory(self):
+        cluster = self.start()
+        node = cluster.nodes[0]
+        node.pause()
+        shutil.copytree(node.data.rename(node.directory / "old"), node.data)
+        node.resume()
+        self.assertEqual(node.request("PUT", "/v1/data/late", b"goes to the open file").status, 200)
+        self.assertEqual(node.stop(), 0)
+        self.assert_starts_with_all_keys(cluster)
+        self.assertEqual(node.request("GET", "/v1/data/late").status, 200)
+
+    def test_a_rewritten_state_is_not_taken_for_a_copy_after_a_crash(self):
+        cluster = self.start(3)
+        node = cluster.followers()[0]
+        saves = "coracle_state_sync_duration_seconds_count"  # the repair itself isn't counted
+        before = node.metrics()[saves]
+        self.delete(node, "member/state")
+        e2e.wait_until(lambda: node.metrics()[saves] > before, "the new file's identity is saved", interval=0.2)
+        node.kill()
+        node.start()
+        cluster.wait_until_writable()
+        self.assertNotIn("was copied", node.log())
+
     def test_files_that_replace_the_directory_are_not_overwritten(self):
         node, other = self.start().nodes[0], self.start().nodes[0]
         other.stop()

@@ -3,7 +3,8 @@
  *
  * A disk job opens each file that a start would need, every DELETED_FILES_INTERVAL and when the member stops. A missing
  * file is repaired like a corrupt one (recovery/corruption_repair.h). A write that comes before the check creates its
- * file and its directory again by itself.
+ * file and its directory again by itself. A segment also counts as missing if a copy has taken its name, because appends
+ * still go to the file that is open.
  *
  * The directory may also have been moved away to restore a backup in its place. If it has the Raft state of another
  * log, the member exits, so that it doesn't overwrite those files.
@@ -47,7 +48,9 @@ static void file_check_run(struct disk_job *job, struct disk *disk)
     struct member *member = CONTAINER_OF(job, struct member, file_check.job);
     struct file_check *check = &member->file_check;
     for (struct checked_file *file = check->files; file < check->files + check->count; file++) {
-        file->is_missing = disk_check_exists(disk, file->path) == ERR_NO_FILE;
+        uint64_t found = file->identity != 0 ? disk_identity(disk, file->path) : 0;
+        bool is_replaced = found != 0 && found != file->identity;
+        file->is_missing = is_replaced || disk_check_exists(disk, file->path) == ERR_NO_FILE;
         check->is_denied |= file->is_missing && is_creation_denied(disk, file->path);
     }
     check->lacks_lock = disk_check_exists(disk, member->config->lock_file) == ERR_NO_FILE;
@@ -73,12 +76,24 @@ static void repair_deleted_file(struct member *member, const struct checked_file
     }
 }
 
+/* Saves the identity of a new Raft state file, or a start after a crash would take the directory for a copy, and not
+   vote. While a file is missing, it may really be one. */
+static void adopt_state_file(struct member *member, const struct file_check *check)
+{
+    if (member->failed || member->state.file_identity == check->state_identity) return;
+    for (uint32_t i = 0; i < check->count; i++) {
+        if (check->files[i].is_missing) return;
+    }
+    member->state.file_identity = check->state_identity;
+    member_request_save(member);
+}
+
 static void file_check_done(struct disk_job *job)
 {
     struct member *member = CONTAINER_OF(job, struct member, file_check.job);
     struct file_check *check = &member->file_check;
     if (check->log_id == member->state.log_id) {
-        member->state.file_identity = check->state_identity; /* or the next start would take the file for a copy */
+        adopt_state_file(member, check);
     } else if (check->log_id != 0) {
         member_fail(member, "the data directory was replaced while the node ran; start it again to use the new files");
     }
@@ -121,8 +136,10 @@ void deleted_files_check(struct member *member)
     file_check_add_slots(check, CORRUPT_RAFT_STATE, state_file_slots(member->startup.state_file));
     struct wal_file spare = wal_ready_spare(member->wal);
     if (spare.number != 0) file_check_add(check, CORRUPT_LOG, spare.number, wal_segment_path(member->wal, spare));
-    for (struct wal_segment_view view = {0}; wal_next_segment(member->wal, view.file.number, &view);)
+    for (struct wal_segment_view view = {0}; wal_next_segment(member->wal, view.file.number, &view);) {
         file_check_add(check, CORRUPT_LOG, view.file.number, wal_segment_path(member->wal, view.file));
+        check->files[check->count - 1].identity = view.identity;
+    }
     file_check_add_slots(check, CORRUPT_LOG_METADATA, wal_metadata_file(member->wal));
 
     uint64_t epoch = snapshot_store_current(member->snapshots)->epoch;

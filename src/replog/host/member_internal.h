@@ -112,7 +112,8 @@ struct file_check {
     struct disk_job job;
     struct checked_file {
         enum corrupt_file kind;
-        uint64_t number; /* of a segment, or the epoch of a snapshot */
+        uint64_t number;   /* of a segment, or the epoch of a snapshot */
+        uint64_t identity; /* the disk_identity that it must have, or 0 */
         char *path;
         bool is_missing;
     } * files;

@@ -208,7 +208,7 @@ uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
    removed. */
 void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why);
 /* Reports that the file of a segment, or of the spare, was deleted. Does nothing if the WAL has removed it itself. */
-#define WAL_MISSING_TEXT "the file is missing; never delete the files of a node"
+#define WAL_MISSING_TEXT "the file is missing; never delete or replace the files of a node"
 void wal_mark_missing(struct wal *wal, uint64_t number);
 /* Returns the spare's file, whose number is 0 if none is ready. */
 struct wal_file wal_ready_spare(const struct wal *wal);
@@ -224,6 +224,7 @@ struct wal_segment_view {
     uint64_t log_id;
     struct wal_file file;
     uint64_t used_bytes; /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
+    uint64_t identity;   /* disk_identity of the file to which this process has appended; otherwise 0 */
     bool corrupt;        /* already known to be corrupt */
     bool headless;       /* a crash left the header unwritten or partial */
     bool unread; /* startup recovery skipped the segment, so its used size is unknown and used_bytes is the file size */

@@ -78,6 +78,7 @@ static enum error open_segment(struct wal_write *write, struct disk *disk)
     enum error error =
         write->begins_segment ? wal_restore_spare(disk, directory, write->path, write->header.size_bytes) : ERR_OK;
     if (error != ERR_OK) return error;
+    write->file_identity = disk_identity(disk, write->path);
     return disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
 }
 
@@ -141,6 +142,7 @@ static void wal_append_done(struct disk_job *job)
     if (first_index <= wal->last_index) wal_index_truncate(wal, first_index);
     wal_index_add(segment, first_index, write->location.offset, write->stored_bytes);
     segment->used_bytes = write->location.offset + write->stored_bytes;
+    segment->identity = write->file_identity;
     CHECK(segment->used_bytes <= segment->size_bytes);
     if (write->stored_bytes < write->batch_bytes) PROBE(LOG_BATCH_COMPRESSED);
     wal->next_batch_number++;

@@ -35,6 +35,7 @@ struct wal_segment {
     uint32_t tags;
     uint64_t size_bytes;
     uint64_t used_bytes; /* written and synced; only rises, and never beyond size_bytes (wal_append_done) */
+    uint64_t identity;   /* see wal_segment_view */
     bool corrupt;        /* once a snapshot covers a corrupt segment, its file is quarantined instead of deleted */
     bool headless;       /* a crash left the header unwritten or partial */
     bool unread; /* startup recovery skipped this segment because a snapshot covers it, so its content is unknown */
@@ -128,6 +129,7 @@ struct wal_write {
     struct wal_segment_header header;
     uint32_t tags;            /* if this batch starts a segment: the value for its wal_segment.tags */
     uint64_t file_number;     /* the segment whose file is open or will be opened */
+    uint64_t file_identity;   /* disk_identity of the open file */
     char *path;               /* set if the job must open the segment's file first, else NULL */
     struct disk_write target; /* target.file stays open from one batch to the next */
     uint8_t *buffer;          /* aligned; a segment header, a batch, and scratch space if `compresses` is set */

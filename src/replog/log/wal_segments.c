@@ -76,6 +76,7 @@ bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_
         *out = (struct wal_segment_view){.log_id = wal->log_id,
                                          .file = segment->file,
                                          .used_bytes = segment->used_bytes,
+                                         .identity = segment->identity,
                                          .corrupt = segment->corrupt,
                                          .headless = segment->headless,
                                          .unread = segment->unread};

@@ -91,7 +91,11 @@ bool removal_notice_is_other_side(const struct member *member, const struct peer
     /* Only a recovery turns a voter into a joining member. */
     const struct configured_member *own = configuration_find(peer->members, member->state.member);
     if (own == NULL || own->role != MEMBER_JOINING) return false;
-    return configuration_is_voter(members, own->id) && (member->state.is_split || member_serves(member));
+
+    /* A write at or after the index of that configuration, which this log lacks, belongs to another history. */
+    bool has_other_write = replog_current(member->replog)->last_write.index >= peer->members->index;
+    return configuration_is_voter(members, own->id) &&
+           (has_other_write || member->state.is_split || member_serves(member));
 }
 
 void removal_notice_describe(void *user, struct peer_reject *rejection)

@@ -179,12 +179,30 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
 
 /* ---- rules for a member with a log ---- */
 
+/* Returns the members that are empty only because no leader has reached them yet. */
+static member_set find_new_members(const struct member *member, const struct presences *presences)
+{
+    const struct configuration *members = replog_members(member->replog);
+    struct peer_survey survey = peers_survey(member->peers);
+    struct raft_status own = replog_consensus(member->replog);
+    bool may_bootstrap = own.last_index == 0 && !own.recovering && presences->sets[PRESENCE_SILENT] == 0;
+    member_set found = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct peer_identity *peer = peer_survey_find(&survey, members->items[i].id);
+        if (peer == NULL || peer->admitted.credential != ADMITTED_BY_KEY) continue; /* a wiped node has a new key */
+        bool has_log = peer->hello.cluster_state == PEER_IN_CLUSTER;
+        if (has_log ? !peer->log.is_recovering && !peer->log.is_removed : may_bootstrap) found |= 1u << i;
+    }
+    return found & presences->sets[PRESENCE_EMPTY];
+}
+
 static void find_lost_quorum(const struct member *member, const struct presences *presences, struct obstacle *out)
 {
     const struct configuration *members = replog_members(member->replog);
     member_set kept_out = presences->sets[PRESENCE_KEPT_OUT] | presences->sets[PRESENCE_REPLACED],
                missing = presences->sets[PRESENCE_SILENT] | kept_out;
     member_set voting = (presences->intact & ~presences->removed) | presences->sets[PRESENCE_CONNECTING];
+    voting |= find_new_members(member, presences);
     obstacle_set_members(out, members, missing);
     if (configuration_is_quorum(members, voting)) {
         ADVISE(out,

@@ -143,7 +143,7 @@ struct log_clock {
 
 struct memory_policy {
     struct memory_measurement measured;
-    struct timer measure_pause;
+    struct timer measure_pause, hold_warning_pause;
     uint64_t used_bytes; /* see struct kv_status */
 
     uint64_t settled_store_bytes; /* when nothing last waited to be freed */

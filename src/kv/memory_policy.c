@@ -14,6 +14,7 @@
 #define COMPACTION_PERCENT 5u
 
 #define MEASURE_INTERVAL TIME_NS_PER_S
+#define HOLD_WARNING_INTERVAL (30 * TIME_NS_PER_S)
 
 /* An early compaction leaves 1/HISTORY_SHARE_KEPT of the store as history. Otherwise a store that is full of live keys
    would be compacted after every change. */
@@ -121,6 +122,15 @@ static void policy_log_level(struct kv *kv, bool is_full)
     }
 }
 
+static void policy_warn_of_hold(struct kv *kv)
+{
+    if (timer_is_running(kv->memory.hold_warning_pause, kv->time->now)) return;
+    timer_set(&kv->memory.hold_warning_pause, kv->time->now + HOLD_WARNING_INTERVAL);
+    logger_warn(kv->logger, "applying no writes until compacted history is freed",
+                "waits_for=%s remedy=\"give this member more memory, or a faster disk\"",
+                kv->writes_snapshot ? "snapshot" : "compaction");
+}
+
 struct replog_memory memory_policy_check(void *machine)
 {
     struct kv *kv = machine;
@@ -145,6 +155,7 @@ struct replog_memory memory_policy_check(void *machine)
 
     struct replog_memory state = {.level = MEMORY_OK, .overflows = policy->measured.overflow_bytes > 0};
     if (percent_bytes > 0) state.retained_percent = policy_retained_bytes(kv) / percent_bytes;
+    if (state.retained_percent >= RETAINED_PERCENT_HOLDS_ALL) policy_warn_of_hold(kv);
     if (used_bytes < TIGHT_PERCENT * percent_bytes) return state;
     state.level = is_full ? MEMORY_FULL : MEMORY_TIGHT;
     /* The request is a revision, so it does no harm if it reaches the leader late or twice. */

@@ -2,6 +2,7 @@
 #include "../harness/harness.h"
 #include "../harness/requests.h"
 #include "../unit.h"
+#include "kv/kv_internal.h"
 #include "replog/core/dedup.h"
 
 #define BACKLOG_BYTES 100000u
@@ -161,10 +162,21 @@ static void copy_during_snapshot(member_id id)
     assert_true(store_memory_bytes(kv_store(harness->members[id].kv)) < 2 * MEMORY_BYTES);
 }
 
+static unsigned hold_warning_count;
+
+static void count_hold_warnings(struct logger *logger, enum logger_level level, const char *event, const char *fields)
+{
+    (void)logger, (void)level;
+    hold_warning_count += strstr(event, "applying no writes") != NULL && strstr(fields, "waits_for=snapshot") != NULL;
+}
+
 TEST(test_a_follower_applies_no_faster_than_it_frees)
 {
+    static struct logger logger = {.level = LOGGER_LEVEL_WARN, .write = count_hold_warnings};
     start((struct harness_options){0});
+    harness->members[follower].kv->logger = &logger;
     copy_during_snapshot(follower);
+    assert_int_equal(hold_warning_count, 1);
     while (harness->members[follower].making.active) harness_snapshot_step(harness, follower);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(harness->members[follower].revision, harness->revision);

@@ -15,6 +15,7 @@
 #include "replog/files/raft_state.h"
 #include "replog/files/snapshot_format.h"
 #include "replog/log/wal_format.h"
+#include "replog/peers/address_cache.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -29,13 +30,26 @@ static void check_raft_state(const struct raft_state *state, uint64_t generation
     CHECK(memcmp(&again, state, sizeof again) == 0 && again_generation == generation);
 }
 
+static void check_address_cache(struct bytes file)
+{
+    struct address_cache cache = {0};
+    address_cache_decode(&cache, file);
+    for (size_t i = 0; i < ARRAY_COUNT(cache.items); i++)
+        CHECK(memchr(cache.items[i].address, 0, sizeof cache.items[i].address) != NULL);
+
+    const struct member_url url = {.host = "a", .port = 1};
+    address_cache_put(&cache, &url, "::1", &(struct public_key){{1}});
+    CHECK(strcmp(address_cache_find(&cache, &url)->address, "::1") == 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const uint32_t magics[] = {RAFT_STATE_MAGIC, WAL_METADATA_MAGIC, SNAPSHOT_METADATA_MAGIC};
+    static const uint32_t magics[] = {RAFT_STATE_MAGIC, WAL_METADATA_MAGIC, SNAPSHOT_METADATA_MAGIC,
+                                      ADDRESS_CACHE_MAGIC};
     uint8_t file[SLOT_COUNT * SLOT_BYTES] = {0};
     struct reader reader = reader_of(bytes_of(data, size));
     uint8_t flags = reader_u8(&reader);
-    uint32_t magic = magics[reader_u8(&reader) % 3];
+    uint32_t magic = magics[reader_u8(&reader) % ARRAY_COUNT(magics)];
     for (size_t i = 0; i < SLOT_COUNT; i++) {
         uint8_t *slot = file + i * SLOT_BYTES;
         size_t length = reader_u16(&reader) % (SLOT_BYTES + 1);
@@ -65,6 +79,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     wal_metadata_decode(bytes, &log_metadata, &generation, corruption);
     snapshot_metadata_decode(bytes, &snapshot_metadata, &generation, corruption);
+    check_address_cache(bytes);
+
+    /* The address cache accepts only one size of payload, so also wrap the input in a slot of that size. */
+    uint8_t wrapped[SLOT_BYTES];
+    struct bytes payload = bytes_of(file, sizeof((struct address_cache *)NULL)->items);
+    slot_encode(ADDRESS_CACHE_MAGIC, ADDRESS_CACHE_VERSION, 1, payload, wrapped);
+    check_address_cache(bytes_of(wrapped, sizeof wrapped));
 
     struct buffer out = {0};
     struct debug_print_options options = {.kind = DEBUG_PRINT_STATE, .json = flags & 8};

@@ -2,8 +2,14 @@
 
 #include "base/mem.h"
 
-#define ADDRESS_CACHE_MAGIC 0x52444143u /* "CADR" */
-#define ADDRESS_CACHE_VERSION 1u
+void address_cache_decode(struct address_cache *cache, struct bytes file)
+{
+    struct slot_content slot;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    if (slot_choose(ADDRESS_CACHE_MAGIC, ADDRESS_CACHE_VERSION, file, &slot, corruption) != ERR_OK) return;
+    if (slot.payload.size == sizeof cache->items) memcpy(cache->items, slot.payload.data, sizeof cache->items);
+    for (size_t i = 0; i < ARRAY_COUNT(cache->items); i++) cache->items[i].address[NET_IP_TEXT_BYTES - 1] = 0;
+}
 
 void address_cache_load(struct address_cache *cache, struct disk *disk, const char *raft_state_file)
 {
@@ -15,13 +21,8 @@ void address_cache_load(struct address_cache *cache, struct disk *disk, const ch
 
     uint8_t *data = slot_file_buffer();
     struct bytes file;
-    struct slot_content slot;
     char text[ERROR_TEXT_BYTES];
-    enum error error = slot_file_load(&cache->file, disk, data, &file, text);
-    if (error == ERR_OK) error = slot_choose(ADDRESS_CACHE_MAGIC, ADDRESS_CACHE_VERSION, file, &slot, text);
-    if (error == ERR_OK && slot.payload.size == sizeof cache->items)
-        memcpy(cache->items, slot.payload.data, sizeof cache->items);
-    for (size_t i = 0; i < ARRAY_COUNT(cache->items); i++) cache->items[i].address[NET_IP_TEXT_BYTES - 1] = 0;
+    if (slot_file_load(&cache->file, disk, data, &file, text) == ERR_OK) address_cache_decode(cache, file);
     mem_free(data);
 }
 

@@ -14,6 +14,9 @@
 #include "replog/configuration/member_config.h"
 #include "replog/files/slot_file.h"
 
+#define ADDRESS_CACHE_MAGIC 0x52444143u /* "CADR" */
+#define ADDRESS_CACHE_VERSION 1u
+
 struct cached_address {
     uint8_t name[8]; /* a hash of the host name, the port, and the identity of the raft state file */
     struct public_key key;
@@ -31,6 +34,8 @@ struct address_cache {
     enum error save_error;
 };
 
+/* Accepts any bytes. Leaves the cache unchanged if they are malformed. */
+void address_cache_decode(struct address_cache *cache, struct bytes file);
 /* Blocks. A file that is missing or corrupt leaves the cache empty. */
 void address_cache_load(struct address_cache *cache, struct disk *disk, const char *raft_state_file);
 /* The disk queue must be idle. */

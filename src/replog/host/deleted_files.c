@@ -27,20 +27,23 @@ static uint64_t read_log_id(struct disk *disk, const char *path)
     return raft_state_decode(bytes_of(data, got), &state, &generation, corruption) == ERR_OK ? state.log_id : 0;
 }
 
-/* A confined process can't create the data directory itself, nor can one that doesn't own its parent. */
-static bool is_creation_denied(struct disk *disk, const char *path)
+/* A confined process can't create the data directory itself, nor can one that doesn't own its parent. A full disk
+   matters only for the files whose save can't wait for space. */
+static bool is_creation_denied(struct disk *disk, const struct checked_file *missing)
 {
-    char *directory = path_directory(path), *trial = path_join(directory, "trial.tmp");
+    bool needs_space = missing->kind == CORRUPT_RAFT_STATE || missing->kind == CORRUPT_LOG_METADATA;
+    char *directory = path_directory(missing->path), *trial = path_join(directory, "trial.tmp");
     struct disk_file *file;
     enum error error = disk_make_directory(disk, directory);
     if (error == ERR_OK) error = disk_open(disk, trial, DISK_WRITE | DISK_CREATE, &file);
     if (error == ERR_OK) {
+        if (needs_space) error = disk_allocate(disk, file, 0, SLOT_COUNT * SLOT_BYTES);
         disk_close(disk, file);
         disk_remove(disk, trial);
     }
     mem_free(trial);
     mem_free(directory);
-    return error == ERR_NO_PERMISSION;
+    return error == ERR_NO_PERMISSION || (needs_space && error == ERR_NO_SPACE);
 }
 
 static void file_check_run(struct disk_job *job, struct disk *disk)
@@ -51,7 +54,7 @@ static void file_check_run(struct disk_job *job, struct disk *disk)
         uint64_t found = file->identity != 0 ? disk_identity(disk, file->path) : 0;
         bool is_replaced = found != 0 && found != file->identity;
         file->is_missing = is_replaced || disk_check_exists(disk, file->path) == ERR_NO_FILE;
-        check->is_denied |= file->is_missing && is_creation_denied(disk, file->path);
+        check->is_denied |= file->is_missing && is_creation_denied(disk, file);
     }
     check->lacks_lock = disk_check_exists(disk, member->config->lock_file) == ERR_NO_FILE;
 
@@ -100,7 +103,8 @@ static void file_check_done(struct disk_job *job)
 
     /* A repair that fails would end the process, and with it the last chance of a backup. */
     if (check->is_denied) {
-        logger_error(member->ports.logger, "a directory of this node was deleted, and it isn't allowed to create it",
+        logger_error(member->ports.logger,
+                     "files of this node were deleted, and it lacks the space or the permission to create them",
                      "remedy=\"run `coracle backup FILE` now, before the node stops\"");
     }
     for (uint32_t i = 0; i < check->count && !member->failed && !check->is_denied; i++) {

@@ -77,9 +77,10 @@ static enum error open_segment(struct wal_write *write, struct disk *disk)
     const char *directory = CONTAINER_OF(write, struct wal, write)->config.directory;
     enum error error =
         write->begins_segment ? wal_restore_spare(disk, directory, write->path, write->header.size_bytes) : ERR_OK;
-    if (error != ERR_OK) return error;
-    write->file_identity = disk_identity(disk, write->path);
-    return disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
+    if (error == ERR_OK) error = disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
+    /* Not earlier, because overlayfs copies a file when it is opened for writing. */
+    if (error == ERR_OK) write->file_identity = disk_identity(disk, write->path);
+    return error;
 }
 
 static void wal_append_run(struct disk_job *job, struct disk *disk)

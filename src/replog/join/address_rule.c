@@ -201,7 +201,7 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
             /* It may have moved with this node, and would be locked out once the others are recorded. */
             if (peer->is_found_by_cache && own->state == LOCATION_MOVED) return false;
             located |= 1u << i;
-            has_voter_stayed |= !hello->has_moved && members->items[i].role == MEMBER_VOTER;
+            has_voter_stayed |= members->items[i].role == MEMBER_VOTER; /* its Hello may predate its own record */
         } else if (hello->has_moved && member_url_is_same_address(&peer->found_at, &hello->peer_url)) {
             located |= 1u << i;
             add_address(out, hello->member, &hello->peer_url);

@@ -315,6 +315,14 @@ TEST_WITH(a_member_that_has_stayed_shows_that_these_are_no_clones, begin, NULL)
     assert_string_equal(recorded(), "new-a b c");
 }
 
+/* The others' move was recorded while this node was away. Forgetting C now would lock it out, since it has stayed. */
+TEST_WITH(so_does_one_whose_move_was_recorded_after_its_handshake, begin, NULL)
+{
+    move_self();
+    connect_from(B, "b", true);
+    assert_string_equal(recorded(), "new-a b c");
+}
+
 TEST_WITH(a_cached_address_does_not_show_that_a_member_has_stayed, begin, NULL)
 {
     move_self();

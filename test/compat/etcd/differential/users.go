@@ -224,6 +224,7 @@ func (a *authGenerator) learn(c *call) {
 		a.passwords[request.Name] = request.Password
 	case *pb.AuthUserChangePasswordRequest:
 		a.passwords[request.Name] = request.Password
+		a.forget(request.Name)
 	case *pb.AuthUserDeleteRequest:
 		delete(a.passwords, request.Name)
 		a.forget(request.Name)
@@ -237,7 +238,7 @@ func (a *authGenerator) learn(c *call) {
 	}
 }
 
-// forget drops the JSON web tokens of a deleted user (difference 'tokens of deleted users').
+// forget drops the JSON web tokens of a user that was deleted or has a new password (difference 'tokens of deleted users').
 func (a *authGenerator) forget(user string) {
 	if a.expiring {
 		a.tokens = slices.DeleteFunc(a.tokens, func(name string) bool { return strings.HasPrefix(name, user+"'s token ") })

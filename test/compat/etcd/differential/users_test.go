@@ -443,13 +443,13 @@ func (s *sequence) tokens(expiring bool) {
 			}
 		}
 	}
-	gone := false
+	gone := map[string]bool{}
 	look := func() {
 		for node := range s.candidate.conns {
 			for _, as := range []string{"bearer", "bearer's second", "bearer's third"} {
 				s.one(&call{method: rangeKeys, request: &pb.RangeRequest{Key: []byte("a")}, as: as, node: node})
 				s.one(&call{method: put, request: &pb.PutRequest{Key: []byte("a")}, as: as, node: node})
-				if !expiring || !gone { // difference 'tokens of deleted users'
+				if !expiring || !gone[as] { // difference 'tokens of deleted users'
 					s.one(&call{method: status, request: &pb.StatusRequest{}, as: as, node: node})
 				}
 			}
@@ -464,12 +464,12 @@ func (s *sequence) tokens(expiring bool) {
 	s.logInAs("bearer", "bearer's second")
 	look()
 	after(roleAdd, &pb.AuthRoleAddRequest{Name: "another"})
+	gone["bearer"], gone["bearer's second"] = true, true
 	after(changePassword, &pb.AuthUserChangePasswordRequest{Name: "bearer", Password: "secret of bearer"})
 	s.logInAs("bearer", "bearer's third")
 	look()
-	gone = true
+	gone["bearer's third"] = true
 	after(userDelete, &pb.AuthUserDeleteRequest{Name: "bearer"})
-	gone = false
 	s.addUser("bearer", "both")
 	s.logIn()
 	look()

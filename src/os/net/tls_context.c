@@ -220,13 +220,6 @@ static int verify_certificate(int good, X509_STORE_CTX *store)
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_verdict *verdict = SSL_get_app_data(ssl);
     int error = X509_STORE_CTX_get_error(store);
-    /* Don't reject a certificate just because the CRL is expired, not yet valid, or from another CA. An outdated CRL
-       still lists revoked certificates. */
-    if (!good && (error == X509_V_ERR_CRL_HAS_EXPIRED || error == X509_V_ERR_CRL_NOT_YET_VALID ||
-                  error == X509_V_ERR_UNABLE_TO_GET_CRL)) {
-        X509_STORE_CTX_set_error(store, X509_V_OK);
-        return 1;
-    }
     X509 *x509 = X509_STORE_CTX_get_current_cert(store);
     bool is_own = X509_STORE_CTX_get_error_depth(store) == 0; /* false for a CA certificate */
     if (good && !is_own) return 1;
@@ -242,6 +235,32 @@ static int verify_certificate(int good, X509_STORE_CTX *store)
     }
     certificate_free(certificate);
     return good;
+}
+
+/* Returns true if any list of the certificate's issuer has its serial number. The lists are trusted like the CA file.
+   OpenSSL's own check would read only one list of each CA, and reject everybody if it can't validate that list. */
+static bool is_revoked(X509_STORE_CTX *store, X509 *x509)
+{
+    STACK_OF(X509_CRL) *lists = X509_STORE_CTX_get1_crls(store, X509_get_issuer_name(x509));
+    bool is_listed = false;
+    for (int i = 0; !is_listed && i < sk_X509_CRL_num(lists); i++) {
+        is_listed = X509_CRL_get0_by_cert(sk_X509_CRL_value(lists, i), NULL, x509) == 1;
+    }
+    sk_X509_CRL_pop_free(lists, X509_CRL_free);
+    return is_listed;
+}
+
+/* Returns false, and reports the error, if a certificate of the verified chain is revoked. */
+static bool verify_not_revoked(X509_STORE_CTX *store)
+{
+    STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(store);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        if (!is_revoked(store, sk_X509_value(chain, i))) continue;
+        X509_STORE_CTX_set_current_cert(store, sk_X509_value(chain, i));
+        X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
+        return verify_certificate(0, store);
+    }
+    return true;
 }
 
 static bool must_verify(const struct tls_verdict *verdict)
@@ -260,7 +279,8 @@ static int verify_chain(X509_STORE_CTX *store, void *user)
     if (verdict == NULL) return 0; /* the handshake is over */
     if (!must_verify(verdict)) return 1;
 
-    verdict->is_verified = X509_verify_cert(store) == 1;
+    verdict->is_verified =
+        X509_verify_cert(store) == 1 && (verdict->settings->crl_file == NULL || verify_not_revoked(store));
     if (verdict->is_verified) return 1;
 
     if (!verdict->settings->allows_self_signed || X509_self_signed(X509_STORE_CTX_get0_cert(store), 0) != 1) return 0;
@@ -431,7 +451,6 @@ static bool load_revocations(SSL_CTX *ssl, const struct os_tls_settings *setting
                  openssl_reason());
         return false;
     }
-    X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     return true;
 }
 

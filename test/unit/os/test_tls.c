@@ -254,8 +254,8 @@ TEST(certificates_cover_hosts)
     tls_fixture_end();
 }
 
-/* Writes a CRL that revokes the certificate `name`, signed by its CA. */
-static void write_revocations(const char *name, const char *path)
+/* Writes a CRL that revokes the certificate `name`, signed by its CA. PEM is appended, and DER replaces the file. */
+static void write_revocations(const char *name, const char *path, int format)
 {
     struct certificate_pair ca, revoked;
     char text[ERROR_TEXT_BYTES], files[2][64];
@@ -274,8 +274,8 @@ static void write_revocations(const char *name, const char *path)
     X509_REVOKED_set_revocationDate(entry, time);
     assert_int_equal(X509_CRL_add0_revoked(list, entry), 1);
     assert_true(X509_CRL_sign(list, ca.key, EVP_sha256()) > 0);
-    FILE *file = fopen(path, "w");
-    assert_int_equal(i2d_X509_CRL_fp(file, list), 1);
+    FILE *file = fopen(path, format == X509_FILETYPE_PEM ? "a" : "w");
+    assert_int_equal(format == X509_FILETYPE_PEM ? PEM_write_X509_CRL(file, list) : i2d_X509_CRL_fp(file, list), 1);
     fclose(file);
     X509_CRL_free(list);
     ASN1_TIME_free(time);
@@ -288,11 +288,25 @@ TEST(revoked_certificates_are_rejected)
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
     server.requires_certificates = true;
     server.crl_file = tls_files_path("revoked.crl");
-    write_revocations("elsewhere", server.crl_file);
+    write_revocations("elsewhere", server.crl_file, X509_FILETYPE_ASN1);
     tls_fixture_begin(&server, &client);
     assert_true(can_exchange_data("localhost"));
     tls_fixture_end();
-    write_revocations("client", server.crl_file);
+    write_revocations("client", server.crl_file, X509_FILETYPE_ASN1);
+    tls_fixture_begin(&server, &client);
+    assert_false(can_exchange_data("localhost"));
+    await_line("the certificate of CN=client is revoked according to ");
+    tls_fixture_end();
+}
+
+TEST(every_revocation_list_of_a_ca_counts)
+{
+    struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
+    server.requires_certificates = true;
+    server.crl_file = tls_files_path("several.crl");
+    write_revocations("elsewhere", server.crl_file, X509_FILETYPE_PEM);
+    write_revocations("client", server.crl_file, X509_FILETYPE_PEM);
+    write_revocations("server", server.crl_file, X509_FILETYPE_PEM);
     tls_fixture_begin(&server, &client);
     assert_false(can_exchange_data("localhost"));
     await_line("the certificate of CN=client is revoked according to ");

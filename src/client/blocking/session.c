@@ -536,6 +536,7 @@ struct session_stream {
     struct buffer waiting; /* unread messages, each prefixed by its size as a u32 */
     size_t waiting_at;
     bool held;
+    bool has_response;
     struct buffer taken;
     struct arena arena;
 };
@@ -544,6 +545,7 @@ static void session_stream_message(void *user, struct bytes message)
 {
     struct session_stream *stream = user;
     CHECK(message.size <= UINT32_MAX);
+    stream->has_response = true;
     buffer_append_u32(&stream->waiting, (uint32_t)message.size);
     buffer_append(&stream->waiting, message.data, message.size);
     if (stream->waiting.size - stream->waiting_at > SESSION_STREAM_BYTES_MAX && !stream->held) {
@@ -665,6 +667,9 @@ bool session_stream_is_resumable(const struct session_stream *stream)
 {
     if (stream->error == ERR_WITNESS && stream->session->options.endpoint_count == 1) return false;
     bool broke = error_may_retry(stream->error) || stream->error == ERR_TIMEOUT || stream->error == ERR_LEADER_CHANGED;
+    /* A new stream logs in again. If this one had no response, the client has tried that already. */
+    bool token_ended = stream->error == ERR_BAD_AUTH_TOKEN || stream->error == ERR_STALE_AUTH_TOKEN;
+    if (token_ended && stream->has_response) broke = stream->session->options.credentials.user != NULL;
     return session_stream_ended(stream) && broke && !session_is_untrusted(stream->session);
 }
 

@@ -153,7 +153,8 @@ void *session_stream_next_with_timeout(struct session_stream *stream);
 /* Returns the next message without waiting, or NULL if none is buffered or the stream has ended. */
 void *session_stream_poll(struct session_stream *stream);
 bool session_stream_ended(const struct session_stream *stream);
-/* Returns true if the stream ended because of a node or network failure, so that a new stream can resume it. */
+/* Returns true if the stream has ended, and a new one can resume it: a node or the network has failed, or the auth
+   token has become invalid and the session has a password. */
 bool session_stream_is_resumable(const struct session_stream *stream);
 void session_stream_free(struct session_stream *stream);
 

@@ -230,9 +230,11 @@ static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool cr
 {
     enum etcd_error rejected = etcd_error_of(error);
     /* ERR_NOT_READY means that the stream's credentials were never verified, because authentication was still off on
-       this node when the stream opened. Close the stream, so that the client reconnects and is authenticated. */
-    if (error == ERR_NOT_READY) {
-        etcd_stream_fail(&stream->stream, rejected);
+       this node when the stream opened. Close the stream, so that the client reconnects and is authenticated. Do the
+       same if the stream's user ID is gone, since no watch could ever be created on it again. */
+    bool has_lost_user = error == ERR_BAD_AUTH_TOKEN && stream->stream.caller.user != 0;
+    if (error == ERR_NOT_READY || (created && has_lost_user)) {
+        etcd_stream_fail(&stream->stream, etcd_error_of(ERR_NOT_READY));
         return;
     }
     struct buffer reason = {0};

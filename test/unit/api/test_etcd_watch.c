@@ -544,6 +544,15 @@ TEST_WITH(test_permissions_of_a_token, open_calls, close_calls)
     assert_string_equal(next(&first), "nothing");
 }
 
+/* The client's certificate may name a new user by now, but only a new stream is authenticated again. */
+TEST_WITH(test_a_stream_outlives_its_user, open_calls, close_calls)
+{
+    first.stream->caller = fixture_enable_auth(&fixture);
+    fixture_change_users(&fixture, &(struct users_change){.kind = USER_DELETE, .name = bytes_of_string("ann")});
+    create(&first, (struct create_options){.key = "a"});
+    assert_int_equal(first.status, GRPC_UNAVAILABLE);
+}
+
 /* A denial is final only after a read barrier, since this member may not know the newest roles. */
 TEST_WITH(test_a_new_role, open_calls, close_calls)
 {

@@ -75,6 +75,7 @@ struct http2_call {
     bool never_resumes;                  /* as in struct caller */
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
     size_t waiting_bytes, kept_bytes;
+    size_t audit_bytes;         /* part of client_http2.calls_bytes */
     const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
     size_t piece_offset;
     struct load_call load; /* last, because load_call_begin clears it */
@@ -119,6 +120,15 @@ static void count_waiting(struct http2_call *call, size_t bytes)
 {
     call->client->http2->waiting_bytes += bytes - call->waiting_bytes;
     call->waiting_bytes = bytes;
+}
+
+/* Records the memory of the call's audit record, which grows when it gets the request's keys. */
+static void count_audit(struct http2_call *call)
+{
+    const struct caller *caller = call->plain != NULL ? &call->plain->call.api.awaited_request.caller : &call->caller;
+    size_t bytes = audit_call_bytes(caller->audit);
+    call->client->http2->calls_bytes += bytes - call->audit_bytes;
+    call->audit_bytes = bytes;
 }
 
 static void call_submit_request(struct http2_call *call, const struct awaited_request *request, size_t waiting_bytes)
@@ -255,7 +265,7 @@ static void http2_call_free(struct http2_call *call)
        deletes the lock's key, and that command must not inherit the call's deadline. */
     call->deadline = TIME_NS_NEVER;
     http2->kept_bytes -= call->kept_bytes;
-    http2->calls_bytes -= sizeof *call;
+    http2->calls_bytes -= sizeof *call + call->audit_bytes;
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
@@ -580,6 +590,7 @@ static void begin_audit(struct http2_call *call, struct bytes token)
     if (audit == NULL || etcd_is_check(call->method)) return;
     struct audit_client from = connection_for_audit(call->client, &call->forwarded, token);
     audit_begin_grpc(audit, &from, call->method->path, &call->caller);
+    count_audit(call);
 }
 
 /* Authenticates the call, and opens its stream if the method has one. `result` is passed on to authenticator_identify.
@@ -736,6 +747,7 @@ static void resume_authenticated_call(struct http2_call *call)
 /* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
 static void continue_unary_call(struct http2_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
+    count_audit(call);
     if (wait == API_DONE) {
         send_unary_response(call, out);
     } else if (wait == API_STREAM) { /* the response is too large to build in one step */
@@ -766,6 +778,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
            count as a request. */
         update_call_owner(call);
         etcd_stream_message(call->stream, message);
+        count_audit(call);
         return;
     }
     if (call->failover == FAILS_OVER_IF_POSSIBLE && reject_for_failover(call, message)) return;
@@ -868,6 +881,7 @@ static void http2_on_open_stream(struct http_call *http_call)
 {
     struct http2_call *call = call_of(http_call);
     api_call_free(&http_call->api); /* the stream has its own copy of the request */
+    count_audit(call);
     call->deadline = TIME_NS_NEVER;
     list_call(call);
 }
@@ -876,6 +890,7 @@ static void http2_on_wait(struct http_call *http_call, const struct awaited_requ
 {
     struct http2_call *call = call_of(http_call);
     size_t held_bytes = http_call->held != NULL ? call->waiting_bytes : 0;
+    count_audit(call);
     call_submit_request(call, request, held_bytes + api_call_memory_bytes(&http_call->api));
 }
 

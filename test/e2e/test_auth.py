@@ -2,6 +2,7 @@
 
 import base64
 import hmac
+import http.client
 import json
 import os
 import pty
@@ -335,6 +336,78 @@ write      keys from "x" onward
         code, shown = self.at_terminal(["user", "get", "bob", "--user=bob"], [(b"Password for bob: ", b"open sesame\n")])
         self.assertEqual(code, 0, shown)
         self.assertNotIn("sesame", shown)
+
+
+class WebTokensTest(test_cli.CommandLine):
+    """What becomes of a JSON Web Token, and of its calls, when users or roles change."""
+
+    def setUp(self):
+        super().setUp()
+        secret = e2e.write_secret(self.directory() / "secret")
+        self.audit_log = self.directory() / "audit"
+        self.begin(1, **{"auth-token": f"jwt,priv-key={secret},sign-method=HS256", "bcrypt-cost": 4, "audit-log": self.audit_log})
+        (self.node,) = self.nodes.nodes
+        self.environment |= {"CORACLE_USER": "root", "CORACLE_PASSWORD": "secret"}
+        self.add_admin("root")
+        self.add_admin("bob")
+        self.change("enable", {})
+
+    def log_in(self, name):
+        response = self.node.request("POST", "/v3/auth/authenticate", {"name": name, "password": "secret"})
+        return {"Authorization": response.json()["token"]} if response.status == 200 else {}
+
+    def change(self, path, body):
+        self.assertEqual(self.node.request("POST", f"/v3/auth/{path}", body, self.log_in("root")).status, 200)
+
+    def add_admin(self, name):
+        self.change("user/add", {"name": name, "password": "secret"})
+        self.change("user/grant", {"user": name, "role": "root"})
+
+    def test_a_token_ends_with_its_password_or_user(self):
+        def status(token):
+            return self.node.request("POST", "/v3/auth/user/list", {}, token).status
+
+        first = self.log_in("bob")
+        self.change("role/add", {"name": "unrelated"})
+        self.assertEqual(status(first), 200)
+        self.change("user/changepw", {"name": "bob", "password": "secret"})
+        second = self.log_in("bob")
+        self.assertEqual([status(first), status(first), status(second)], [401, 401, 200])
+        self.change("user/delete", {"name": "bob"})
+        self.add_admin("bob")
+        self.assertEqual(status(second), 401)
+
+    def test_a_keep_alive_logs_in_again(self):
+        self.run_ok("role", "add", "writer")
+        self.run_ok("role", "grant-permission", "writer", "write", "key")
+        self.run_ok("user", "grant-role", "bob", "writer")
+        self.run_ok("user", "revoke-role", "bob", "root")
+        lease = f"{int(self.node.request('POST', '/v3/lease/grant', {'TTL': 5}, self.log_in('bob')).json()['ID']):016x}"
+        self.environment["CORACLE_USER"] = "bob"
+        process = self.launch("lease", "keepalive", lease)
+        self.run_ok("put", "key", "value", f"--lease={lease}")
+        e2e.wait_until(process.output, "a renewal")
+        self.change("role/add", {"name": "unrelated"})
+        count = process.output().count("renewed")
+        e2e.wait_until(lambda: process.poll() is not None or process.output().count("renewed") > count + 1, "more renewals")
+        self.assertIsNone(process.poll())
+
+    def test_a_waiter_leaves_after_losing_its_password(self):
+        def wait_for_keys(count):
+            e2e.wait_until(lambda: int(self.run_ok("get", "door/", "--prefix", "--count-only")) == count, f"{count} keys in the queue")
+
+        self.run_ok("put", "door/1", "holder")
+        token = self.log_in("bob")
+        self.node.request("POST", "/v3/lease/grant", {"ID": 2, "TTL": 3600}, token)
+        waiter = http.client.HTTPConnection(self.node.api_host, self.node.api_port)
+        waiter.request("POST", "/v3/lock/lock", json.dumps({"name": base64.b64encode(b"door").decode(), "lease": 2}), token)
+        wait_for_keys(2)
+        self.change("user/changepw", {"name": "bob", "password": "new"})
+        waiter.close()
+        wait_for_keys(1)
+        self.node.stop()
+        lines = [json.loads(line) for line in self.audit_log.read_text().splitlines() if "door/2" in line]
+        self.assertEqual([line["user"] for line in lines], ["bob", "bob"])
 
 
 class LongTokensTest(e2e.TestCase):

@@ -59,6 +59,13 @@ static enum error wait_queue_check(const struct api *api, const struct caller *c
     return error;
 }
 
+/* Call it once a call is authorized. From then on, only its user's permissions count, and not whether other users or
+   roles have changed since its JSON Web Token was issued. */
+static void accept_auth_token(struct etcd_stream *stream)
+{
+    stream->caller.token_revision = 0;
+}
+
 /* Returns true if the text is a lease ID as wait_queue_key formats it. */
 static bool is_lease_suffix(struct bytes text)
 {
@@ -214,11 +221,9 @@ static bool waiter_validate(struct waiter *waiter)
         return false;
     }
     const struct api *api = waiter->stream.api;
-    struct caller caller = waiter->stream.caller;
-    /* Don't check whether the auth token is outdated. That is checked only at the start of a call. */
-    caller.token_revision = 0;
-    enum error rejected = wait_queue_check(api, &caller, buffer_bytes(&waiter->prefix));
-    if (rejected == ERR_OK) rejected = permissions_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
+    const struct caller *caller = &waiter->stream.caller;
+    enum error rejected = wait_queue_check(api, caller, buffer_bytes(&waiter->prefix));
+    if (rejected == ERR_OK) rejected = permissions_check_write(kv_users(api->kv), caller, key, bytes_of(NULL, 0));
     if (rejected != ERR_OK) fail_as_unknown(&waiter->stream, rejected);
     return rejected == ERR_OK;
 }
@@ -308,6 +313,7 @@ static void waiter_enqueue(struct waiter *waiter)
 static void waiter_on_enqueued(struct waiter *waiter, const struct kv_result *result)
 {
     const struct txn_response *txn = &result->outcome->response;
+    accept_auth_token(&waiter->stream);
     waiter->is_unsure = false;
     waiter->entered = waiter->created = result->revision;
     /* If a key for this lease already existed, it keeps its position in the queue. */
@@ -418,7 +424,9 @@ static void queue_on_close(struct etcd_stream *stream)
     stop_watching(waiter, &waiter->before);
     stop_watching(waiter, &waiter->own);
     struct entry *command = command_to_leave(waiter);
-    if (command != NULL) etcd_stream_propose_on_close(stream, command);
+    /* Only the delete of this call's own write is safe at any later time, and without the caller's permissions. */
+    bool is_cleanup = !waiter->is_unsure && !waiter->owns_lease;
+    if (command != NULL) etcd_stream_propose_on_close(stream, command, is_cleanup);
     buffer_free(&waiter->prefix);
     buffer_free(&waiter->key);
     buffer_free(&waiter->value);
@@ -554,6 +562,7 @@ static void observe_on_result(struct etcd_stream *stream, uint64_t tag, const st
     enum error error = result->error;
     if (error == ERR_OK) error = wait_queue_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
     if (error == ERR_OK) {
+        accept_auth_token(stream);
         read_current_leader(observation);
     } else {
         fail_as_unknown(stream, error);

@@ -527,6 +527,24 @@ TEST_WITH(test_a_negative_lease, open_fixture, close_fixture)
     assert_locked(first, "door/-ff");
 }
 
+TEST_WITH(test_an_observers_token_becomes_stale, open_fixture, close_fixture)
+{
+    grant(1);
+    grant(2);
+    campaign(first, 1, "old");
+    campaign(second, 2, "new");
+    call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
+    observer->stream->caller = fixture_enable_auth(&fixture);
+    observer->stream->caller.token_revision = kv_users(fixture.kv)->revision;
+    settle();
+    assert_observed("old");
+
+    fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_ADD, .name = bytes_of_string("other")});
+    assert_int_equal(store_lease_revoke(fixture_store(&fixture), 1, NULL), ERR_OK);
+    settle();
+    assert_observed("new");
+}
+
 /* The role is deleted while its user observes an election. */
 TEST_WITH(test_an_observer_loses_its_role, open_fixture, close_fixture)
 {

@@ -4,6 +4,7 @@
 
 #include "../http/http2_frames.h"
 #include "../unit.h"
+#include "api/audit/audit.h"
 #include "api/etcd/etcd.h"
 #include "base/protobuf_wire.h"
 #include "clients_fixture.h"
@@ -780,6 +781,67 @@ TEST_WITH(test_memory_of_finished_grpc_calls, NULL, close_fixture)
 TEST_WITH(test_memory_of_finished_plain_requests, NULL, close_fixture)
 {
     assert_calls_are_counted(append_json_range, true);
+}
+
+static void discard_audit_line(struct audit_sink *sink, struct bytes fields, bool is_minor)
+{
+    (void)sink, (void)fields, (void)is_minor;
+}
+
+static size_t counted_bytes_of_100_ranges(bool is_audited)
+{
+    struct audit_sink sink = {.write = discard_audit_line};
+    struct buffer frames = {0}, text = {0};
+    clients_open(&fixture, 64 * MIB);
+    if (is_audited) fixture.node.api.audit = audit_new(&sink, fixture.node.kv, true, fixture.ports.logger);
+    struct client_socket *socket = connect_silent();
+    memset(long_text, 'x', sizeof long_text - 1);
+    for (uint32_t i = 0; i < 100; i++) {
+        buffer_clear(&frames);
+        buffer_clear(&text);
+        append_grpc_range(&frames, 2 * i + 1, &text);
+        socket_send(socket, buffer_bytes(&frames));
+        clients_settle(&fixture);
+    }
+    size_t bytes = fixture.node.api.memory.buffer_bytes;
+
+    socket_leave(socket);
+    audit_free(fixture.node.api.audit);
+    clients_close(&fixture);
+    buffer_free(&frames);
+    buffer_free(&text);
+    return bytes;
+}
+
+/* Each record has the first KiB of its key. */
+TEST(test_memory_of_audit_records)
+{
+    assert_true(counted_bytes_of_100_ranges(true) > counted_bytes_of_100_ranges(false) + (size_t)100 * 1024);
+}
+
+/* ---- cleanups ---- */
+
+TEST_WITH(test_a_waiter_leaves_during_an_outage, NULL, close_fixture)
+{
+    clients_open(&fixture, 64 * MIB);
+    struct client_socket *socket = clients_connect(&fixture);
+    post(socket, "/v3/lock/lock", "{\"name\":\"YQ==\"}");
+    clients_settle(&fixture);
+    post(socket, "/v3/lease/grant", "{\"ID\":2,\"TTL\":3600}");
+    clients_settle(&fixture);
+    post(socket, "/v3/lock/lock", "{\"name\":\"YQ==\",\"lease\":2}");
+    clients_settle(&fixture);
+
+    const struct store_record *record;
+    fixture.node.error = ERR_NO_LEADER;
+    socket_leave(socket);
+    clients_wait(&fixture, 10);
+    assert_int_equal(store_get(fixture_store(&fixture.node), bytes_of_string("a/2"), 0, &record), ERR_OK);
+
+    fixture.node.error = ERR_OK;
+    clients_wait(&fixture, 2);
+    assert_int_equal(store_get(fixture_store(&fixture.node), bytes_of_string("a/2"), 0, &record), ERR_NOT_FOUND);
+    assert_true(connections_deadline(fixture.clients) == TIME_NS_NEVER);
 }
 
 /* ---- crowds ---- */

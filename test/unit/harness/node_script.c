@@ -12,6 +12,7 @@
 #define WORDS_MAX 16
 #define PEER_PORT 6666
 #define LATENCY TIME_NS_PER_MS
+#define UPGRADE_WAIT (20 * TIME_NS_PER_S)
 
 static const struct private_key cluster_secret = {"the cluster secret"};
 
@@ -119,6 +120,19 @@ static void node_init(struct script_node *node, unsigned number)
     node->net->operations = &script.traced_operations;
 }
 
+static void node_exit(struct script_node *node)
+{
+    sim_net_host_down(&script.network, node->loop.process, false);
+    sim_disk_kill(&node->disk);
+    sim_disk_queue_drop(&node->queue);
+    sim_loop_detach(&node->loop);
+    member_free(node->member);
+    node->member = NULL;
+    memset(node->states, 0, sizeof node->states);
+    sim_net_host_forget(&script.network, node->loop.process);
+    sim_disk_restart(&node->disk, false);
+}
+
 static void node_start(struct script_node *node)
 {
     static const struct replog_machine machine = {
@@ -132,7 +146,12 @@ static void node_start(struct script_node *node)
     CHECK(node->member == NULL);
     sim_net_host_up(&script.network, node->loop.process);
     node->member = member_new(&node->config, &ports, &machine, NULL, &handler, node);
-    CHECK(member_start(node->member, text) == ERR_OK && member_listen(node->member) == ERR_OK);
+    if (member_start(node->member, text) != ERR_OK) {
+        buffer_append_format(&script.trace.text, "%s doesn't start: %s\n", node->host, text);
+        node_exit(node);
+        return;
+    }
+    CHECK(member_listen(node->member) == ERR_OK);
     loop_attach(ports.loop, &loop_handler, node);
 }
 
@@ -140,16 +159,20 @@ static void node_crash(struct script_node *node)
 {
     const char *failure = member_failure(node->member);
     if (failure != NULL) buffer_append_format(script.violations, "%s has failed: %s\n", node->host, failure);
+    node_exit(node);
+}
 
-    sim_net_host_down(&script.network, node->loop.process, false);
-    sim_disk_kill(&node->disk);
-    sim_disk_queue_drop(&node->queue);
-    sim_loop_detach(&node->loop);
-    member_free(node->member);
-    node->member = NULL;
-    memset(node->states, 0, sizeof node->states);
-    sim_net_host_forget(&script.network, node->loop.process);
-    sim_disk_restart(&node->disk, false);
+static void node_stop(struct script_node *node)
+{
+    const char *failure = member_failure(node->member);
+    if (failure != NULL) {
+        buffer_append_format(&script.trace.text, "%s has failed: %s\n", node->host, failure);
+    } else {
+        time_ns until = script.world.now + TIME_NS_PER_S;
+        if (!member_was_removed(node->member)) member_close(node->member);
+        while (!member_is_closed(node->member)) CHECK(sim_world_step(&script.world, until));
+    }
+    node_exit(node);
 }
 
 /* ---- commands ---- */
@@ -184,6 +207,7 @@ static void list_member(struct configuration *members, const char *name, const c
     struct configured_member *member = &members->items[members->count++];
     configured_member_set_name(member, name);
     member->peer_urls = member_urls_of(host, PEER_PORT);
+    member->witness = option("witness=") != NULL && strcmp(option("witness="), name) == 0;
 }
 
 static void configure(struct script_node *node)
@@ -197,7 +221,11 @@ static void configure(struct script_node *node)
     config->listen = member_urls_of(node->host, PEER_PORT);
     config->follows_moves = option("follows") != NULL;
     config->force_new_cluster = option("alone") != NULL;
-    config->version = "0.7.0";
+    config->force_start = option("force") != NULL;
+    config->outlives_removal = option("stays") != NULL;
+    config->version = option("next") != NULL ? "0.8.0" : "0.7.0";
+    if (option("next=only") != NULL) config->oldest_release = "0.8";
+    config->upgrade_wait = UPGRADE_WAIT;
     config->log_directory = "/data/log";
     config->log_metadata_file = "/data/log/metadata";
     config->raft_state_file = "/data/state";
@@ -286,6 +314,15 @@ static void cut_links(void)
     }
 }
 
+static void await_verdict(void)
+{
+    time_ns until = script.world.now + 60 * TIME_NS_PER_S;
+    while (sim_recover_is_running(&script.recover)) CHECK(sim_world_step(&script.world, until));
+    const char *text = script.recover.response.text;
+    if (sim_recover_has_succeeded(&script.recover)) text = "recovered";
+    buffer_append_format(&script.trace.text, "%.*s\n", (int)strcspn(text, "\n"), text);
+}
+
 static void run_words(void)
 {
     const char **words = script.words;
@@ -299,6 +336,8 @@ static void run_words(void)
         }
     } else if (is("crash")) {
         while (is_host(*++words)) node_crash(node_at(*words));
+    } else if (is("stop")) {
+        while (is_host(*++words)) node_stop(node_at(*words));
     } else if (is("wipe")) {
         sim_disk_wipe(&node_at(words[1])->disk);
     } else if (is("copy")) {
@@ -322,6 +361,8 @@ static void run_words(void)
         script.recover.disk = &node_at(words[1])->disk;
         script.recover.state_file = node_at(words[1])->config.raft_state_file;
         sim_recover_start(&script.recover, words[2] != NULL ? words[2] : "");
+    } else if (is("verdict")) {
+        await_verdict();
     } else if (is("run")) {
         time_ns until = script.world.now + strtoll(words[1], NULL, 10) * TIME_NS_PER_MS;
         while (sim_world_step(&script.world, until)) continue;

@@ -8,10 +8,13 @@
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
  *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [follows] [alone]
+ *         [force] [stays] [witness=NAME] [next[=only]]
  *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
  *                               or only the node at `via`; `hosts`: they list the initial members at these hosts;
  *                               `token`: with the join token of the last `add`; `follows`: member_config.follows_moves;
- *                               `alone`: member_config.force_new_cluster
+ *                               `alone`: force_new_cluster; `force`: force_start; `stays`: outlives_removal;
+ *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't
+ *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO          `wipe` and `copy` replace the disk of a host that is down
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
@@ -19,6 +22,7 @@
  *     cut HOST… | heal          blocks the links between these hosts and the others, or unblocks all
  *     write                     proposes a command at the leader
  *     recover HOST [NAME,…]     starts `coracle recover --run --gone=NAME,…`
+ *     verdict                   runs until that command has ended, and shows its first line
  *     run MS | status
  *     show KIND… [between=a,b]  restricts the trace from now on. A KIND is a message, `states` or `log`. With `between`,
  *                               it shows only connections between two of these hosts, and only their logs
@@ -37,7 +41,7 @@
 
 #include "base/bytes.h"
 
-/* Like script_run. A member that fails is a violation. */
+/* Like script_run. A member that fails is a violation, unless `stop` shows that. */
 void node_script_run(char *text, struct buffer *out, struct buffer *violations);
 
 #endif

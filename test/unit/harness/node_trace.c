@@ -198,7 +198,11 @@ void node_trace_status(struct node_trace *trace, const struct script_node *node)
         buffer_append_string(&trace->text, " no log");
     } else {
         buffer_append_string(&trace->text, " members");
-        describe_members(replog_members(member->replog), &trace->text);
+        const struct configuration *members = replog_members(member->replog);
+        describe_members(members, &trace->text);
+        if (configuration_find(members, member->state.member) != NULL &&
+            configuration_has_removed(members, member->state.member))
+            buffer_append_string(&trace->text, ", also listed as removed");
         if (replog_consensus(member->replog).recovering) buffer_append_string(&trace->text, ", recovering");
     }
 

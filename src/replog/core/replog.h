@@ -323,8 +323,8 @@ enum replog_event_type {
     REPLOG_FLUSH,
     REPLOG_MESSAGE, /* A peer sent `message`, which may have any type except PEER_GOODBYE. */
     /* Passes `raft` to Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
-       RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST, RAFT_TRANSFER and RAFT_SAVE_STATE.
-       A transfer to 0 goes to the best successor.
+       RAFT_MEMBERS_LEARNED, RAFT_MEMBERS_OVERRULED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST,
+       RAFT_TRANSFER and RAFT_SAVE_STATE. A transfer to 0 goes to the best successor.
        The replicated log generates all others itself. */
     REPLOG_RAFT,
     REPLOG_PROPOSE,         /* Proposes `request`, which is a command or a membership change. */

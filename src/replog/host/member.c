@@ -794,6 +794,7 @@ static void member_check_with_log(const struct member *member)
     CHECK(state->members.index <= status.members->index);
     bool is_overruled =
         member->recovery.phase == RECOVERY_COMMITTING && saved->members.index >= member->recovery.entry_index;
+    is_overruled |= (state->spent_settings & ~saved->spent_settings & SPENT_FORCE_NEW_CLUSTER) != 0;
     CHECK(saved->members.index <= state->members.index || is_overruled);
     /* Replaying older entries or snapshots never brings back their release, which this binary might reject. */
     CHECK(state->members.release <= status.members->release);

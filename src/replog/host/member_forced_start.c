@@ -37,12 +37,13 @@ static void remove_other_members(struct member *member)
     for (uint32_t i = alone.count; i-- > 0;) {
         if (alone.items[i].id != own.id) configuration_remove(&alone, alone.items[i].id);
     }
+    configuration_forget_removal(&alone, own.id);
     alone.items[0] = own;
     alone.count = 1;
     configuration_fork(&alone, member->state.incarnation);
-    /* Give the new configuration an index after the end of the log. The old configuration's index can already be that
-       high, if it was learned from a peer. In that case keep the index. */
-    if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
+    /* The old configuration's index is higher if it was learned from a peer. With that index, this member would neither
+       become ready nor add a member until its log had grown that far. */
+    alone.index = status.raft.last_index + 1;
 
     logger_warn(member->ports.logger,
                 "force_new_cluster: removed all other members; continuing as a single-member cluster",
@@ -50,7 +51,7 @@ static void remove_other_members(struct member *member)
     member->config->force_new_cluster = false;
     member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
     member->state.members = alone;
-    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = &alone}});
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_OVERRULED, .members = &alone}});
     forced_start_save(member);
 }
 

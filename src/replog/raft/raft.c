@@ -323,6 +323,10 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
     case RAFT_FORCE_MEMBERS:
         raft_force_members(raft, event->entry, effects);
         break;
+    case RAFT_MEMBERS_OVERRULED:
+        raft->configurations[0]->index = 0;
+        raft_learn_members(raft, event->members);
+        break;
     case RAFT_RESUMED:
         election_on_resume(raft);
         leader_on_resume(raft);

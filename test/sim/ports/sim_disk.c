@@ -620,6 +620,20 @@ void sim_disk_restart(struct sim_disk *disk, bool power_loss)
     }
 }
 
+void sim_disk_delete_directory(struct sim_disk *disk, const char *path)
+{
+    for (uint32_t i = disk->current.count; i-- > 0;) {
+        char *name = mem_copy_string(disk->current.names[i].path);
+        if (strncmp(name, path, strlen(path)) == 0) sim_disk_unlink(disk, name);
+        mem_free(name);
+    }
+    for (uint32_t i = disk->directory_count; i-- > 0;) {
+        if (strncmp(disk->directories[i], path, strlen(path)) != 0) continue;
+        mem_free(disk->directories[i]);
+        disk->directories[i] = disk->directories[--disk->directory_count];
+    }
+}
+
 void sim_disk_wipe(struct sim_disk *disk)
 {
     CHECK(LIST_EMPTY(&disk->files) && LIST_EMPTY(&disk->locks));

@@ -105,6 +105,8 @@ void sim_disk_restart(struct sim_disk *disk, bool power_loss);
 
 /* Deletes a file as another process would: no injected fault applies. */
 void sim_disk_unlink(struct sim_disk *disk, const char *path);
+/* Does the same with a directory, and with everything whose path begins like its own. */
+void sim_disk_delete_directory(struct sim_disk *disk, const char *path);
 /* Replaces the disk by an empty one. No process may be using it. */
 void sim_disk_wipe(struct sim_disk *disk);
 

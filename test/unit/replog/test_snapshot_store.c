@@ -450,3 +450,102 @@ TEST(test_a_snapshot_of_a_newer_version_is_kept)
     assert_int_equal(applied(&a), 5);
     node_free(&a);
 }
+
+/* Applies an entry of member 2 that isn't in this member's WAL yet. */
+static void apply_ahead_of_the_wal(struct replog_effects *effects)
+{
+    struct entry *entry = entry_new(ENTRY_EMPTY, 0);
+    entry_seal(entry, 1, ENTRY_TERM, 0);
+    struct peer_message append = {
+        .type = PEER_APPEND, .from = 2, .term = ENTRY_TERM, .commit = 1, .entries = &entry, .entry_count = 1};
+    replog_step(a.replog, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_PEER_CONNECTED, .connected = {2}}},
+                effects);
+    replog_step(a.replog, &(struct replog_event){REPLOG_MESSAGE, .message = &append}, effects);
+    entry_unref(entry);
+    buffer_append_string(&a.machine.state, "state");
+}
+
+/* On a full disk, the WAL may in turn wait for the snapshot's space. A shutdown doesn't wait either. */
+TEST(test_a_snapshot_stops_waiting_for_the_wal)
+{
+    for (int is_full = 0; is_full <= 1; is_full++) {
+        struct replog_effects effects = {0};
+        start(&a, LEADER, 1);
+        apply_ahead_of_the_wal(&effects);
+        snapshot_store_create(a.handler, a.replog);
+        disk_fixture_run(&a.disk_fixture);
+        assert_true(snapshot_store_is_creating(a.handler));
+
+        if (is_full) {
+            replog_step(a.replog, &(struct replog_event){REPLOG_DISK_FULL, .full = true}, &effects);
+        } else {
+            snapshot_store_abort_create(a.handler);
+        }
+        snapshot_create_await_log(a.handler);
+        disk_fixture_run(&a.disk_fixture);
+        assert_int_equal(a.not_made_count, 1);
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ""), 0);
+        replog_effects_free(&effects);
+        node_free(&a);
+    }
+}
+
+/* ---- deleting the previous snapshot ---- */
+
+/* Returns when the new snapshot is current, and the job that deletes the previous one hasn't run yet. */
+static void supersede(raft_index index)
+{
+    begin_make(&a, index, 1000);
+    while (a.made_index != index) assert_true(disk_fixture_run_one(&a.disk_fixture));
+}
+
+/* Deleting a large file at once would delay the WAL's writes. */
+TEST(test_a_large_snapshot_is_deleted_in_steps)
+{
+    start(&a, LEADER, 1);
+    make(&a, 5, 65 * MIB);
+    supersede(6);
+    assert_true(disk_fixture_run_one(&a.disk_fixture));
+    assert_in_range(disk_fixture_size(&a.disk_fixture, DIRECTORY "/snapshot-0000000000000001.snap"), MIB, 2 * MIB);
+    disk_fixture_run(&a.disk_fixture);
+    assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), 1);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_state(&a, 6);
+    node_free(&a);
+}
+
+/* The member must keep running, because its memory now has the only copy of the state. */
+TEST(test_the_directory_is_deleted_first)
+{
+    start(&a, LEADER, 1);
+    make(&a, 5, 1000);
+    supersede(6);
+    sim_disk_delete_directory(&a.disk_fixture.disk, DIRECTORY);
+    disk_fixture_run(&a.disk_fixture);
+    assert_int_equal(a.failed_count, 0);
+
+    make(&a, 7, 1000);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_state(&a, 7);
+    node_free(&a);
+}
+
+TEST(test_the_directory_is_deleted_while_a_snapshot_is_made)
+{
+    for (unsigned jobs = 0; jobs < 10; jobs++) {
+        start(&a, LEADER, jobs);
+        begin_make(&a, 5, 500 * KIB);
+        for (unsigned i = 0; i < jobs; i++) disk_fixture_run_one(&a.disk_fixture);
+        sim_disk_delete_directory(&a.disk_fixture.disk, DIRECTORY);
+        disk_fixture_run(&a.disk_fixture);
+        assert_int_equal(a.failed_count, 0);
+
+        make(&a, 6, 1000);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_OK);
+        assert_state(&a, 6);
+        node_free(&a);
+    }
+}

@@ -40,7 +40,7 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t uncompre
     member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
     CHECK(number == member->write_number);
     member->write_number = 0;
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
                                  .written_bytes = uncompressed_bytes};
     member_step(member, &event);
@@ -110,7 +110,7 @@ static const struct state_file_handler state_handler = {
 static void member_on_log_read(void *user, uint64_t peer, struct entry *const *entries, uint32_t count)
 {
     struct member *member = user;
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     struct replog_event event = {
         REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = peer, .entries = entries, .entry_count = count}}};
     member_step(member, &event);
@@ -236,7 +236,7 @@ static raft_index member_compact_log(struct member *member)
 static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes)
 {
     struct member *member = user;
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     member->stats.snapshots_made++;
     disk_reserve_snapshot_ended(&member->reserve, true, member_now(member));
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
@@ -253,7 +253,7 @@ static void member_on_snapshot_aborted(void *user, bool is_full, const char *tex
     logger_warn(member->ports.logger, "aborted a snapshot", "cause=\"%s\"", text);
     disk_reserve_snapshot_ended(&member->reserve, false, member_now(member));
     repair_snapshot_failed(&member->repair, member_now(member));
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED, .full = is_full});
 }
 
@@ -266,7 +266,7 @@ static void member_on_snapshot_send(void *user, const struct peer_message *messa
 static void member_on_snapshot_sent(void *user, member_id peer, raft_index index, bool rejected)
 {
     struct member *member = user;
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     struct replog_event event = {
         REPLOG_RAFT,
         .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = peer, .index = index, .rejected = rejected}}};
@@ -276,7 +276,7 @@ static void member_on_snapshot_sent(void *user, member_id peer, raft_index index
 static void member_on_log_reset(void *user)
 {
     struct member *member = user;
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     member->install_waits = false;
     if (replog_install_finish(member->replog, member_now(member), &member->effects) != ERR_OK) {
         member_fail(member, "failed to load a snapshot that had passed verification");
@@ -305,7 +305,7 @@ static void member_on_snapshot_received(void *user, raft_index index, raft_term 
 {
     struct member *member = user;
     (void)chain;
-    if (member->failed || member->replog == NULL) return;
+    if (member->failed) return;
     if (!replog_install_prepare(member->replog, index, term)) {
         if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
         replog_load_abort(member->replog);

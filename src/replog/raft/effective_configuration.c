@@ -48,7 +48,7 @@ static struct progress *raft_add_peer(struct raft *raft, member_id id, uint32_t 
             if (!progress_is_member(&raft->peers[i])) peer = &raft->peers[i];
         }
     }
-    if (peer == NULL) return NULL;
+    CHECK(peer != NULL); /* members take at most half of the slots */
     *peer = (struct progress){.id = id, .number = number, .connected_since = TIME_NS_NEVER};
     if (progress_is_member(peer)) progress_begin(raft, peer);
     return peer;
@@ -78,8 +78,7 @@ static void raft_activate_configuration(struct raft *raft)
     raft->peer_count = kept;
     for (uint32_t i = 0; i < members->count; i++) {
         member_id id = members->items[i].id;
-        if (id == raft->config.self || raft_peer(raft, id) != NULL) continue;
-        CHECK(raft_add_peer(raft, id, i) != NULL);
+        if (id != raft->config.self && raft_peer(raft, id) == NULL) raft_add_peer(raft, id, i);
     }
 }
 

@@ -414,7 +414,6 @@ void leader_snapshot_sent(struct raft *raft, const struct raft_event *event)
 void leader_peer_connected(struct raft *raft, const struct raft_event *event)
 {
     struct progress *peer = raft_peer(raft, event->connected.peer);
-    if (peer == NULL) return;
     if (!peer->connected) peer->connected_since = raft->now;
     peer->connected = true;
     peer->log_read_pending = false;

@@ -199,7 +199,6 @@ static void raft_on_peer_connected(struct raft *raft, const struct raft_event *e
 {
     const struct progress *peer = raft_peer(raft, event->connected.peer);
     if (peer == NULL) peer = raft_add_guest(raft, event->connected.peer);
-    if (peer == NULL) return;
     if (peer->incarnation_record.incarnation != event->connected.incarnation)
         raft_forget_votes(raft, event->connected.peer);
     leader_peer_connected(raft, event);

@@ -389,7 +389,7 @@ void progress_record_sent_commit(const struct raft *raft, struct progress *peer,
 void progress_record_acknowledged(const struct raft *raft, struct progress *peer);
 
 /* ---- effective_configuration.c ---- */
-/* Adds a record for a guest: a peer that isn't in the configuration. Returns NULL if all slots are in use. */
+/* Adds a record for a guest: a peer that isn't in the configuration. It may displace another guest. */
 struct progress *raft_add_guest(struct raft *raft, member_id id);
 void raft_members_init(struct raft *raft, const struct configuration *members);
 void raft_members_free(struct raft *raft);

@@ -145,7 +145,6 @@ void raft_trace_append_rejection(const struct raft *raft, const struct peer_mess
 void raft_record_peer_term(struct raft *raft, member_id id, raft_term term)
 {
     struct progress *peer = raft_peer(raft, id);
-    if (peer == NULL) return;
     if (term > peer->incarnation_record.term)
         peer->incarnation_record =
             (struct incarnation_record){.incarnation = peer->incarnation_record.incarnation, .term = term};

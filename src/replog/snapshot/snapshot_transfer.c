@@ -234,8 +234,6 @@ static void continue_read_back(struct snapshot_store *store)
         logger_error(store->config.logger, "cannot load the received snapshot", "file=%s offset=%" PRIu64 " error=%s",
                      task->path, chunk.offset, error_code(rejected));
         abort_receive(store, rejected);
-    } else if (error == ERR_BAD_VERSION) {
-        abort_receive(store, ERR_BAD_VERSION);
     } else if (error != ERR_NOT_READY) {
         abort_corrupt_receive(store, snapshot_reader_corruption(receive->reader));
     } else if (task->slice_bytes == SNAPSHOT_IO_BYTES) {

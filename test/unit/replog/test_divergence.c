@@ -92,12 +92,15 @@ TEST(test_a_follower_that_differs_stops_serving)
     assert_false(diverged(harness, leader));
     assert_false(diverged(harness, other));
     uint64_t write = harness_put(harness, odd, 3), read = harness_read(harness, odd, 3);
+    uint64_t renewal = harness_renew(harness, odd, 1);
     uint64_t good_write = harness_put(harness, other, 3);
     harness_stabilize(harness);
     uint64_t good_read = harness_read(harness, leader, 3);
     harness_stabilize(harness);
     assert_result(harness, write, ERR_DIVERGED);
     assert_result(harness, read, ERR_DIVERGED);
+    assert_result(harness, renewal, ERR_DIVERGED);
+    assert_int_equal(harness_snapshot_begin(harness, odd), ERR_NOT_READY); /* it would make the wrong state durable */
     assert_result(harness, good_write, ERR_OK);
     assert_result(harness, good_read, ERR_OK);
     end(harness);
@@ -288,5 +291,19 @@ TEST(test_a_follower_cant_stop_another)
     lie.to = leader;
     harness_receive(harness, &lie);
     assert_int_equal(count_diverged(harness), 0);
+    end(harness);
+}
+
+/* A witness has no state, so it can't tell which of two data members is right. */
+TEST(test_a_witness_breaks_no_tie)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .witness = 3, .seed = 5});
+    member_id leader = harness_elect(harness);
+    put(harness, leader);
+    harness_tamper(harness, leader == 1 ? 2 : 1, 1);
+    put(harness, leader);
+    harness_run(harness, A_WHILE + PATIENCE);
+    assert_true(diverged(harness, 1) && diverged(harness, 2));
+    assert_false(diverged(harness, 3));
     end(harness);
 }

@@ -524,3 +524,35 @@ TEST(test_random_interleaving)
         requests_end(harness);
     }
 }
+
+/* The leader is deposed before the barrier of a renewal begins. The next leader renews the lease. */
+TEST(test_a_queued_leadership_check_fails)
+{
+    struct harness *harness = new_harness(3);
+    member_id leader = harness_elect(harness);
+    harness_grant(harness, leader, 1, 60);
+    harness_stabilize(harness);
+    uint64_t renewal = harness_renew(harness, leader, 1);
+    harness_step(harness, leader, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_STEP_DOWN}});
+    harness_flush(harness, leader);
+    assert_false(requests_done(harness, renewal));
+    harness_run(harness, 3 * HARNESS_ELECTION_TIMEOUT);
+    requests_assert_done(harness, renewal, ERR_OK);
+    requests_end(harness);
+}
+
+/* Its clients learn at once that they can safely try another member. */
+TEST(test_a_stopped_member_rejects_requests)
+{
+    struct harness *harness = new_harness(3);
+    member_id leader = harness_elect(harness);
+    harness_step(harness, leader, &(struct replog_event){.type = REPLOG_STOP});
+    uint64_t read = harness_read(harness, leader, 0), put = harness_put(harness, leader, 0);
+    uint64_t renewal = harness_renew(harness, leader, 1);
+    harness_stabilize(harness);
+    requests_assert_done(harness, read, ERR_SHUTTING_DOWN);
+    requests_assert_done(harness, put, ERR_SHUTTING_DOWN);
+    requests_assert_done(harness, renewal, ERR_SHUTTING_DOWN);
+    assert_false(requests_is_applied(harness, put));
+    requests_end(harness);
+}

@@ -135,6 +135,29 @@ TEST(test_too_many_learners_are_no_matter_for_voters)
     assert_int_equal(change(MEMBER_PROMOTE, 10), ERR_OK);
 }
 
+TEST(test_there_is_one_witness_and_it_votes)
+{
+    begin(3);
+    struct configured_member witness = member_at(4, 4);
+    witness.witness = true;
+    witness.role = MEMBER_LEARNER;
+    assert_int_equal(apply(MEMBER_ADD, &witness), ERR_BAD_REQUEST);
+    witness.role = MEMBER_JOINING;
+    members.items[2].witness = true;
+    assert_int_equal(apply(MEMBER_ADD, &witness), ERR_TOO_MANY_WITNESSES);
+    witness.replaces = 3;
+    assert_int_equal(apply(MEMBER_ADD, &witness), ERR_OK);
+}
+
+/* Successors count toward no other limit. */
+TEST(test_successors_do_not_overfill_the_configuration)
+{
+    begin(VOTERS_MAX);
+    unsigned old = 1;
+    for (; members.count < MEMBERS_MAX; old++) assert_int_equal(add(20 + old, MEMBER_JOINING, old, old), ERR_OK);
+    assert_int_equal(add(20 + old, MEMBER_JOINING, old, old), ERR_TOO_MANY_MEMBERS);
+}
+
 /* ---- replacing a member ---- */
 
 TEST(test_a_successor_may_have_the_same_address)
@@ -306,6 +329,45 @@ TEST(test_a_move_is_recorded_before_other_changes)
     replog_set_unrecorded_move(leader, false);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     requests_assert_done(harness, number, ERR_OK);
+    requests_end(harness);
+}
+
+/* Not even by force, since a witness would be left alone. */
+TEST(test_the_last_data_member_stays)
+{
+    struct harness *harness =
+        harness_new(&(struct harness_options){.count = 2, .witness = 2, .seed = 1, .any_commands = true});
+    assert_int_equal(harness_elect(harness), 1);
+    struct member_change removal = {.kind = MEMBER_REMOVE, .forced = true, .member.id = 1};
+    assert_leader_responds(harness, &removal, ERR_LAST_VOTER);
+    requests_end(harness);
+}
+
+/* An operator may replace a member that is down, although adding one would need all three. */
+TEST(test_a_member_that_is_down_is_replaced)
+{
+    struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+    member_id down = harness_follower(harness);
+    harness_crash(harness, down, true);
+    harness_run(harness, 10 * HARNESS_ELECTION_TIMEOUT);
+    struct member_change request = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
+    request.member.node_id[0] = '\0';
+    assert_leader_responds(harness, &request, ERR_UNHEALTHY);
+    request.member.replaces = down;
+    assert_leader_responds(harness, &request, ERR_OK);
+    requests_end(harness);
+}
+
+/* Peers of configurations that a member doesn't know displace each other, and never a member. */
+TEST(test_many_guests)
+{
+    struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+    for (member_id guest = 100; guest < 100 + 3 * MEMBERS_MAX; guest++) {
+        struct replog_event event = {REPLOG_RAFT,
+                                     .raft = {RAFT_PEER_CONNECTED, .connected = {guest, .incarnation = 1}}};
+        harness_step(harness, harness_follower(harness), &event);
+    }
+    assert_leader_responds(harness, &(struct member_change){.kind = MEMBER_ADD, .member = member_at(4, 4)}, ERR_OK);
     requests_end(harness);
 }
 

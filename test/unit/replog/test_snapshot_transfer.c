@@ -885,3 +885,57 @@ TEST(test_a_snapshot_of_a_newer_version_is_rejected)
     assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 0);
     free_both();
 }
+
+/* Whenever the member's own, newer snapshot ends, the received one never takes its place. */
+TEST(test_a_newer_snapshot_overtakes_the_received_one)
+{
+    for (unsigned jobs = 0; jobs < 6; jobs++) {
+        start_both(jobs);
+        size_t size;
+        uint8_t *data = snapshot_bytes(50, 1000, &size);
+        begin_make(&b, 60, 1000);
+        for (unsigned i = 0; i < jobs; i++) disk_fixture_run_one(&b.disk_fixture);
+        chunk(&b, 50, 0, size, data, size);
+        disk_fixture_run(&b.disk_fixture);
+        assert_int_equal(b.received_count + b.failed_count, 0);
+        assert_state(&b, 60);
+        assert_int_equal(snapshot_store_current(b.handler)->index, b.made_index);
+        assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), b.made_count);
+        assert_true(snapshot_store_idle(b.handler));
+        mem_free(data);
+        free_both();
+    }
+}
+
+/* It is rejected before the member gives up its own state. */
+TEST(test_a_snapshot_of_another_cluster)
+{
+    start(&b, FOLLOWER, 1);
+    make(&b, 5, 1000);
+    struct snapshot_header header = {
+        .snapshot_id = 1, .cluster_id = 8, .index = 50, .term = ENTRY_TERM, .members = *replog_members(b.replog)};
+    struct snapshot_writer writer = {.snapshot_id = header.snapshot_id};
+    struct buffer file = {0};
+    snapshot_write_header(&writer, &header, &file);
+    snapshot_write_end(&writer, &file);
+    chunk(&b, 50, 0, file.size, file.data, file.size);
+    disk_fixture_run(&b.disk_fixture);
+    expect_reply(&b, 50, 0, true, ERR_WRONG_CLUSTER);
+    assert_int_equal(b.failed_count, 0);
+    assert_int_equal(b.machine.state.size, 1000);
+    buffer_free(&file);
+    node_free(&b);
+}
+
+/* A request without a snapshot doesn't block the next one. */
+TEST(test_nothing_to_send_yet)
+{
+    start_both(1);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
+    assert_true(disk_fixture_logged(&a.disk_fixture, "this member has none"));
+    make(&a, 50, 1000);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
+    run_both();
+    assert_state(&b, 50);
+    free_both();
+}

@@ -262,3 +262,33 @@ TEST(test_sessions_of_foreign_members_are_evicted)
     }
     end(harness);
 }
+
+static enum error load_copy(const struct harness_member *member, uint64_t cluster_id, unsigned dedup_chunks)
+{
+    struct buffer copy = {0};
+    harness_copy_snapshot(buffer_bytes(&member->disk.snapshot), SNAPSHOT_CHUNK_DEDUP, NULL, dedup_chunks, &copy);
+    struct replog_config config = member->config;
+    config.cluster_id = cluster_id;
+    struct kv *kv = harness_kv(member);
+    struct replog *replog = replog_new(&config, &kv_machine, kv, &logger_none);
+    enum error error = harness_load(replog, buffer_bytes(&copy));
+    if (error == ERR_OK) error = replog_load_finish(replog);
+    replog_free(replog);
+    kv_free(kv);
+    buffer_free(&copy);
+    return error;
+}
+
+/* Without its table of duplicates, a member would apply commands that the others drop. */
+TEST(test_a_foreign_or_incomplete_snapshot_is_not_loaded)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 1, .seed = 1});
+    const struct harness_member *member = &harness->members[harness_elect(harness)];
+    assert_int_equal(harness_snapshot_begin(harness, 1), ERR_OK);
+    while (!harness_snapshot_step(harness, 1)) continue;
+    assert_int_equal(load_copy(member, HARNESS_CLUSTER_ID, 1), ERR_OK);
+    assert_int_equal(load_copy(member, HARNESS_CLUSTER_ID + 1, 1), ERR_WRONG_CLUSTER);
+    assert_int_equal(load_copy(member, HARNESS_CLUSTER_ID, 0), ERR_CORRUPT_FILE);
+    assert_int_equal(load_copy(member, HARNESS_CLUSTER_ID, 2), ERR_CORRUPT_FILE);
+    end(harness);
+}

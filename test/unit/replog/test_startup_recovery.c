@@ -641,3 +641,33 @@ TEST(test_the_operator_forces_a_corrupt_log)
     assert_int_equal(status().raft.last_index, ENTRIES);
     tear_down();
 }
+
+/* A single node must not start empty, and later overwrite what is left of its data. */
+TEST(test_only_a_snapshot_is_left)
+{
+    set_up(1, 1);
+    struct disk_file *file;
+    assert_int_equal(
+        disk_open(m.ports.disk, SNAPSHOTS "/snapshot-0000000000000001.snap", DISK_WRITE | DISK_CREATE, &file), ERR_OK);
+    disk_close(m.ports.disk, file);
+    assert_int_equal(load_state(), ERR_CORRUPT_FILE);
+    assert_false(disk_fixture_exists(&m.disk_fixture, STATE));
+    tear_down();
+}
+
+/* A read that fails once isn't taken for a missing file, which would cost the member its identity. */
+TEST(test_a_read_fails_while_the_state_is_rebuilt)
+{
+    for (uint64_t read = 1; read <= 6; read++) {
+        struct raft_state before = begin(read, 3);
+        lose(STATE, LOSS_REMOVED);
+        m.disk_fixture.disk.fail_read_at = m.disk_fixture.disk.counters.reads + read;
+        if (load_state() != ERR_OK) {
+            restart();
+            assert_int_equal(load_state(), ERR_OK);
+        }
+        assert_true(m.state.cluster_id == before.cluster_id && m.state.log_id == before.log_id);
+        assert_true(m.state.recovering);
+        tear_down();
+    }
+}

@@ -138,12 +138,13 @@ TEST(test_all_members_skip_it_in_a_log)
         }
         append(disk, with_payload(ENTRY_COMMAND, TEXT("short")));
         append(disk, command_delete(TEXT("key"))); /* it has no identity */
+        append(disk, with_payload(ENTRY_MEMBERSHIP, TEXT("an identity, and then no configuration")));
     }
     for (unsigned start = 0; start < 2; start++) {
         member_id leader = harness_elect(harness);
         harness_run(harness, 3 * HARNESS_HEARTBEAT);
         for (member_id id = 1; id <= 3; id++) {
-            assert_int_equal(status_of(harness, id).entries_skipped, UNREADABLE_COUNT + 2);
+            assert_int_equal(status_of(harness, id).entries_skipped, UNREADABLE_COUNT + 3);
         }
         assert_all_agree(harness, start == 0 ? "before" : "after");
         put(harness, leader, "after");

@@ -953,3 +953,42 @@ TEST(test_the_metadata_are_saved_again)
         }
     }
 }
+
+/* ---- files that are kept for recycling ---- */
+
+/* Returns with an empty queue, and with segment 1 as the oldest of the files that a snapshot has made obsolete. */
+static void keep_files(void)
+{
+    start(64 * KIB);
+    while (metadata().last_segment < 6) wal_fixture_append(&fixture, 1, 3000);
+    wal_fixture_snapshot(&fixture, fixture.log.last_index);
+    wal_remove_before(fixture.manager, fixture.log.last_index, 0);
+    disk_fixture_run(&fixture.disk_fixture);
+    assert_true(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(1)));
+}
+
+/* Somebody deletes the file before, while, or after it is verified. */
+TEST(test_a_kept_file_is_deleted)
+{
+    for (unsigned jobs = 0; jobs < 3; jobs++) {
+        keep_files();
+        wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 55000); /* it begins the next segment */
+        for (unsigned i = 0; i < jobs; i++) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
+        disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(1));
+        disk_fixture_run(&fixture.disk_fixture);
+        for (unsigned i = 0; i < 3; i++) wal_fixture_append(&fixture, 1, 55000);
+        restart(WAL_CLEAN);
+        wal_fixture_free(&fixture);
+    }
+}
+
+/* The spare must grow for a large batch, and only the kept files have the space. */
+TEST(test_kept_files_give_way_on_a_full_disk)
+{
+    keep_files();
+    fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk);
+    wal_fixture_append(&fixture, 1, 100 * KIB);
+    assert_int_equal(fixture.full_count, 0);
+    restart(WAL_CLEAN);
+    wal_fixture_free(&fixture);
+}

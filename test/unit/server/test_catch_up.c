@@ -204,3 +204,30 @@ TEST(a_cluster_with_a_root_password_is_never_open)
         sim_script_end(&script);
     }
 }
+
+static enum error fail_to_hash(struct passwords *passwords, const struct password_request *request)
+{
+    (void)passwords, (void)request;
+    return ERR_INTERNAL;
+}
+
+/* The node serves no data until authentication is on, so it must not give up. */
+TEST(enabling_authentication_is_retried)
+{
+    struct server_config config;
+    sim_script_config(&config);
+    config.root_password = "secret";
+    struct sim_script script;
+    sim_script_begin(&script, 1, &config, 1);
+    struct sim_node *node = &script.cluster.nodes[0];
+    const struct passwords_operations *working = node->passwords.port.operations, failing = {.submit = fail_to_hash};
+    node->passwords.port.operations = &failing;
+    sim_script_start_all(&script);
+    sim_script_run(&script, 3 * TIME_NS_PER_S);
+    assert_false(kv_users(server_kv(node->server))->enabled);
+
+    node->passwords.port.operations = working;
+    sim_script_run(&script, 3 * TIME_NS_PER_S);
+    assert_true(kv_users(server_kv(node->server))->enabled);
+    sim_script_end(&script);
+}

@@ -7,6 +7,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "replog/files/slots.h"
+#include "replog/host/member_internal.h"
 #include "replog/log/wal_format.h"
 #include "test/sim/clients/sim_workload.h"
 #include "test/sim/ports/sim_corruption.h"
@@ -609,5 +610,51 @@ TEST(test_a_failed_node_finishes_no_snapshot)
     sim_workload_run(&scene->workload);
     assert_true(run_until(has_failed, 120 * TIME_NS_PER_S));
     assert_int_equal(count_files(0, SNAPSHOTS, "metadata"), 0);
+    end();
+}
+
+/* ---- files that are deleted or replaced while the node runs ---- */
+
+/* The node has the only copy, in its memory. It writes all files again, whether it is idle, serves, or stops. */
+TEST(test_all_files_are_deleted)
+{
+    enum { IDLES, SERVES, STOPS };
+    for (int next = IDLES; next <= STOPS; next++) {
+        snapshot_log_bytes = 64 * 1024;
+        begin(1, 1, 0);
+        write_more(100);
+        run_for(TIME_NS_PER_S);
+        assert_int_equal(count_files(0, SNAPSHOT_METADATA, ""), 1);
+        sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
+        sim_disk_delete_directory(&node(0)->disk, "/data");
+
+        if (next == SERVES) write_more(50);
+        if (next == STOPS) sim_cluster_stop(&scene->cluster, 0, 0);
+        run_for(3 * DELETED_FILES_INTERVAL);
+        assert_int_equal(count_files(0, STATE, ""), 1);
+        take_down(0);
+        sim_cluster_start(&scene->cluster, 0);
+        assert_healthy();
+        end();
+    }
+}
+
+/* Somebody restores another member's files in place. The node exits, rather than write into them. */
+TEST(test_the_raft_state_is_replaced)
+{
+    begin(1, 3, 0);
+    write_more(10);
+    run_for(TIME_NS_PER_S);
+    node(0)->may_fail = node(0)->stay_down = true;
+    sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
+    sim_disk_unlink(&node(0)->disk, STATE);
+    sim_disk_copy_part(&node(0)->disk, &node(1)->disk, STATE, 0, SLOT_COUNT * SLOT_BYTES);
+    sim_disk_sync_all(&node(0)->disk);
+    assert_true(run_until(has_failed, 2 * DELETED_FILES_INTERVAL));
+
+    uint8_t files[2][SLOT_COUNT * SLOT_BYTES];
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(sim_disk_read_durable(&node(i)->disk, STATE, 0, files[i], sizeof files[i]), sizeof files[i]);
+    assert_memory_equal(files[0], files[1], sizeof files[0]);
     end();
 }

@@ -77,6 +77,9 @@ class TestCase(e2e.TestCase):
             clients.wait_for_more(200)
             self.set_binary(nodes[0], new)
             e2e.wait_until_writable(nodes[0])
+            # A node asks its peers for their load, which an older release may not understand.
+            top = e2e.coracle("top", "--json", f"--endpoints={nodes[0].endpoint()}", binary=new)
+            self.assertEqual(top.returncode, 0, top)
 
             def is_rejected():
                 done = self.finish(nodes, new)

@@ -215,7 +215,9 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
                      configuration_find(members, own->member) != NULL && !is_listed_at(members, own->member, &own->url);
     if (has_moved) add_address(out, own->member, &own->url);
 
-    bool may_be_clones = has_moved && !has_voter_stayed && !is_members_address(rules, &own->url);
+    bool is_swap = true;
+    for (uint32_t i = 0; i < out->address_count; i++) is_swap &= is_members_address(rules, &out->addresses[i].url);
+    bool may_be_clones = has_moved && !has_voter_stayed && !is_swap;
     bool forgets = may_be_clones && !rules->follows_moves;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];

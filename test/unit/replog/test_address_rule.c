@@ -347,6 +347,14 @@ TEST_WITH(a_swap_forgets_nobody, begin, NULL)
     assert_string_equal(recorded(), "b a c");
 }
 
+/* C may have moved with them, and is accepted at another address only if it was forgotten. */
+TEST_WITH(a_move_to_overlapping_addresses_is_no_swap_whoever_leads, begin, NULL)
+{
+    own = (struct own_location){.member = A, .state = LOCATION_MOVED, .url = at("b")};
+    connect_from(B, "new-b", true);
+    assert_string_equal(recorded(), "b new-b unknown.invalid");
+}
+
 TEST_WITH(outdated_flags_move_nobody, begin, NULL)
 {
     struct peer_identity *peer = connect_from(B, "old-b", true);

@@ -71,7 +71,6 @@ static const struct member_url *find_in_settings(const struct admission_rules *r
     if (is_set_at(rules, &peer->hello, &peer->hello.peer_url)) return &peer->hello.peer_url;
     for (size_t i = 0; i < ARRAY_COUNT(dialed->items); i++) {
         const struct dial_record *record = &dialed->items[i];
-        if (record->is_by_cache) continue; /* a cached address isn't the operator's word */
         if (dial_record_shows(record, peer) && is_set_at(rules, &peer->hello, &record->url)) return &record->url;
     }
     return NULL;
@@ -198,10 +197,8 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
         if (peer == NULL) continue;
         const struct peer_hello *hello = &peer->hello;
         if (is_listed_at(members, hello->member, &peer->found_at)) {
-            /* It may have moved with this node, and would be locked out once the others are recorded. */
-            if (peer->is_found_by_cache && own->state == LOCATION_MOVED) return false;
             located |= 1u << i;
-            has_voter_stayed |= members->items[i].role == MEMBER_VOTER; /* its Hello may predate its own record */
+            has_voter_stayed |= members->items[i].role == MEMBER_VOTER; /* or its move is recorded already */
         } else if (hello->has_moved && member_url_is_same_address(&peer->found_at, &hello->peer_url)) {
             located |= 1u << i;
             add_address(out, hello->member, &hello->peer_url);

@@ -713,6 +713,10 @@ static void receive_later_hello(struct peer_connection *connection, const struct
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it keeps changing its address");
         return;
     }
+    if (identity->is_found_by_cache && peer_hello_has_left(hello, &identity->found_at)) { /* see dial_record_shows */
+        peer_connection_reset(connection, false);
+        return;
+    }
     identity->hello = *hello;
     identity->has_last_seen = false;
     connection->sent.has_last_seen = false; /* the last LastSeen described the peer's previous incarnation */

@@ -73,8 +73,16 @@ static inline const struct dial_record *dial_records_find(const struct dial_reco
     return &unused;
 }
 
+static inline bool peer_hello_has_left(const struct peer_hello *hello, const struct member_url *url)
+{
+    return hello->has_moved && !member_url_is_same_address(&hello->peer_url, url);
+}
+
+/* Returns true if the dial has found this very process at the record's address. A cached IP address doesn't stand in for
+   a name that the peer has left. Otherwise, those who have it cached would hide a move that locks out the others. */
 static inline bool dial_record_shows(const struct dial_record *record, const struct peer_identity *peer)
 {
+    if (record->is_by_cache && peer_hello_has_left(&peer->hello, &record->url)) return false;
     return public_key_equal(&record->key, &peer->key) && record->incarnation == peer->hello.incarnation;
 }
 

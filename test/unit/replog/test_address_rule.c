@@ -316,19 +316,21 @@ TEST_WITH(a_member_that_has_stayed_shows_that_these_are_no_clones, begin, NULL)
 }
 
 /* The others' move was recorded while this node was away. Forgetting C now would lock it out, since it has stayed. */
-TEST_WITH(so_does_one_whose_move_was_recorded_after_its_handshake, begin, NULL)
+TEST_WITH(so_does_one_that_has_not_heard_that_its_move_is_recorded, begin, NULL)
 {
     move_self();
     connect_from(B, "b", true);
     assert_string_equal(recorded(), "new-a b c");
 }
 
-TEST_WITH(a_cached_address_does_not_show_that_a_member_has_stayed, begin, NULL)
+TEST_WITH(a_cached_address_does_not_find_a_member_that_has_moved_away, begin, NULL)
 {
-    move_self();
-    connect_from(B, "new-b", true);
-    connect_from(C, "c", false)->is_found_by_cache = true;
-    assert_string_equal(recorded(), "nothing");
+    struct dial_record record = {.url = at("b"), .is_by_cache = true};
+    assert_true(dial_record_shows(&record, claiming(B, "b", false)));
+    assert_true(dial_record_shows(&record, claiming(B, "b", true)));
+    assert_false(dial_record_shows(&record, claiming(B, "new-b", true)));
+    record.is_by_cache = false;
+    assert_true(dial_record_shows(&record, claiming(B, "new-b", true)));
 }
 
 /* An empty node can't tell whether it has moved. Its listed address may lead to an original. */

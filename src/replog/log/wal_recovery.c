@@ -619,9 +619,10 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     wal->roll = !continues;
     if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
 
-    /* If the metadata was lost and entries may be missing, start a new segment now, so that its header records the
-       uncertainty. This must precede rewriting the metadata below, which erases the only evidence of the loss. */
-    bool begin_now = recovery->metadata_lost && result->outcome == WAL_UNCERTAIN;
+    /* If the metadata or its first segment was lost, rewriting it below may erase the only evidence that entries are
+       missing. So first start a new segment, whose header records the uncertainty. */
+    bool keeps_first = wal->segment_count > 0 && wal->segments[0].file.number == wal->metadata.first_segment;
+    bool begin_now = !keeps_first && result->outcome == WAL_UNCERTAIN;
     if (wal->spare.filled_bytes < WAL_SEGMENT_BYTES_MIN && (begin_now || wal->segment_count == 0)) {
         error = create_first_spare(recovery);
         if (error != ERR_OK) return error;

@@ -650,6 +650,30 @@ TEST(test_a_segment_deleted_before_the_first_append)
     wal_fixture_free(&fixture);
 }
 
+/* The power may fail before the member has saved that it is recovering. */
+TEST(test_a_start_keeps_the_evidence_of_missing_segments)
+{
+    for (uint64_t count = 2; count <= 4; count++) {
+        for (unsigned missing = 1; missing < 1u << count; missing++) {
+            start(64 * KIB);
+            do wal_fixture_append(&fixture, 1, 3000);
+            while (metadata().last_segment < count);
+            raft_index last = fixture.log.last_index;
+            for (uint64_t i = 0; i < count; i++) {
+                if (missing >> i & 1) disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(i + 1));
+            }
+
+            for (unsigned starts = 0; starts < 3; starts++) {
+                wal_fixture_restart(&fixture, true);
+                assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
+                assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+                if (fixture.result.extent_known) assert_int_equal(fixture.result.known_last_index, last);
+            }
+            wal_fixture_free(&fixture);
+        }
+    }
+}
+
 TEST(test_a_missing_segment)
 {
     for (uint64_t missing = 1; missing <= 5; missing++) {

@@ -72,11 +72,9 @@ static void member_get_status(void *user, struct peer_status *out)
 }
 
 /* Proposes a membership change without waiting for the result. Callers propose it again if it is still needed. */
-static void member_propose_change(struct member *member, const struct member_change *change, uint64_t requester)
+static void member_propose_change(struct member *member, const struct member_change *change)
 {
-    struct replog_event event = {REPLOG_PROPOSE,
-                                 .request = {.proposal.entry = member_change_entry(change), .requester = requester}};
-    member_step(member, &event);
+    member_step(member, &(struct replog_event){REPLOG_PROPOSE, .request.proposal.entry = member_change_entry(change)});
 }
 
 static void member_add_joining_node(struct member *member, const struct peer_identity *peer)
@@ -95,7 +93,11 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
                     peer->hello.node_id, peer->hello.member);
     }
     member->joining_member = peer->hello.member;
-    member_propose_change(member, &change, requester);
+    /* Nor may it wait behind another change. By then, it could replace a newer node of the same name. */
+    struct replog_request request = {.proposal.entry = member_change_entry(&change),
+                                     .requester = requester,
+                                     .deadline = now + member->config->heartbeat_interval};
+    member_step(member, &(struct replog_event){REPLOG_PROPOSE, .request = request});
 }
 
 static void member_require_compatible(struct member *member, const struct configuration *members)
@@ -266,7 +268,7 @@ void member_update_admission(struct member *member)
     if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &survey, &change))
         return;
     timer_set(&member->timers.update_admission, now + member->config->rpc_timeout);
-    member_propose_change(member, &change, 0);
+    member_propose_change(member, &change);
 }
 
 /* Detects that client authentication was turned on or off. If so, reevaluates the open peer connections and the
@@ -317,7 +319,7 @@ void member_record_addresses(struct member *member)
     timer_set(&member->timers.record_addresses, now + member->config->rpc_timeout);
     logger_info(member->ports.logger, "recording the addresses of members that have moved", "members=%u",
                 change.address_count);
-    member_propose_change(member, &change, 0);
+    member_propose_change(member, &change);
 }
 
 /* Passes a new or newly committed configuration to the peer connections. A newly committed configuration is also saved
@@ -381,7 +383,7 @@ void member_correct_own_entry(struct member *member)
     struct own_location location = peers_own_location(member->peers);
     if (membership_build_self_update(&member->membership, &location, &change)) {
         timer_set(&member->timers.own_entry, now + member->config->request_timeout);
-        member_propose_change(member, &change, 0);
+        member_propose_change(member, &change);
     } else if (location.state == LOCATION_LISTED) {
         timer_stop(&member->timers.own_entry);
     } else {

@@ -876,6 +876,16 @@ static bool clones_have_served(struct run *run)
     return sim_clones_have_served(&run->nemesis.clones);
 }
 
+static bool moves_are_recorded(struct run *run)
+{
+    if (sim_cluster_members(&run->cluster)->count == 1) return true; /* nobody dials it */
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        bool is_member = !run->cluster.nodes[i].stay_down && sim_cluster_entry(&run->cluster, i) != NULL;
+        if (is_member && !sim_cluster_lists_address(&run->cluster, i)) return false;
+    }
+    return true;
+}
+
 /* Checks that the healed cluster serves through every node, and converges. Returns false if it doesn't. */
 static bool await_convergence(struct run *run, struct sim_run_report *report)
 {
@@ -950,6 +960,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     if (!await_convergence(run, report)) return;
     sim_workload_quiet(&run->workload);
     if (!check_contents(run, report)) return;
+    if (!heals_only_majority && !await(run, report, LEADER_WITHIN, moves_are_recorded, "a move isn't recorded")) return;
     check_history(run, report);
     bool panics = sim_faults_have(options->faults, SIM_FAULT_PANIC) && random_chance(random, PANIC_PER_MILLE);
     if (panics && !heals_only_majority && report->outcome == SIM_RUN_CLEAN) check_panic(run, report);

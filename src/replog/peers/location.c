@@ -222,8 +222,9 @@ void location_found_self(struct peers *peers, const struct member_url *url)
 {
     const struct member_urls *configured = configured_addresses(peers);
     peers->own.was_found |= member_url_is_same_address(&configured->items[0], url);
-    if (member_urls_contain(&peers->listed, url) && !member_urls_contain(configured, url))
-        set_location(peers, LOCATION_LISTED);
+    if (!member_urls_contain(&peers->listed, url) || member_urls_contain(configured, url)) return;
+    set_location(peers, LOCATION_LISTED);
+    address_cache_put_alias(&peers->addresses, &configured->items[0]);
 }
 
 void location_receive_own_key(struct peer_connection *accepted)
@@ -275,11 +276,14 @@ void location_dial_unlisted(struct peers *peers, const struct configuration *nod
     }
 }
 
-/* Returns true if this node has dialed its listed address, and the attempt has ended without leading here. */
+/* Returns true if this node has dialed its listed address, and the attempt has ended without leading here. A failed
+   lookup doesn't count if the name has led here before, with the same settings. */
 static bool has_missed_self(const struct peers *peers)
 {
-    return peers->own.state == LOCATION_CHECKING && peers->search.is_set &&
-           !is_being_dialed(peers, &peers->listed.items[0]);
+    const struct member_url *listed = &peers->listed.items[0];
+    if (peers->own.state != LOCATION_CHECKING || !peers->search.is_set || is_being_dialed(peers, listed)) return false;
+    return dial_records_find(&peers->dialed, listed)->name == NAME_RESOLVES ||
+           !address_cache_has_alias(&peers->addresses, &configured_addresses(peers)->items[0]);
 }
 
 time_ns location_deadline(const struct peers *peers)

@@ -205,11 +205,12 @@ bool address_rule_build_change(const struct admission_rules *rules, const struct
         }
     }
 
-    /* etcd's flags for the first start may be outdated, so their address counts only if it has led a dial here. A node
-       without peers corrects its own entry (membership_build_self_update). */
+    /* A node without peers corrects its own entry (membership_build_self_update). */
     bool has_moved = own->state == LOCATION_MOVED && members->count > 1 &&
-                     (own->was_found || !rules->settings->assumed) &&
                      configuration_find(members, own->member) != NULL && !is_listed_at(members, own->member, &own->url);
+    /* etcd's flags for the first start may be outdated, so their address counts only if it has led a dial here. The
+       peers' addresses wait for that, too: clones that recorded only those would have news, and know the originals. */
+    if (has_moved && rules->settings->assumed && !own->was_found) return false;
     if (has_moved) add_address(out, own->member, &own->url);
 
     bool is_swap = true;

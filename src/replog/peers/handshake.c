@@ -631,7 +631,7 @@ static void receive_located(struct peer_connection *connection, const struct pee
     bool is_old_name = located->is_cached &&
                        !member_urls_contain(&member_config_self(connection->peers->config)->peer_urls, &located->url);
     connection->identity.has_us_in_settings = located->is_in_settings && !is_old_name;
-    if (!located->is_cached) location_found_self(connection->peers, &located->url);
+    if (!is_old_name) location_found_self(connection->peers, &located->url);
     continue_locating(connection);
 }
 

@@ -364,6 +364,8 @@ TEST_WITH(outdated_flags_move_nobody, begin, NULL)
     move_self();
     settings.assumed = true;
     assert_string_equal(recorded(), "nothing");
+    connect_from(C, "new-c", true);
+    assert_string_equal(recorded(), "nothing");
 
     /* The peer that has found this node needn't be connected. It may be kept out until the move is recorded. */
     survey.count = 0;

@@ -4,7 +4,7 @@
 The parts run one after another, and share the time equally. A failure doesn't stop the search. Each part runs other commands of ./dev,
 and never interrupts one, so a build or a long test can overrun the time.
 
-  sim     fresh seeds of the simulator
+  sim     fresh seeds of the simulator, with all faults and with a few related ones
   fuzz    all fuzz targets; their corpus in build/fuzz/corpus is minimized, and kept for the next run
   chaos   real processes, in clusters of each size (needs root)
   apps    the applications' long tests, each at most once, in random order (needs root and micromamba)
@@ -31,6 +31,13 @@ LOGS = pathlib.Path("build/soak")
 
 SEED_CPU_S = 4  # too high on purpose: batches shrink toward the deadline, and rarely pass it
 BATCH_SEEDS_MAX = 1000
+# Short seeds with few kinds of faults meet rare combinations of those much sooner.
+FOCUSED_FAULTS = (
+    "crashes,disk,snapshot-race",
+    "kill,absence,majority,isolate,dns,wipe,copy,copy-all,leader-churn,move,move-all,swap,list,members,panic",
+    "crashes,stop,pause,wipe,stale-disk,copy,copy-all,version,members,rename,clock,partition,state-lost",
+    "network,scenario,members,kill,majority,pause",
+)
 CHAOS_RUN_S = 300
 CHAOS_CLUSTERS = ("--nodes=1", "--nodes=3", "--nodes=5", "--nodes=3 --witness", "--nodes=5 --witness")
 
@@ -93,9 +100,10 @@ def shuffled(items):
 
 
 def soak_sim(part):
-    for left_s in part.time_left():
+    mixes = [[]] + [["--seconds=15", "--load=20", f"--faults={faults}"] for faults in FOCUSED_FAULTS]
+    for left_s, mix in zip(part.time_left(), itertools.cycle(mixes)):
         seeds = min(BATCH_SEEDS_MAX, CORES * math.ceil(left_s / SEED_CPU_S))
-        if not part.run("sim", "--fresh", "--keep-going", f"--seeds={seeds}"):
+        if not part.run("sim", "--fresh", "--keep-going", f"--seeds={seeds}", *mix):
             return
 
 

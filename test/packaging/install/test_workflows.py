@@ -45,7 +45,8 @@ class SoakTest(TestCase):
         """
         code, report = self.soak(script, "--minutes=600", "sim", "fuzz")
         self.assertEqual(code, 1)
-        self.assertEqual(re.findall(r"replay: \./dev sim (.*)", report), ["--seed=7", "--seed=9", "--fresh --keep-going --seeds=1000"])
+        second_batch = "--fresh --keep-going --seeds=1000 --seconds=15 --load=20 --faults=crashes,disk,snapshot-race"
+        self.assertEqual(re.findall(r"replay: \./dev sim (.*)", report), ["--seed=7", "--seed=9", second_batch])
         self.assertIn("ninja failed", (self.directory / re.findall(r"output: (.*)", report)[-1]).read_text())
         self.assertIn("fuzz: runs: 1, failures: 0", report)
 

@@ -254,8 +254,6 @@ struct awaited_request {
     member_id member;      /* API_MOVE_LEADER: the new leader; for a membership change: the affected member */
     bool ignores_deadline; /* on a stream: waits for the default timeout, whatever the call's deadline is */
     bool is_counted;       /* API_CHECK_PASSWORD: the metrics already have it as a failed login */
-    /* API_PROPOSE, on a stream that closes: the command runs as root, and is repeated until it is applied. */
-    bool is_cleanup;
     /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
     struct bytes password;
     struct bytes hash;    /* API_CHECK_PASSWORD: borrowed like `password` */

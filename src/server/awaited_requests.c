@@ -17,10 +17,6 @@
    (base/shares.h). If a client has used up its share, its denied requests fail without the second check. */
 #define RECHECK_BYTES_MAX (16u * 1024 * 1024)
 
-/* The memory limit for cleanups, divided likewise. Beyond it, a cleanup is proposed only once, as its caller. */
-#define CLEANUP_BYTES_MAX (4u * 1024 * 1024)
-#define CLEANUP_RETRY_INTERVAL (1 * TIME_NS_PER_S)
-
 struct request_slot {
     struct pending *pending; /* NULL if the slot is free */
     uint64_t generation;     /* starts at 1 */
@@ -40,7 +36,6 @@ void awaited_requests_init(struct awaited_requests *requests, struct api *api, a
     *requests = (struct awaited_requests){.api = api, .submit = submit, .user = user, .first_free = NONE};
     TAILQ_INIT(&requests->rechecks);
     scheduler_init(&requests->scheduler);
-    flow_init(&requests->cleanup_flow);
 }
 
 /* ---- numbers ---- */
@@ -297,94 +292,8 @@ bool awaited_requests_complete_postponed(struct awaited_requests *requests)
     return true;
 }
 
-/* ---- cleanups ---- */
-
-struct cleanup {
-    struct pending pending;
-    struct awaited_requests *requests;
-    LIST_ENTRY(cleanup) in_requests;
-    struct entry *command;
-    struct caller caller; /* owns its audit record */
-    size_t bytes;
-};
-
-static void cleanup_free(struct cleanup *cleanup)
-{
-    LIST_REMOVE(cleanup, in_requests);
-    shares_release(&cleanup->requests->cleanup_shares, caller_owner(&cleanup->caller), cleanup->bytes);
-    audit_call_free(cleanup->caller.audit);
-    entry_unref(cleanup->command);
-    mem_free(cleanup);
-}
-
-static void cleanup_retry_later(struct awaited_requests *requests)
-{
-    timer_set_earliest(&requests->cleanup_retry, loop_now(requests->loop) + CLEANUP_RETRY_INTERVAL);
-}
-
-static void cleanup_on_result(struct pending *pending, const struct kv_result *result)
-{
-    struct cleanup *cleanup = CONTAINER_OF(pending, struct cleanup, pending);
-    bool is_unknown = result->error == ERR_TIMEOUT || result->error == ERR_LEADER_CHANGED;
-    bool root_has_changed = result->error == ERR_BAD_AUTH_TOKEN || result->error == ERR_ANONYMOUS;
-    if (error_may_retry(result->error) || is_unknown || root_has_changed) {
-        cleanup_retry_later(cleanup->requests);
-    } else {
-        cleanup_free(cleanup);
-    }
-}
-
-static void cleanup_propose(struct cleanup *cleanup)
-{
-    const struct api *api = cleanup->requests->api;
-    if (api_is_unavailable(api)) { /* an attempt would only add a rejection to the audit log */
-        cleanup_retry_later(cleanup->requests);
-        return;
-    }
-    struct awaited_request request = {
-        .wait = API_PROPOSE, .command = entry_ref(cleanup->command), .caller = cleanup->caller};
-    if (kv_users(api->kv)->enabled) request.caller.user = users_root(kv_users(api->kv));
-    awaited_requests_submit(cleanup->requests, &cleanup->pending, &request);
-}
-
-/* Takes ownership of request->command, unless it returns false because the client has used up its share. */
-static bool cleanup_begin(struct awaited_requests *requests, const struct awaited_request *request)
-{
-    const struct caller *caller = &request->caller;
-    size_t bytes =
-        sizeof(struct cleanup) + entry_payload_bytes(request->command).size + audit_call_bytes(caller->audit);
-    if (!shares_allow(&requests->cleanup_shares, caller_owner(caller), bytes, CLEANUP_BYTES_MAX)) return false;
-    shares_charge(&requests->cleanup_shares, caller_owner(caller), bytes);
-
-    struct cleanup *cleanup = mem_alloc(sizeof *cleanup);
-    *cleanup = (struct cleanup){
-        .pending = {.flow = &requests->cleanup_flow, .on_result = cleanup_on_result},
-        .requests = requests,
-        .command = request->command,
-        .caller = {.user = caller->user, .origin = caller->origin, .audit = audit_call_copy(caller->audit)},
-        .bytes = bytes,
-    };
-    LIST_INSERT_HEAD(&requests->cleanups, cleanup, in_requests);
-    cleanup_propose(cleanup);
-    return true;
-}
-
-void awaited_requests_tick(struct awaited_requests *requests, time_ns now)
-{
-    if (!timer_has_expired(requests->cleanup_retry, now)) return;
-    timer_stop(&requests->cleanup_retry);
-    struct cleanup *cleanup;
-    LIST_FOREACH (cleanup, &requests->cleanups, in_requests) {
-        if (cleanup->pending.number == 0) cleanup_propose(cleanup);
-    }
-}
-
 void awaited_requests_free(struct awaited_requests *requests)
 {
-    while (!LIST_EMPTY(&requests->cleanups)) cleanup_free(LIST_FIRST(&requests->cleanups));
-    shares_free(&requests->cleanup_shares);
-    scheduler_remove(&requests->scheduler, &requests->cleanup_flow);
-
     while (!TAILQ_EMPTY(&requests->rechecks)) {
         struct awaited_request request = end_recheck(requests, TAILQ_FIRST(&requests->rechecks));
         if (request.command != NULL) entry_unref(request.command);
@@ -420,8 +329,6 @@ static void request_group_on_result(struct pending *pending, const struct kv_res
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request)
 {
-    if (request->is_cleanup && cleanup_begin(group->requests, request)) return;
-
     struct grouped_request *grouped = mem_alloc_zero(sizeof *grouped);
     grouped->pending.on_result = request_group_on_result;
     grouped->pending.flow = group->flow;

@@ -15,7 +15,6 @@
 #include <sys/queue.h>
 
 #include "api/api.h"
-#include "base/timer.h"
 #include "port/crypto.h"
 #include "port/loop.h"
 #include "server/scheduler.h"
@@ -46,7 +45,7 @@ struct request_slot;
 struct awaited_requests {
     struct api *api;             /* borrowed */
     struct passwords *passwords; /* borrowed; if the owner sets it, canceled requests leave its queue */
-    struct loop *loop;           /* borrowed; the owner must set it if callers have a load_call or cleanups */
+    struct loop *loop;           /* borrowed; the owner must set it if callers have a load_call */
     awaited_requests_handler submit;
     void *user;
     struct request_slot *slots;
@@ -54,11 +53,6 @@ struct awaited_requests {
     TAILQ_HEAD(, recheck) rechecks; /* requests that wait to be authorized again, in the order of their read barriers */
     struct shares recheck_shares;   /* the memory of `rechecks`, accounted per client */
     struct scheduler scheduler;
-
-    LIST_HEAD(, cleanup) cleanups; /* commands of closed calls that aren't applied yet (awaited_request.is_cleanup) */
-    struct shares cleanup_shares;  /* their memory, accounted per client */
-    struct flow cleanup_flow;
-    struct timer cleanup_retry; /* when awaited_requests_tick is due */
 };
 
 void awaited_requests_init(struct awaited_requests *requests, struct api *api, awaited_requests_handler submit,
@@ -82,8 +76,6 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
    scheduler_next_iteration. The results of API_YIELD are always postponed, as are the errors of requests that were
    rejected on submission. Returns false if no result is due, or if the work budget is exhausted. */
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
-/* Repeats the cleanups that have failed, if cleanup_retry has expired. */
-void awaited_requests_tick(struct awaited_requests *requests, time_ns now);
 
 /* ---- request groups: any number of concurrent requests of one call ---- */
 
@@ -98,7 +90,7 @@ struct request_group {
 };
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request);
-/* Cancels all requests of the group, except for cleanups. */
+/* Cancels all requests of the group. */
 void request_group_cancel(struct request_group *group);
 
 #endif

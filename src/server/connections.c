@@ -612,7 +612,6 @@ static void sweep_client(struct client_connection *client, time_ns now)
 void connections_tick(struct connections *clients, time_ns now)
 {
     load_advance(clients->api->load, now);
-    awaited_requests_tick(&clients->awaited_requests, now);
     connections_continue_failover_checks(clients, now);
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);
@@ -642,8 +641,7 @@ void connections_tick(struct connections *clients, time_ns now)
 
 time_ns connections_deadline(const struct connections *clients)
 {
-    time_ns deadline = time_earlier(timer_deadline(clients->sweep), timer_deadline(clients->failover_timer));
-    return time_earlier(deadline, timer_deadline(clients->awaited_requests.cleanup_retry));
+    return time_earlier(timer_deadline(clients->sweep), timer_deadline(clients->failover_timer));
 }
 
 void connections_report(const struct connections *clients, struct api_host *host)

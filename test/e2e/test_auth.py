@@ -392,7 +392,7 @@ class WebTokensTest(test_cli.CommandLine):
         e2e.wait_until(lambda: process.poll() is not None or process.output().count("renewed") > count + 1, "more renewals")
         self.assertIsNone(process.poll())
 
-    def test_a_waiter_leaves_after_losing_its_password(self):
+    def test_a_waiter_leaves_although_its_token_is_stale(self):
         def wait_for_keys(count):
             e2e.wait_until(lambda: int(self.run_ok("get", "door/", "--prefix", "--count-only")) == count, f"{count} keys in the queue")
 
@@ -402,7 +402,7 @@ class WebTokensTest(test_cli.CommandLine):
         waiter = http.client.HTTPConnection(self.node.api_host, self.node.api_port)
         waiter.request("POST", "/v3/lock/lock", json.dumps({"name": base64.b64encode(b"door").decode(), "lease": 2}), token)
         wait_for_keys(2)
-        self.change("user/changepw", {"name": "bob", "password": "new"})
+        self.change("role/add", {"name": "unrelated"})
         waiter.close()
         wait_for_keys(1)
         self.node.stop()

@@ -329,15 +329,6 @@ void audit_begin_grpc(struct audit *audit, const struct audit_client *client, co
     call->action = action_at(bytes_of_string(path));
 }
 
-struct audit_call *audit_call_copy(const struct audit_call *call)
-{
-    if (call == NULL) return NULL;
-    struct audit_call *copy = mem_alloc(sizeof *copy);
-    *copy = (struct audit_call){.audit = call->audit, .state = CALL_LOGGED, .budget = call->budget};
-    buffer_set(&copy->who, buffer_bytes(&call->who));
-    return copy;
-}
-
 size_t audit_call_bytes(const struct audit_call *call)
 {
     return call != NULL ? sizeof *call + call->who.capacity + call->subject.capacity : 0;

@@ -424,9 +424,8 @@ static void queue_on_close(struct etcd_stream *stream)
     stop_watching(waiter, &waiter->before);
     stop_watching(waiter, &waiter->own);
     struct entry *command = command_to_leave(waiter);
-    /* Only the delete of this call's own write is safe at any later time, and without the caller's permissions. */
-    bool is_cleanup = !waiter->is_unsure && !waiter->owns_lease;
-    if (command != NULL) etcd_stream_propose_on_close(stream, command, is_cleanup);
+    /* It isn't repeated if it fails. By then, the client may hold the lock with the same key. */
+    if (command != NULL) etcd_stream_propose_on_close(stream, command);
     buffer_free(&waiter->prefix);
     buffer_free(&waiter->key);
     buffer_free(&waiter->value);

@@ -205,11 +205,10 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
     stream->carrier->submit(stream->carrier_user, &sent);
 }
 
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, bool is_cleanup)
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command)
 {
     CHECK(stream->finished);
-    struct awaited_request awaited_request = {
-        .wait = API_PROPOSE, .command = command, .is_cleanup = is_cleanup, .caller = stream->caller};
+    struct awaited_request awaited_request = {.wait = API_PROPOSE, .command = command, .caller = stream->caller};
     stream->carrier->submit(stream->carrier_user, &awaited_request);
 }
 

@@ -111,9 +111,9 @@ void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
 /* Submits an asynchronous operation, such as a proposal or a read barrier. Each gets exactly one `result` event. Any
    number may be in flight. */
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
-/* Proposes a last command, and takes ownership of it. Call it only from the `close` handler. No result is
-   delivered. For `is_cleanup`, see struct awaited_request. */
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, bool is_cleanup);
+/* Proposes a cleanup command, and takes ownership of it. Call it only from the `close` handler. No result is
+   delivered. */
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command);
 /* Returns the number of bytes queued for the client. */
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);
 /* Returns true if more than the stream's window is queued (client_memory_window_bytes). */

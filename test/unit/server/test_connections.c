@@ -819,31 +819,6 @@ TEST(test_memory_of_audit_records)
     assert_true(counted_bytes_of_100_ranges(true) > counted_bytes_of_100_ranges(false) + (size_t)100 * 1024);
 }
 
-/* ---- cleanups ---- */
-
-TEST_WITH(test_a_waiter_leaves_during_an_outage, NULL, close_fixture)
-{
-    clients_open(&fixture, 64 * MIB);
-    struct client_socket *socket = clients_connect(&fixture);
-    post(socket, "/v3/lock/lock", "{\"name\":\"YQ==\"}");
-    clients_settle(&fixture);
-    post(socket, "/v3/lease/grant", "{\"ID\":2,\"TTL\":3600}");
-    clients_settle(&fixture);
-    post(socket, "/v3/lock/lock", "{\"name\":\"YQ==\",\"lease\":2}");
-    clients_settle(&fixture);
-
-    const struct store_record *record;
-    fixture.node.error = ERR_NO_LEADER;
-    socket_leave(socket);
-    clients_wait(&fixture, 10);
-    assert_int_equal(store_get(fixture_store(&fixture.node), bytes_of_string("a/2"), 0, &record), ERR_OK);
-
-    fixture.node.error = ERR_OK;
-    clients_wait(&fixture, 2);
-    assert_int_equal(store_get(fixture_store(&fixture.node), bytes_of_string("a/2"), 0, &record), ERR_NOT_FOUND);
-    assert_true(connections_deadline(fixture.clients) == TIME_NS_NEVER);
-}
-
 /* ---- crowds ---- */
 
 static void connect_watchers(uint32_t count, const char *user)

@@ -34,7 +34,8 @@
 struct authenticator;
 
 /* All arguments are borrowed. If `signer` isn't NULL, auth tokens are JSON Web Tokens (jwt.h) with their own expiration
-   time. As in etcd, any change of users or roles makes earlier JWTs invalid for requests that read or write keys. */
+   time. As in etcd, any change of users or roles makes earlier JWTs invalid for requests that read or write keys.
+   A user's new password makes that user's JWTs invalid for all requests. */
 struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
                                         time_ns token_ttl);
 void authenticator_free(struct authenticator *authenticator);

@@ -12,6 +12,8 @@
 /* After this node has dialed an address and found a peer with some public key there, it associates the key with that
    address for this many times rpc_timeout. Admission by address relies on this. */
 #define FOUND_KEY_LIFETIME 10
+/* If no peer has found this node at a cached address for this long, its listed name may be gone for good. */
+#define ISOLATION_TIME (30 * TIME_NS_PER_S)
 
 /* ---- what was found at dialed addresses ---- */
 
@@ -277,12 +279,13 @@ void location_dial_unlisted(struct peers *peers, const struct configuration *nod
 }
 
 /* Returns true if this node has dialed its listed address, and the attempt has ended without leading here. A failed
-   lookup doesn't count if the name has led here before, with the same settings. */
+   lookup doesn't count if this node was found there with the same host in its settings, and peers still reach it. */
 static bool has_missed_self(const struct peers *peers)
 {
     const struct member_url *listed = &peers->listed.items[0];
     if (peers->own.state != LOCATION_CHECKING || !peers->search.is_set || is_being_dialed(peers, listed)) return false;
     return dial_records_find(&peers->dialed, listed)->name == NAME_RESOLVES ||
+           !timer_is_running(peers->isolation, peers_now(peers)) ||
            !address_cache_has_alias(&peers->addresses, &configured_addresses(peers)->items[0]);
 }
 
@@ -298,6 +301,11 @@ void location_tick(struct peers *peers, time_ns now)
 {
     if (has_missed_self(peers)) set_location(peers, LOCATION_MOVED);
     if (!peers->started || !must_search(peers) || timer_is_running(peers->search, now)) return;
+
+    bool is_connected = false;
+    for (uint32_t i = 0; i < peers->count; i++)
+        is_connected |= peer_connection_is_identified(peers->peers[i]->connection);
+    if (is_connected || !peers->search.is_set) timer_set(&peers->isolation, now + ISOLATION_TIME);
 
     timer_set(&peers->search, now + peers->config->rpc_timeout);
     const struct member_url *listed = &peers->listed.items[0];

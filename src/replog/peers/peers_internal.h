@@ -132,7 +132,8 @@ struct peers {
     bool has_location_changed; /* own.state has, and the connections don't know yet */
     struct member_urls listed; /* this node's addresses in the latest configuration, which has listed_index */
     raft_index listed_index;
-    struct timer search; /* until the listed address and those in the settings are dialed again; stopped at first */
+    struct timer search;    /* until the listed address and those in the settings are dialed again; stopped at first */
+    struct timer isolation; /* expires once that search has lasted for a while without any connection */
     struct copy_sighting own_copy;
     bool started;
     LIST_HEAD(, peer_connection) connections;  /* newest first */

@@ -10,6 +10,8 @@ test_environment.set('MALLOC_PERTURB_', '0') # Meson's default would slow down r
 fast_link_args = []
 if get_option('b_sanitize').contains('address') and compiler.get_id() == 'gcc'
     fast_link_args = compiler.get_supported_link_arguments('-fuse-ld=gold', '-no-pie')
+elif get_option('fuzz')
+    fast_link_args = compiler.get_supported_link_arguments('-fuse-ld=lld')
 endif
 
 if unit_tests

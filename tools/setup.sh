@@ -5,7 +5,7 @@ readonly BUILD_PACKAGES=(gcc libc6-dev pkg-config meson ninja-build libuv1-dev l
     libcurl4-openssl-dev libexpat1-dev libisal-dev liblz4-dev libzstd-dev libnghttp2-dev libjansson-dev
     libseccomp-dev libprotobuf-c-dev protobuf-c-compiler)
 readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers)
-readonly FUZZ_PACKAGES=(clang llvm libclang-rt-dev)
+readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev)
 readonly CHAOS_PACKAGES=(libfuse3-dev python3 iproute2 util-linux)
 readonly FAULT_PACKAGES=(e2fsprogs iproute2 mount util-linux)
 readonly LINT_PACKAGES=(clang-format clang-tidy codespell python3 python3-venv shellcheck)
@@ -49,6 +49,7 @@ liburing-dev         liburing-devel      pkg-config liburing
 libuv1-dev           libuv-devel         pkg-config libuv
 libyaml-dev          libyaml-devel       pkg-config yaml-0.1
 libzstd-dev          libzstd-devel       pkg-config libzstd
+lld                  lld                 command -v ld.lld
 llvm                 llvm                command -v llvm-symbolizer
 meson                meson               has_meson >= 1.0.0
 ninja-build          ninja-build         command -v ninja

@@ -94,7 +94,7 @@ foreach name, fuzz_dependencies : fuzz_targets
         'fuzz_' + name,
         ['fuzz_@0@.c'.format(name), fuzz_sources.get(name, []), fuzz_main],
         dependencies: fuzz_dependencies,
-        link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : fast_link_args,
+        link_args: [fast_link_args, get_option('fuzz') ? '-fsanitize=fuzzer' : []],
     )
     test(
         fuzz_suite / name,

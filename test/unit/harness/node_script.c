@@ -215,11 +215,12 @@ static void configure(struct script_node *node)
     struct member_config *config = &node->config;
     const char *name = option("as=") != NULL ? option("as=") : node->host;
     const char *own_host = script.network.hosts[node->loop.process].peer_name;
-    if (own_host[0] == 0) own_host = node->host;
+    if (own_host[0] == 0 || option("etcd") != NULL) own_host = node->host;
     member_config_defaults(config);
     snprintf(config->node_id, sizeof config->node_id, "%s", name);
     config->listen = member_urls_of(node->host, PEER_PORT);
     config->follows_moves = option("follows") != NULL;
+    config->members.assumed = option("etcd") != NULL;
     config->force_new_cluster = option("alone") != NULL;
     config->force_start = option("force") != NULL;
     config->outlives_removal = option("stays") != NULL;

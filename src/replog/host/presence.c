@@ -58,14 +58,14 @@ void presence_lose(struct member *member, member_id id)
     }
 }
 
-/* Returns true if a connected node without data has this member's name, or its successor has its address. */
+/* Returns true if a connected node without data has this member's name or address, or its successor has its address. */
 static bool has_empty_namesake(const struct configuration *members, const struct configured_member *other,
                                const struct peer_survey *survey)
 {
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct peer_identity *peer = survey->items[i].identity;
-        if (peer != NULL && peer->hello.cluster_state != PEER_IN_CLUSTER &&
-            strcmp(peer->hello.node_id, other->node_id) == 0)
+        if (peer == NULL || peer->hello.cluster_state == PEER_IN_CLUSTER) continue;
+        if (strcmp(peer->hello.node_id, other->node_id) == 0 || member_urls_contain(&other->peer_urls, &peer->found_at))
             return true;
     }
     const struct configured_member *successor = configuration_successor(members, other->id);

@@ -37,7 +37,7 @@ TEST(test_unary)
     expect_events(&fixture, "call 1 /t/Unary timeout=250000000 hasleader token=secret\n"
                             "message 1 5 hello\n"
                             "closed 1 0\n");
-    expect_sent(&fixture, "SETTINGS 3=1000000 4=16384 6=65536 9=1\n"
+    expect_sent(&fixture, "SETTINGS 3=100000 4=16384 6=65536 9=1\n"
                           "SETTINGS ACK\n"
                           "WINDOW_UPDATE 0 2031617\n"
                           "HEADERS 1 " OK_HEADERS "\n"

@@ -642,6 +642,8 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     if (wal->spare.filled_bytes >= WAL_SEGMENT_BYTES_MIN) {
         if (metadata.last_segment < wal->spare.file.number) metadata.last_segment = wal->spare.file.number;
         wal->spare.ready = true;
+    } else if (wal->spare.filled_bytes == 0) {
+        wal->spare.ready = false; /* the file is created again, and its name is durable only once it is complete */
     }
     wal_copy_identity(wal, &metadata);
     bool same = metadata.first_segment == wal->metadata.first_segment &&

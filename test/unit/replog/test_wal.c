@@ -484,6 +484,28 @@ TEST(test_disk_full_from_the_start)
     wal_fixture_free(&fixture);
 }
 
+/* An empty file remains if a deleted spare is created again on a full disk. The next failure removes it, so its name
+   isn't durable until it is complete. */
+TEST(test_an_empty_spare_is_not_ready)
+{
+    start(64 * KIB);
+    wal_fixture_append(&fixture, 1, 10);
+    struct disk *disk = &fixture.disk_fixture.disk.disk;
+    struct disk_file *file;
+    assert_int_equal(disk_open(disk, wal_fixture_segment(2), DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_truncate(disk, file, 0), ERR_OK);
+    assert_int_equal(disk_sync(disk, file), ERR_OK);
+    disk_close(disk, file);
+
+    wal_fixture_restart(&fixture, true);
+    assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
+    assert_int_equal(wal_ready_spare(fixture.manager).number, 0);
+    restart(WAL_CLEAN);
+    for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
+    restart(WAL_CLEAN);
+    wal_fixture_free(&fixture);
+}
+
 /* If a spare is too small for a batch and can't grow, it can still be used for smaller ones. */
 TEST(test_a_spare_that_cannot_grow)
 {

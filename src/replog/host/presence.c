@@ -59,7 +59,7 @@ void presence_lose(struct member *member, member_id id)
 }
 
 /* Returns true if a connected node without data has this member's name or address, or its successor has its address. */
-static bool has_empty_namesake(const struct configuration *members, const struct configured_member *other,
+static bool has_empty_stand_in(const struct configuration *members, const struct configured_member *other,
                                const struct peer_survey *survey)
 {
     for (uint32_t i = 0; i < survey->count; i++) {
@@ -105,7 +105,7 @@ static enum presence presence_of(const struct member *member, const struct confi
         bool is_successor = seen->presence == PRESENCE_REPLACED && is_successor_in_its_place(members, other, survey);
         return is_successor ? PRESENCE_EMPTY : seen->presence;
     }
-    return has_empty_namesake(members, other, survey) ? PRESENCE_EMPTY : PRESENCE_SILENT;
+    return has_empty_stand_in(members, other, survey) ? PRESENCE_EMPTY : PRESENCE_SILENT;
 }
 
 struct peer_log member_own_log(const struct member *member)

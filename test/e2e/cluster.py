@@ -308,8 +308,11 @@ class Node:
         self.process.wait()
 
     def pause(self):
+        """Returns when all threads have stopped. Each first finishes its system call."""
         if self.running():
             self.process.send_signal(signal.SIGSTOP)
+            with contextlib.suppress(ChildProcessError):  # it has just exited
+                os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             self.paused = True
 
     def resume(self):

@@ -90,13 +90,13 @@ class ToolTest(e2e.TestCase):
 
     PAGE = """\
 Some text.
-| a | good | `./dev test good` | old | 2020-01-01 1234 |
+| a | good | `./dev test good` | old | 2020-01-01 12345678 |
 | | bad | `./dev test bad` | old | |
-| | silent | `./dev chaos` | old | 2020-01-01 1234 |
-| d | stuck (long) | `./dev sim` | old | 2020-01-01 1234 |
+| | silent | `./dev chaos` | old | 2020-01-01 12345678 |
+| d | stuck (long) | `./dev sim` | old | 2020-01-01 12345678 |
 | | seeds (long) | `./dev sim --first=$FIRST_SEED --state=$STATE` | no run is on record | |
 | | fuzz (long) | `./dev fuzz a` | no run is on record | |
-| | endless (long) | `./dev test endless` | old | 2020-01-01 1234 |
+| | endless (long) | `./dev test endless` | old | 2020-01-01 12345678 |
 """
     DEV = """\
 #!/bin/bash
@@ -144,10 +144,10 @@ esac
             "good": ("7 passed, 0 failed; e2e/a left out 2", self.commit),
             "bad": ("**FAILED**, exit code 1; 6 passed, 1 failed; e2e/b", self.commit),
             "silent": ("**FAILED**, the output has no result", self.commit),
-            "stuck": ("old", "1234"),
+            "stuck": ("old", "12345678"),
             "seeds": ("no run is on record", ""),
             "fuzz": ("no run is on record", ""),
-            "endless": ("old", "1234"),
+            "endless": ("old", "12345678"),
         }
         self.assertEqual(self.results(), expected)
         self.assertEqual(self.evidence("stuck"), 1)  # the page's own changes don't make the tree dirty
@@ -223,7 +223,7 @@ esac
             e2e.wait_until((self.root / "build/begun").exists, "the second row")
             process.terminate()
         self.assertEqual(process.returncode, 130)
-        self.assertEqual((self.results()["good"][1], self.results()["endless"]), (self.commit, ("old", "1234")))
+        self.assertEqual((self.results()["good"][1], self.results()["endless"]), (self.commit, ("old", "12345678")))
 
 
 if __name__ == "__main__":

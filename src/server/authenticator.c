@@ -296,9 +296,7 @@ static bool authenticate_jwt(struct authenticator *authenticator, struct bytes t
     /* A user's ID is the auth revision at which it got its password. So an older token was issued for a previous
        password, or to a deleted user of the same name. */
     if (claims.revision < claims.user) *out = (struct caller){.problem = ERR_BAD_AUTH_TOKEN};
-    /* Treat a revision claim of 0 as 1, the initial auth revision, because 0 would disable the check for outdated
-       tokens. */
-    out->token_revision = claims.revision > 0 ? claims.revision : 1;
+    out->token_revision = claims.revision;
     return true;
 }
 

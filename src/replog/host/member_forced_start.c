@@ -70,6 +70,15 @@ static bool forced_start_must_wait(const struct member *member)
            (host_is_unknown && own->items[0].port == listed->peer_urls.items[0].port);
 }
 
+/* Returns true if this member may lack data that the others have, which makes force_new_cluster void. A copy of a
+   running member's directory is the best that is left, unless a peer answers. */
+static bool forced_start_lacks_data(const struct member *member)
+{
+    struct raft_status status = replog_consensus(member->replog);
+    if (status.suspected) return peers_connected(member->peers, replog_members(member->replog)) != 0;
+    return status.recovering;
+}
+
 void member_forced_start_begin(struct member *member)
 {
     if (member->config->force_start) {
@@ -80,7 +89,7 @@ void member_forced_start_begin(struct member *member)
     }
 
     if (!member->config->force_new_cluster) return;
-    if (!forced_start_must_wait(member)) {
+    if (!forced_start_must_wait(member) && !forced_start_lacks_data(member)) {
         remove_other_members(member);
         return;
     }
@@ -116,10 +125,10 @@ void member_forced_start_step(struct member *member)
     if (!member_is_forcing(member)) return;
 
     struct replog_status status = replog_status(member->replog);
-    bool is_stale = status.raft.recovering || status.members->index > member->forced_members_index;
+    bool is_stale = forced_start_lacks_data(member) || status.members->index > member->forced_members_index;
     if (status.raft.leader != 0 || is_stale) {
         forced_start_ignore(member->config, &member->state, member->ports.logger, SPENT_FORCE_NEW_CLUSTER,
-                            is_stale ? "another member has newer data" : "the cluster has a leader");
+                            is_stale ? "this member may lack data" : "the cluster has a leader");
         forced_start_save(member);
     } else if (!timer_is_running(member->timers.forced_wait, member_now(member))) {
         remove_other_members(member);

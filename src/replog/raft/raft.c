@@ -141,6 +141,14 @@ static void raft_force_members(struct raft *raft, struct entry *entry, struct ra
     raft->forced_index = raft->log.last_index;
 }
 
+/* A sole voter has nobody to catch up from, and its earlier votes no longer matter. */
+static void raft_waive_recovery(struct raft *raft)
+{
+    CHECK(configuration_is_sole_voter(raft_members(raft), raft->config.self));
+    raft->recovering = raft->suspected = false;
+    raft->no_vote_before_term = 0;
+}
+
 /* A recovering member stays so until the forced configuration is durable. Otherwise it could vote in the old one after
    a crash. */
 static void raft_lead_after_forcing(struct raft *raft, struct raft_effects *effects)
@@ -148,8 +156,7 @@ static void raft_lead_after_forcing(struct raft *raft, struct raft_effects *effe
     if (raft->forced_index == 0 || raft->log.durable_index < raft->forced_index) return;
     raft->forced_index = 0;
     if (!configuration_is_sole_voter(raft_members(raft), raft->config.self)) return; /* a leader has truncated it */
-    raft->recovering = raft->suspected = false;
-    raft->no_vote_before_term = 0;
+    raft_waive_recovery(raft);
     if (raft->role != RAFT_LEADER) election_campaign(raft, false, effects);
 }
 
@@ -325,6 +332,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
     case RAFT_MEMBERS_OVERRULED:
         raft->configurations[0]->index = 0;
         raft_learn_members(raft, event->members);
+        raft_waive_recovery(raft);
         break;
     case RAFT_RESUMED:
         election_on_resume(raft);

@@ -194,7 +194,8 @@ enum raft_event_type {
        a quorum, and the member leads once it is durable. This breaks Raft's guarantees, unless the caller has checked
        what host/quorum_recovery.c does. The member must not be installing a snapshot. */
     RAFT_FORCE_MEMBERS,
-    /* members: like RAFT_MEMBERS_LEARNED, but it also replaces a learned configuration with a higher index */
+    /* members: a configuration with only this member. It also replaces a learned one with a higher index, and the
+       member stops recovering. So the caller must save it together with the next state. */
     RAFT_MEMBERS_OVERRULED,
     /* This process was paused or busy, so the lack of messages doesn't mean that its peers are down. Raft restarts the
        election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since

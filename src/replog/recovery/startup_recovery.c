@@ -66,7 +66,6 @@ static uint64_t random_nonzero(const struct startup *startup)
 /* Returns true if this member is the only voter, so that no peer can supply missing entries. */
 static bool is_sole_voter(const struct startup *startup, const struct raft_state *state)
 {
-    if (startup->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
     if (state->members.count == 0) return startup->config->members.count == 1 && !startup->config->members.joins;
     return configuration_is_sole_voter(&state->members, state->member);
 }
@@ -325,7 +324,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         startup->corruption->found[CORRUPT_RAFT_STATE]++;
         startup->corruption->repaired++; /* state_file_save_now below rewrites the corrupt slot */
     }
-    if (state->cluster_id != 0 && state->recovering && (config->force_start || config->force_new_cluster)) {
+    if (state->cluster_id != 0 && state->recovering && config->force_start) {
         logger_warn(startup->ports->logger,
                     "forced start: voting without catching up, although earlier votes are unknown", "");
         state->recovering = state->suspected = false;

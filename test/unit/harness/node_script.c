@@ -342,7 +342,7 @@ static void run_words(void)
     } else if (is("wipe")) {
         sim_disk_wipe(&node_at(words[1])->disk);
     } else if (is("copy")) {
-        sim_disk_copy(&node_at(words[2])->disk, &node_at(words[1])->disk, true);
+        sim_disk_copy(&node_at(words[2])->disk, &node_at(words[1])->disk, words[3] == NULL);
     } else if (is("add") || is("remove") || is("update")) {
         change_members();
     } else if (is("dns")) {

@@ -16,7 +16,8 @@
  *                               `alone`: force_new_cluster; `force`: force_start; `stays`: outlives_removal;
  *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't
  *     stop HOST…                shuts down in order, or shows why the member has failed
- *     crash HOST… | wipe HOST | copy FROM TO          `wipe` and `copy` replace the disk of a host that is down
+ *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
+ *                                                     with `files`, the node can tell that it has a copy
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own

@@ -4,8 +4,8 @@
 readonly BUILD_PACKAGES=(gcc libc6-dev pkg-config meson ninja-build libuv1-dev liburing-dev libyaml-dev libssl-dev libcrypt-dev
     libcurl4-openssl-dev libexpat1-dev libisal-dev liblz4-dev libzstd-dev libnghttp2-dev libjansson-dev
     libseccomp-dev libprotobuf-c-dev protobuf-c-compiler)
-readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers)
-readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev)
+readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers xz-utils)
+readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev xz-utils)
 readonly CHAOS_PACKAGES=(libfuse3-dev python3 iproute2 util-linux)
 readonly FAULT_PACKAGES=(e2fsprogs iproute2 mount util-linux)
 readonly LINT_PACKAGES=(clang-format clang-tidy codespell python3 python3-venv shellcheck)
@@ -59,6 +59,7 @@ protobuf-c-compiler  protobuf-c-compiler command -v protoc-c
 python3              python3             command -v python3
 sanitizers           libasan,libubsan    can_link cc -fsanitize=address,undefined
 util-linux           util-linux          command -v unshare
+xz-utils             xz                  command -v xz
 '
 
 declare -A installed=() # the packages that `need` has found: each query takes a process

@@ -181,19 +181,43 @@ def call_fuzzer(phases, name, *arguments, **options):
     return phases.wait(phases.start("fuzzing", [test["cmd"][0], *flags, *arguments], env=os.environ | test["env"], **options))
 
 
+def merge_inputs(phases, name, merged, *arguments):
+    """Fills the new directory `merged` with the inputs that add coverage. Returns true if that succeeded."""
+    with tempfile.TemporaryFile("w+", errors="replace") as log:
+        if call_fuzzer(phases, name, merged, *arguments, stdout=log, stderr=log):
+            return True
+        log.seek(0)
+        print(f"{log.read()}dev: could not minimize the corpus of {name}")
+    return False
+
+
 def minimize_corpus(phases, name):
     """Keeps only the inputs that add coverage. Returns false, and keeps all, if that fails."""
     corpus = pathlib.Path("build/fuzz/corpus", name.removeprefix("libfuzzer/"))
     with tempfile.TemporaryDirectory(dir="build/fuzz") as scratch:
-        merged, log = pathlib.Path(scratch, "merged"), pathlib.Path(scratch, "log")
-        with open(log, "w") as file:
-            if not call_fuzzer(phases, name, "-merge=1", merged, corpus, stdout=file, stderr=file):
-                print(f"{log.read_text(errors='replace')}dev: could not minimize {corpus}")
-                return False
+        merged = pathlib.Path(scratch, "merged")
+        if not merge_inputs(phases, name, merged, "-merge=1", corpus):
+            return False
 
         print(f"{corpus}: kept {len(os.listdir(merged))} of {len(os.listdir(corpus))} inputs")
         corpus.rename(pathlib.Path(scratch, "old"))
         merged.rename(corpus)
+    return True
+
+
+def keep_corpus(phases, name):
+    """Archives few inputs that together reach all branches that were ever reached. Each test run replays them."""
+    target = name.removeprefix("libfuzzer/")
+    sources = filter(os.path.isdir, [f"build/fuzz/corpus/{target}", f"build/fuzz/test/fuzz/{target}.kept"])
+    archive = f"test/fuzz/corpus/{target}.tar.xz"
+    with tempfile.TemporaryDirectory(dir="build/fuzz") as merged:
+        if not merge_inputs(phases, name, merged, "-set_cover_merge=1", "-use_counters=0", *sources):
+            return False
+
+        inputs = sorted(os.listdir(merged))
+        phases.require("fuzzing", ["tar", "-cJf", archive, "-C", merged, "--mtime=@0", "--owner=0", "--group=0", *inputs])
+    pathlib.Path("test/fuzz/meson.build").touch()  # so that Meson notices a new archive
+    print(f"{archive}: {len(inputs)} inputs")
     return True
 
 
@@ -214,8 +238,11 @@ def fuzz(phases, options):
         if result["result"] != "OK":
             written = re.search(r"Test unit written to (.*)", result.get("stderr", ""))
             replays.append(f"--replay={os.path.relpath(written[1])}" if written else f"--seconds={options.seconds} {name}")
-        elif options.minimize:  # not after a failure, since merging drops the inputs that crash
+            continue  # merging would drop the inputs that crash
+        if options.minimize:
             passed &= minimize_corpus(phases, name)
+        if options.keep:
+            passed &= keep_corpus(phases, name)
 
     for replay in replays:
         print(f"replay: ./dev fuzz {replay}")
@@ -333,6 +360,7 @@ def parse_arguments():
     of_fuzz.add_argument("parts", nargs="*", metavar="NAME")
     of_fuzz.add_argument("--seconds", type=int, default=60, metavar="N")
     of_fuzz.add_argument("--minimize", action="store_true")
+    of_fuzz.add_argument("--keep", action="store_true")
     of_fuzz.add_argument("--replay", type=pathlib.Path, metavar="FILE")
 
     return {"test": of_test, "fuzz": of_fuzz}[sys.argv[1]].parse_intermixed_args(sys.argv[2:])

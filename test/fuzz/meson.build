@@ -1,5 +1,7 @@
-# Each test/fuzz/fuzz_NAME.c has one LLVMFuzzerTestOneInput. test/fuzz/corpus/NAME holds its seed inputs, if there are any. Each
-# target is a test that runs for some seconds. In the suite `fuzz`, replay.c generates the inputs. In a build with -Dfuzz=true,
+# Each test/fuzz/fuzz_NAME.c has one LLVMFuzzerTestOneInput. test/fuzz/corpus/NAME holds its seed inputs, if there are any, and
+# NAME.tar.xz those that `./dev fuzz --keep` has found.
+#
+# Each target is a test that runs for some seconds. In the suite `fuzz`, replay.c generates the inputs. In a build with -Dfuzz=true,
 # the suite `libfuzzer` uses libFuzzer, which looks for inputs that reach new code.
 fuzz_targets = {
     'api': [sim_dep, nghttp2],
@@ -89,6 +91,13 @@ foreach name, fuzz_dependencies : fuzz_targets
     endif
     if filesystem.is_dir(fuzz_corpus)
         fuzz_arguments += meson.current_source_dir() / fuzz_corpus
+    endif
+    if filesystem.exists(fuzz_corpus + '.tar.xz')
+        fuzz_arguments += custom_target(
+            input: fuzz_corpus + '.tar.xz',
+            output: name + '.kept',
+            command: ['sh', '-c', 'rm -rf "$1" && mkdir "$1" && tar -xf "$0" -C "$1"', '@INPUT@', '@OUTPUT@'],
+        )
     endif
     fuzzers += executable(
         'fuzz_' + name,

@@ -11,6 +11,7 @@
 #include "os/net/net.h"
 #include "os/thread.h"
 #include "replog/host/member.h"
+#include "replog/log/wal_format.h"
 #include "replog/recovery/recover_mailbox.h"
 
 struct offline_member {
@@ -64,6 +65,20 @@ static void offline_configure(struct offline_member *offline, const struct confi
     member->force_start = member->force_new_cluster = false;
 }
 
+static void offline_note_segment(void *has_segment, const char *name)
+{
+    *(bool *)has_segment |= wal_segment_name_parse(name, &(struct wal_file){0});
+}
+
+/* The node may have paths that this command doesn't know, such as etcd's --wal-dir. A member that starts without those
+   files takes them for lost, and begins a new WAL that supersedes the real one. */
+static bool offline_finds_all_files(struct disk *disk, const struct config *config)
+{
+    bool has_segment = false;
+    disk_list(disk, config->log_directory, offline_note_segment, &has_segment);
+    return has_segment && access(config->log_metadata_file, F_OK) == 0 && access(config->snapshot_directory, F_OK) == 0;
+}
+
 static void offline_free(struct offline_member *offline)
 {
     if (offline->queue != NULL) os_disk_queue_free(offline->queue);
@@ -95,6 +110,10 @@ struct offline_member *offline_member_start(const struct config *config, const s
 
     if (offline->queue == NULL) {
         error_format(text, ERR_OVERLOADED, OS_THREAD_START_FAILED);
+    } else if (!offline_finds_all_files(&offline->disk.port, config)) {
+        error_format(text, ERR_NO_FILE,
+                     "the node's WAL or snapshots weren't found. Use only --config-file, with the node's node_id, "
+                     "data_dir and other paths; etcd's --wal-dir is write_ahead_log_entry_path");
     } else if (offline->tls != NULL) {
         struct member_ports ports = {.disk = &offline->disk.port,
                                      .disk_queue = os_disk_queue_port(offline->queue),

@@ -391,6 +391,15 @@ class EtcdTest(ObstacleTest):
         dead.exit_expected = dead.start() or True
         self.assertEqual(dead.wait(), 0)  # as a removed etcd does
 
+        # With --wal-dir, the segments are elsewhere. The command must not take them for lost.
+        wal = directory / "wal"
+        wal.mkdir()
+        for segment in list(dead.data_dir.glob("member/log/*.seg")):
+            segment.rename(wal / segment.name)
+        self.assertIn("--wal-dir", self.recover(dead, [intact, wiped], code=1)[1])
+        for segment in list(wal.iterdir()):
+            segment.rename(dead.data_dir / "member/log" / segment.name)
+
         # It would only exit again, so the command works on its files, but not while the others continue.
         self.assertEqual(self.recover(dead, [intact, wiped], code=1)[0], "recovered_elsewhere")
         intact.kill()

@@ -252,7 +252,8 @@ static void plan_restoring(struct recovery_plan *steps)
         if (!configured_member_has_started(&nodes->items[i])) continue;
         const char *directory = local != NULL ? local->nodes[i].data : steps->data_dir;
         add_step(steps, nodes->items[i].node_id,
-                 "Restore %s, which must be readable on this host. The node's settings must list all members.",
+                 "Restore %s, which must be readable on this host. The node's settings must list all members. "
+                 "Stop if a command fails.",
                  steps->backup != NULL ? steps->backup->path : saved);
         if (local == NULL) append_shell(steps, "systemctl stop coracle\n");
         append_restore_command(steps, saved, directory);

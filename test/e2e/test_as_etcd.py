@@ -670,6 +670,7 @@ watch-progress-notify-interval: 5000000000
             "--auto-tls",
             "--max-snapshots=10",
             "--warning-unary-request-duration=1\u00b5s",
+            "--grpc-keepalive-interval=8760h",
         ]
         self.start("a", *flags, environment={"ETCD_SNAPSHOT_CATCHUP_ENTRIES": "1000"})
         self.wait_until_ready("a")

@@ -528,13 +528,14 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
         etcd_add_problem(given, flag, "is neither json nor console", "use one of these values");
     if (!etcd_flag_is_duration(flag)) return value;
     if (strcmp(value, "0") == 0) value = "0s"; /* the only duration that Go accepts without a unit */
-    if (options_parse_number(value, &number) || !settings_parse_duration(value, UINT32_MAX, &number)) {
+    if (options_parse_number(value, &number) || !settings_parse_duration(value, INT64_MAX, &number)) {
         etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
         return NULL;
     }
     /* A slow-request threshold of 0 logs every request in etcd, but none in Coracle. So use the smallest positive
        threshold. */
     if (flag == FLAG_SLOW_CALL && number == 0) number = 1;
+    if (number > UINT32_MAX) number = UINT32_MAX; /* 49 days; people write 8760h for "never" */
     snprintf(scratch, 24, "%" PRIu64, number);
     return scratch;
 }

@@ -71,7 +71,7 @@ static bool forced_start_must_wait(const struct member *member)
 }
 
 /* Returns true if this member may lack data that the others have, which makes force_new_cluster void. A copy of a
-   running member's directory is the best that is left, unless a peer answers. */
+   running member's directory is the best that is left, unless a peer responds. */
 static bool forced_start_lacks_data(const struct member *member)
 {
     struct raft_status status = replog_consensus(member->replog);

@@ -4,25 +4,54 @@
 import shutil
 
 import cluster as e2e
+from test_members import wait_until_durable
 
 VALUE = e2e.incompressible(300_000).encode()
+SEGMENT_BYTES = 4 << 20
+
+
+def wait_until_idle(node):
+    """Waits until the node has prepared its next segment. If a file vanishes in the middle of a disk job, the node exits."""
+
+    def has_spare():
+        content = max(node.data.glob("log/*.seg")).read_bytes()
+        return content == bytes(SEGMENT_BYTES)
+
+    wait_until_durable(node)
+    e2e.wait_until(has_spare, f"{node.name} has a spare segment", interval=0.1)
+    e2e.wait_until_writable(node)  # this write queues behind the job that finishes the spare
+    wait_until_durable(node)
+
+
+def identity_of(path):
+    """Returns posix_identity of src/os/disk.c, as the Raft state stores it."""
+
+    def mix(value):
+        for shift, factor in (30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1):
+            value = (value ^ value >> shift) * factor % 2**64
+        return value
+
+    inode, born_ns = map(int, e2e.run("env", "LC_ALL=C", "stat", "--format=%i %.9W", path).replace(".", "").split())
+    return (mix(inode ^ mix(born_ns)) | 1).to_bytes(8, "little")
 
 
 class DeletedFilesTest(e2e.TestCase):
     def start(self, size=1):
         """Some keys are in a snapshot, and the others in several segments."""
-        cluster = self.cluster(size, {"log-segment-bytes": 4 << 20})
+        cluster = self.cluster(size, {"log-segment-bytes": SEGMENT_BYTES, "api-timeout": e2e.WAIT_S * 1000})
         cluster.start().wait_until_writable()
         self.count = 0
         self.put_keys(cluster.nodes[0])
         self.assertEqual(cluster.nodes[0].request("POST", "/v1/snapshot").status, 200)
         self.put_keys(cluster.nodes[0])
         cluster.wait_until_equal()
+        for node in cluster.nodes:
+            wait_until_idle(node)
         return cluster
 
     def put_keys(self, node):
         for _ in range(15):
-            self.assertEqual(node.request("PUT", f"/v1/data/key-{self.count}", VALUE).status, 200)
+            e2e.wait_until(lambda: node.request("PUT", f"/v1/data/key-{self.count}", VALUE).status == 200, "a write is acknowledged")
             self.count += 1
 
     def delete(self, node, pattern):
@@ -44,6 +73,7 @@ class DeletedFilesTest(e2e.TestCase):
             self.delete(cluster.nodes[0], pattern)
             self.assertEqual(cluster.nodes[0].stop(), 0, pattern)
             self.assert_starts_with_all_keys(cluster)
+            wait_until_idle(cluster.nodes[0])
 
     def test_all_members_lose_everything_while_writes_continue(self):
         cluster = self.start(3)
@@ -51,7 +81,8 @@ class DeletedFilesTest(e2e.TestCase):
             self.delete(node, "*")
         self.put_keys(cluster.wait_for_leader())
         cluster.wait_until_equal()
-        for node in [*cluster.followers(), cluster.wait_for_leader()]:
+        leader = cluster.wait_for_leader()
+        for node in sorted(cluster.nodes, key=lambda node: node is leader):
             self.assertEqual(node.stop(), 0)
         self.assert_starts_with_all_keys(cluster)
 
@@ -92,10 +123,9 @@ class DeletedFilesTest(e2e.TestCase):
     def test_a_rewritten_state_is_not_taken_for_a_copy_after_a_crash(self):
         cluster = self.start(3)
         node = cluster.followers()[0]
-        saves = "coracle_state_sync_duration_seconds_count"  # the repair itself isn't counted
-        before = node.metrics()[saves]
+        state = node.data / "state"
         self.delete(node, "member/state")
-        e2e.wait_until(lambda: node.metrics()[saves] > before, "the new file's identity is saved", interval=0.2)
+        e2e.wait_until(lambda: state.exists() and identity_of(state) in state.read_bytes(), "the new file's identity is saved", interval=0.2)
         node.kill()
         node.start()
         cluster.wait_until_writable()

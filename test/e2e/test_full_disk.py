@@ -152,7 +152,6 @@ class FullDiskTest(e2e.TestCase):
             self.assertIn(f"keys {count} ", e2e.coracle("backup", "--check", directory / command[0]).stdout)
         self.assertEqual(node.stop(), 0)
 
-    @unittest.skipUnless(btrfs_works(), "btrfs can't be mounted")
     def test_the_repair_of_deleted_files_waits_for_space(self):
         cluster = self.start(64)
         node, disk = cluster.nodes[0], self.disks[0]
@@ -172,6 +171,7 @@ class FullDiskTest(e2e.TestCase):
         cluster.start().wait_until_writable()
         self.assertEqual(node.request("GET", "/v1/data/kept").status, 200)
 
+    @unittest.skipUnless(btrfs_works(), "btrfs can't be mounted")
     def test_a_file_system_that_needs_space_to_overwrite(self):
         cluster = self.start(128, btrfs=True)
         node = cluster.nodes[0]

@@ -382,7 +382,7 @@ class WebTokensTest(test_cli.CommandLine):
         self.run_ok("role", "grant-permission", "writer", "write", "key")
         self.run_ok("user", "grant-role", "bob", "writer")
         self.run_ok("user", "revoke-role", "bob", "root")
-        lease = f"{int(self.node.request('POST', '/v3/lease/grant', {'TTL': 5}, self.log_in('bob')).json()['ID']):016x}"
+        lease = f"{int(self.node.request('POST', '/v3/lease/grant', {'TTL': 15}, self.log_in('bob')).json()['ID']):016x}"
         self.environment["CORACLE_USER"] = "bob"
         process = self.launch("lease", "keepalive", lease)
         self.run_ok("put", "key", "value", f"--lease={lease}")

@@ -8,6 +8,8 @@ import urllib.request
 import cluster as e2e
 import test_cli
 
+STEADY = {"election-timeout": 5000, "rpc-timeout": 10000}  # a request that failed or was repeated would change the counts
+
 
 def encoded(text):
     return base64.b64encode(text.encode()).decode()
@@ -45,7 +47,7 @@ class LoadTest(test_cli.CommandLine):
         return stream
 
     def test_counts_of_all_members_and_protocols(self):
-        self.begin(3)
+        self.begin(3, **STEADY)
         self.enterContext(self.watch(self.nodes.nodes[2], "watcher", "/shop/carts/", "/shop/idle/", "/shop/idle/"))
         self.enterContext(self.watch(self.nodes.nodes[1], "many", *(f"/many/{i}/" for i in range(16))))
         sent = 0
@@ -73,7 +75,7 @@ class LoadTest(test_cli.CommandLine):
         self.counted("prefixes", "since=2", prefix="/many/", watches=16)
         self.counted("requests", request="(rejected at a limit)", errors=1)
         (watcher,) = [row for row in self.counted("clients", program="watcher", requests=3)["clients"] if row["program"] == "watcher"]
-        opened = self.load(f"since=900&client={watcher['id']}")
+        opened = self.counted("clients", f"since=900&client={watcher['id']}", program="watcher")
         self.assertCountEqual([row["request"] for row in opened["requests"]], ["watch in /shop/carts/", "watch in /shop/idle/"])
         self.assertNotIn("secret", json.dumps(self.load()))
         self.assertNotIn("shop", json.dumps(self.load("since=900&hide_prefixes=true")))

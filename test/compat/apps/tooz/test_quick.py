@@ -2,6 +2,7 @@
 
 # needs: python3-venv
 
+import contextlib
 import importlib
 import pathlib
 import site
@@ -54,8 +55,12 @@ class Tooz(application.TestCase):
     def test_a_lock_without_heartbeats_expires(self):
         silent, waiting = map(self.connect, self.members.nodes[:2])
         lost = silent.get_lock(b"volume")
-        self.assertTrue(lost.acquire(blocking=False, timeout=2))
 
+        def acquire():
+            with contextlib.suppress(self.coordination.ToozError):  # the lease may expire before its key is written
+                return lost.acquire(blocking=False, timeout=2)
+
+        e2e.wait_until(acquire, "the lock")
         self.assertTrue(waiting.get_lock(b"volume").acquire(blocking=e2e.WAIT_S))
         self.assertFalse(lost.release())
 

@@ -302,9 +302,8 @@ static void election_reply(struct raft *raft, const struct peer_message *request
     struct peer_message message = raft_message_to(raft, type, request->from);
     message.term = term;
     message.rejected = decision != VOTE_GRANTED;
-    bool is_for_lost_data =
-        decision == VOTE_DENIED_RECOVERING || (decision == VOTE_DENIED_LOG_BEHIND && raft->recovering);
-    message.recovering = raft->suspected ? !message.rejected : is_for_lost_data;
+    bool abstains = decision == VOTE_DENIED_RECOVERING && log_is_up_to_date(raft, request->index, request->log_term);
+    message.recovering = raft->suspected ? !message.rejected : abstains;
     raft_send(raft, &message, effects);
 }
 

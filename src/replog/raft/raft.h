@@ -71,7 +71,7 @@
  * A member that runs on a copy of its files may have lost nothing, but can't know. It is *suspected*, and recovers like
  * a wiped one. If a majority is suspected, no ordinary election is possible. So a candidate, which may be suspected
  * itself, also wins if it has a ballot from *every* voter, and those that grant it are a quorum. The only other ballot
- * that counts is that of a member with a proven loss, which can't judge the candidate.
+ * that counts is that of a member with a proven loss, if it knows of no entry that the candidate lacks.
  *
  * That is safe if only a minority has really lost data. Each committed entry and each earlier leader's term is then on
  * an intact voter, which has to agree. The winner is no longer suspected. Each suspected member that voted for it is

@@ -123,7 +123,7 @@ enum ballot {
     BALLOT_GRANTED,
     BALLOT_DENIED,
     BALLOT_SUSPECTED, /* granted and `recovering`: it counts only if every voter takes part */
-    BALLOT_LOST,      /* denied and `recovering`: the peer has lost what it would need to judge */
+    BALLOT_LOST,      /* denied and `recovering`: the peer has lost data, and knows of no newer entry */
 };
 
 struct inflight {

@@ -785,13 +785,13 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
 {
     sim_attacker_free(&run->attacker); /* under the policy ADDRESSES, a lost member's address is a credential */
     sim_insider_free(&run->insider);
+    sim_cluster_kill_clones(&run->cluster); /* the advice can't tell one from a member that has moved with its data */
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
     if (run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written)) {
         violated(run, report);
         return;
     }
 
-    sim_cluster_kill_clones(&run->cluster); /* the command can't tell one from a member that has moved with its data */
     run->cluster.checker.only_observes = true;
     run->cluster.changes = NULL;
     enum sim_way_out way_out = sim_operator_recover(&run->op);

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "replog/join/membership.h"
 #include "test/sim/checks/sim_contents.h"
 #include "test/sim/checks/sim_liveness.h"
 #include "test/sim/checks/sim_slow_check.h"
@@ -785,9 +786,11 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
 {
     sim_attacker_free(&run->attacker); /* under the policy ADDRESSES, a lost member's address is a credential */
     sim_insider_free(&run->insider);
-    sim_cluster_kill_clones(&run->cluster); /* the advice can't tell one from a member that has moved with its data */
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
-    if (run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written)) {
+    run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written);
+
+    sim_cluster_kill_clones(&run->cluster); /* the advice can't tell one from a member that has moved with its data */
+    if (run_until(run, MEMBERSHIP_REJECTION_LIFETIME(run->cluster.config.member.rpc_timeout), has_written)) {
         violated(run, report);
         return;
     }

@@ -83,9 +83,10 @@ static void obstacle_set_members(struct obstacle *out, const struct configuratio
 
 static bool advise_new_address(struct obstacle *out)
 {
-    ADVISE(out, "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the member "
-                "has moved here, run this command against another member. That needs a leader: if there is none, "
-                "first start the other members, or this one at its old address.");
+    ADVISE(out,
+           "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the member "
+           "has moved here, run this command against another member. That needs a leader: if there is none, "
+           "first start the other members, or this one at its old address. If they are lost, stop any copies of them.");
     return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
 }
 

@@ -71,12 +71,16 @@ static bool forced_start_must_wait(const struct member *member)
 }
 
 /* Returns true if this member may lack data that the others have, which makes force_new_cluster void. A copy of a
-   running member's directory is the best that is left, unless a peer responds. */
+   running member's directory is the best that is left, unless a peer with data responds. */
 static bool forced_start_lacks_data(const struct member *member)
 {
     struct raft_status status = replog_consensus(member->replog);
-    if (status.suspected) return peers_connected(member->peers, replog_members(member->replog)) != 0;
-    return status.recovering;
+    if (!status.suspected) return status.recovering;
+
+    struct presences presences;
+    presence_survey(member, member_now(member), &presences);
+    member_set self = configuration_set_of(replog_members(member->replog), member->state.member);
+    return (presences.sets[PRESENCE_CONNECTED] & ~self) != 0;
 }
 
 void member_forced_start_begin(struct member *member)

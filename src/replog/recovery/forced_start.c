@@ -30,5 +30,8 @@ bool forced_start_review(struct member_config *config, struct raft_state *state,
     if (state->cluster_id == 0) {
         forced_start_ignore(config, state, logger, SPENT_FORCE_NEW_CLUSTER, "this node has no existing data");
     }
+    if (config->force_new_cluster) {
+        forced_start_ignore(config, state, logger, SPENT_FORCE_START, "it can't be combined with force_new_cluster");
+    }
     return given != 0;
 }

@@ -15,8 +15,8 @@
  *   persist that (stale_disk.h). If a peer reports a forced incarnation that this disk doesn't know, the setting is
  *   left over from that incarnation, and is void.
  * - With force_new_cluster, the member first runs with its old configuration for FORCED_START_WAIT_TIMEOUTS. The
- *   setting is void if a leader appears, or if this disk proves stale or corrupt. So until then, it waives no rule. A
- *   copy that runs at another address skips this wait, so that it never contacts its original cluster.
+ *   setting is void if a leader appears, or if this disk proves stale or corrupt. So until then, it waives no rule. An
+ *   intact copy that runs at another address skips this wait, so that it never contacts its original cluster.
  *
  * Remaining risk: if the disk has lost the record and no informed peer is reachable, the setting takes effect again.
  */

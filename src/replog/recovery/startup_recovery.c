@@ -97,9 +97,8 @@ static void state_from_identity(const struct startup *startup, struct raft_state
     state->other_count = 0;
     if (state->term == 0) state->term = 1; /* a WAL exists, so this isn't the first start */
     /* A sole voter never voted for another member, so losing its vote is harmless. */
-    if (is_sole_voter(startup, state)) return;
-    state->recovering = true;
-    if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
+    state->recovering = !is_sole_voter(startup, state);
+    if (state->recovering && state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
 static void count_startup_corruption(const struct startup *startup, enum corrupt_file file)

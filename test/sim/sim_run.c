@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/join/membership.h"
+#include "replog/peers/peers.h"
 #include "test/sim/checks/sim_contents.h"
 #include "test/sim/checks/sim_liveness.h"
 #include "test/sim/checks/sim_slow_check.h"
@@ -790,7 +790,7 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
     run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written);
 
     sim_cluster_kill_clones(&run->cluster); /* the advice can't tell one from a member that has moved with its data */
-    if (run_until(run, MEMBERSHIP_REJECTION_LIFETIME(run->cluster.config.member.rpc_timeout), has_written)) {
+    if (run_until(run, PEERS_RECONNECT_TIME(run->cluster.config.member.rpc_timeout), has_written)) {
         violated(run, report);
         return;
     }

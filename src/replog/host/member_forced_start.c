@@ -97,7 +97,7 @@ void member_forced_start_begin(struct member *member)
         remove_other_members(member);
         return;
     }
-    time_ns duration = FORCED_START_WAIT_TIMEOUTS * member->config->rpc_timeout;
+    time_ns duration = PEERS_RECONNECT_TIME(member->config->rpc_timeout);
     timer_set(&member->timers.forced_wait, member_now(member) + duration);
     member->forced_members_index = replog_members(member->replog)->index;
     logger_warn(member->ports.logger, "force_new_cluster: removing all other members unless a leader appears",

@@ -271,8 +271,7 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     if (find_dispute(member, out) || find_rejection(member, out)) return;
 
     struct presences presences;
-    presence_survey(member, member_now(member) - MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout),
-                    &presences);
+    presence_survey(member, member_now(member) - PEERS_RECONNECT_TIME(member->config->rpc_timeout), &presences);
     if (presences.sets[PRESENCE_KEPT_OUT] != 0 && peers_own_location(member->peers).state == LOCATION_MOVED) {
         /* Their rejection takes as long as their dials of the old address, which may time out. */
         advise_new_address(out);

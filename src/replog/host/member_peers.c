@@ -23,8 +23,7 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     if (evidence->is_split && admission_find_removed(rules.committed, &evidence->key) != 0)
         timer_set(&member->timers.rival, member_now(member) + RIVAL_LIFETIME);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
-        timer_set(&member->membership.distrust,
-                  member_now(member) + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout));
+        timer_set(&member->membership.distrust, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
     decision.wants_vouchers = rules.has_log && replog_current(member->replog)->leader == 0;
     if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
         return decision;

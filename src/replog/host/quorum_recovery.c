@@ -28,8 +28,6 @@
 #define IDLE_POLL_INTERVAL (500 * TIME_NS_PER_MS)
 /* After this many polls, a silent command counts as killed. If it was only paused, its request starts over. */
 #define SILENT_POLLS_MAX 30u
-/* The duration of RECOVERY_CHECKING, in multiples of rpc_timeout. Every running peer reconnects within this time. */
-#define CHECKING_TIMEOUTS 5
 /* The files are copied only if this many times their size is free, because the next snapshot needs space, too. */
 #define COPY_SPACE_FACTOR 3u
 
@@ -368,7 +366,7 @@ static void recovery_advance(struct member *member)
     struct quorum_recovery *recovery = &member->recovery;
     member_set gone = 0;
     enum recover_state state = recovery_check_self(member, &gone);
-    time_ns due = recovery->checks_since + CHECKING_TIMEOUTS * member->config->rpc_timeout;
+    time_ns due = recovery->checks_since + PEERS_RECONNECT_TIME(member->config->rpc_timeout);
     if (state != RECOVER_CHECKING || member_now(member) < due) {
         recovery_respond(member, state);
         return;

@@ -121,7 +121,7 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
     time_ns now = member_now(member);
     if (!timer_is_running(notice->lifetime, now))
         *notice = (struct removal_notice){.since = now, .recovered_at = MAX(now - ABSTENTION_TIME, 0)};
-    timer_set(&notice->lifetime, now + MEMBERSHIP_REJECTION_LIFETIME(member->config->rpc_timeout));
+    timer_set(&notice->lifetime, now + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
 
     notice->has_lasted = now >= notice->since + settling_time(member);
     notice->sender = *peer->evidence;

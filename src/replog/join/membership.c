@@ -361,7 +361,7 @@ bool membership_is_rejected_for(const struct membership *membership, time_ns dur
 {
     time_ns now = loop_now(membership->ports->loop);
     return membership->rejected.reason != ERR_OK &&
-           now < membership->rejected.last_at + MEMBERSHIP_REJECTION_LIFETIME(membership->config->rpc_timeout) &&
+           now < membership->rejected.last_at + PEERS_RECONNECT_TIME(membership->config->rpc_timeout) &&
            membership->rejected.last_at >= membership->rejected.since + duration;
 }
 

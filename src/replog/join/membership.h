@@ -29,8 +29,6 @@
 #ifndef CORACLE_REPLOG_JOIN_MEMBERSHIP_H
 #define CORACLE_REPLOG_JOIN_MEMBERSHIP_H
 
-#include <sys/param.h>
-
 #include "replog/core/membership_change.h"
 #include "replog/core/replog.h"
 #include "replog/files/raft_state_file.h"
@@ -134,9 +132,6 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
 
 /* ---- for host/obstacle.h ---- */
 
-/* How long a rejection by a peer counts as recent. This is longer than the maximum delay before a rejected node
-   reconnects, so repeated rejections form an unbroken run. */
-#define MEMBERSHIP_REJECTION_LIFETIME(rpc_timeout) (3 * MAX(TIME_NS_PER_S, rpc_timeout) + 2 * (rpc_timeout))
 /* Returns true if members have been rejecting this node for at least `duration`, and still do. */
 bool membership_is_rejected_for(const struct membership *membership, time_ns duration);
 /* Returns true if a peer that is in a cluster is connected. */

@@ -33,6 +33,10 @@
 
 #define PEERS_BACKOFF_MIN (10 * TIME_NS_PER_MS)
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)
+/* Every running peer is heard from within this time, also one that keeps being rejected. So what a handshake has shown
+   counts for this long, and a peer that is silent for longer is down or cut off. */
+#define PEERS_RECONNECT_TIME(rpc_timeout)                                                                              \
+    (3 * ((rpc_timeout) > PEERS_BACKOFF_MAX ? (rpc_timeout) : PEERS_BACKOFF_MAX) + 2 * (rpc_timeout))
 #define PEERS_STALL_TIMEOUTS 4
 #define PEERS_STALL_MEMORY (60 * TIME_NS_PER_S)
 /* A connection is reset if its send queue exceeds this limit. */

@@ -14,7 +14,7 @@
  * - A process started with either setting marks its incarnation as forced (configuration/incarnation.h), and its peers
  *   persist that (stale_disk.h). If a peer reports a forced incarnation that this disk doesn't know, the setting is
  *   left over from that incarnation, and is void.
- * - With force_new_cluster, the member first runs with its old configuration for FORCED_START_WAIT_TIMEOUTS. The
+ * - With force_new_cluster, the member first runs with its old configuration for PEERS_RECONNECT_TIME. The
  *   setting is void if a leader appears, or if this disk proves stale or corrupt. So until then, it waives no rule. An
  *   intact copy that runs at another address skips this wait, so that it never contacts its original cluster.
  *
@@ -25,10 +25,6 @@
 
 #include "replog/configuration/member_config.h"
 #include "replog/files/raft_state.h"
-
-/* With force_new_cluster, a member first runs with its old membership to check whether its cluster is still alive. This
-   is the duration of that check, in multiples of rpc_timeout. Every running peer reconnects within this time. */
-#define FORCED_START_WAIT_TIMEOUTS 5
 
 /* Enforces that force_start and force_new_cluster take effect only once. A setting that `state` records as already used
    (spent) is disabled in `config`. If the operator has removed a setting from `config`, its spent flag in `state` is

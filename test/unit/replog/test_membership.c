@@ -326,7 +326,7 @@ TEST(test_a_rejected_joiner_keeps_trying)
         assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
         assert_int_equal(membership_is_rejected_for(&membership, 3 * TIME_NS_PER_S), second >= 3);
     }
-    now_s += MEMBERSHIP_REJECTION_LIFETIME(membership.config->rpc_timeout) / TIME_NS_PER_S;
+    now_s += PEERS_RECONNECT_TIME(membership.config->rpc_timeout) / TIME_NS_PER_S;
     assert_false(membership_is_rejected_for(&membership, 0));
     end();
 }

@@ -7,6 +7,8 @@
 #define POLL_INTERVAL (200 * TIME_NS_PER_MS)
 #define TIMEOUT (2 * TIME_NS_PER_S)
 #define TOKEN_LIFETIME_S 3600
+/* A node with a new token is left alone for this long. It logs no advice before that either. */
+#define JOIN_TIME (5 * TIME_NS_PER_S)
 
 /* Returns the newest member entry with the node's peer address, or NULL. */
 static const struct configured_member *entry_of(const struct sim_cluster *cluster, unsigned node)
@@ -52,6 +54,7 @@ static void choose_node(struct sim_join_tokens *tokens)
         bool is_left_behind = remedy >= REMEDY_RECOVER && sim_cluster_missed_replacement(cluster, i);
         if (remedy != REMEDY_MEMBER_ADD && remedy != REMEDY_MEMBER_REPLACE && !is_left_behind) continue;
         if (node->stay_down || must_join_unaided(cluster, i, leader)) continue;
+        if (cluster->world->now < tokens->left_alone_until[i]) continue;
         if (!sim_budget_reinstall(tokens->budget, i)) continue;
         node->awaits_token = true;
         tokens->node = i;
@@ -125,6 +128,7 @@ static void poll_locked_out_nodes(struct sim_event *event)
         PROBE(OPERATOR_FOLLOWED_ADVICE);
         sim_cluster_give_token(cluster, tokens->node, &tokens->key);
         sim_cluster_start(cluster, tokens->node);
+        tokens->left_alone_until[tokens->node] = cluster->world->now + JOIN_TIME;
     }
     tokens->node = SIM_NODES_MAX;
 }

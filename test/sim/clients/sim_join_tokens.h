@@ -19,6 +19,7 @@ struct sim_join_tokens {
     struct sim_event poll;
     unsigned node;          /* the node that is down until its join token is committed, or SIM_NODES_MAX */
     struct private_key key; /* the join token's key */
+    time_ns left_alone_until[SIM_NODES_MAX];
 };
 
 /* The struct must not move until it is freed. No other process may have the number `process`. */

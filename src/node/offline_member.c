@@ -11,7 +11,6 @@
 #include "os/net/net.h"
 #include "os/thread.h"
 #include "replog/host/member.h"
-#include "replog/log/wal_format.h"
 #include "replog/recovery/recover_mailbox.h"
 
 struct offline_member {
@@ -67,7 +66,8 @@ static void offline_configure(struct offline_member *offline, const struct confi
 
 static void offline_note_segment(void *has_segment, const char *name)
 {
-    *(bool *)has_segment |= wal_segment_name_parse(name, &(struct wal_file){0});
+    const char *extension = strrchr(name, '.');
+    *(bool *)has_segment |= extension != NULL && strcmp(extension, ".seg") == 0;
 }
 
 /* The node may have paths that this command doesn't know, such as etcd's --wal-dir. A member that starts without those

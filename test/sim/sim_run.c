@@ -2,7 +2,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/peers/peers.h"
 #include "test/sim/checks/sim_contents.h"
 #include "test/sim/checks/sim_liveness.h"
 #include "test/sim/checks/sim_slow_check.h"

@@ -146,7 +146,11 @@ static void check_message(const struct peer_frame *frame)
     CHECK(peer_message_decode(&again, &decoded) == ERR_OK);
     peer_message_encode(&decoded, &second);
     CHECK(bytes_equal(buffer_bytes(&first), buffer_bytes(&second)));
-    CHECK(bytes_equal(frame->trailer, again.trailer));
+    CHECK(frame->trailer.size == again.trailer.size);
+    for (size_t i = 0; i < again.trailer.size; i++) {
+        /* A ping's padding is sent as zeros, and a receiver only checks its size. */
+        CHECK(again.trailer.data[i] == (message.type == PEER_PING ? 0 : frame->trailer.data[i]));
+    }
     peer_message_release(&message);
     peer_message_release(&decoded);
     buffer_free(&first);

@@ -315,8 +315,7 @@ void member_record_addresses(struct member *member)
     if (!has_unrecorded_move || !leads || timer_is_running(member->timers.record_addresses, now)) return;
 
     /* Without a quorum, the change could forget the very members that must commit it. */
-    member_set reached = peers_connected(member->peers, rules.latest) | configuration_set_of(rules.latest, own.member);
-    if (!configuration_is_quorum(rules.latest, reached)) return;
+    if (!member_reaches_quorum(member)) return;
 
     PROBE(ADDRESSES_RECORDED);
     timer_set(&member->timers.record_addresses, now + member->config->rpc_timeout);

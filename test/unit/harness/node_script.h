@@ -8,13 +8,14 @@
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
  *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [follows] [alone]
- *         [etcd] [force] [stays] [witness=NAME] [next[=only]]
+ *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS]
  *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
  *                               or only the node at `via`; `hosts`: they list the initial members at these hosts;
  *                               `token`: with the join token of the last `add`; `follows`: member_config.follows_moves;
  *                               `etcd`: the addresses are only assumed, as in etcd's flags, and ignore `point`;
  *                               `alone`: force_new_cluster; `force`: force_start; `stays`: outlives_removal;
- *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't
+ *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't;
+ *                               `rpc`: rpc_timeout
  *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy

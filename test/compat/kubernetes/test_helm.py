@@ -663,7 +663,7 @@ class GitOpsTest(OwnReleasesTest):
 
 
 class BaselineTest(OwnReleasesTest):
-    """Upgrades from the chart and the binary of the previous release, which ignored `global`."""
+    """Upgrades from the chart and the binary of the previous release."""
 
     def old_release(self, **values):
         directory = self.directory()
@@ -692,6 +692,11 @@ class BaselineTest(OwnReleasesTest):
         writer = self.assert_upgrades(release, release.upgrade)
         release.helm("rollback", "--wait")
         self.assertEqual({view["version"] for view in writer.verify("rollback").values()}, {version(baseline.binary())})
+
+        release.upgrade()
+        self.assertEqual({view["cluster_release"] for view in writer.verify("second upgrade").values()}, {baseline.release()})
+        eventually(lambda: self.assertEqual(release.coracle("upgrade", "finish").returncode, 0))
+        self.assertNotIn(baseline.release(), {view["cluster_release"] for view in writer.verify("finished upgrade").values()})
 
     def test_a_sync_prunes_no_secret(self):
         release = self.old_release()

@@ -201,11 +201,14 @@ static bool lists_node(const struct sim_node *node, unsigned other)
     const struct sim_cluster *cluster = node->cluster;
     if (other == node->member) return true;
 
+    const struct sim_node *listed = &cluster->nodes[other];
+    bool is_joining = listed->joins && sim_cluster_entry(cluster, other) == NULL;
+    bool is_member = !listed->absent && !is_joining;
     switch (node->settings.list) {
     case SIM_LIST_COMPLETE:
-        return !cluster->nodes[other].absent;
+        return is_member;
     case SIM_LIST_PARTIAL:
-        return !cluster->nodes[other].absent && other < node->member;
+        return is_member && other < node->member;
     case SIM_LIST_INSTALLED:
     case SIM_LIST_OUTDATED:
         break;

@@ -33,7 +33,7 @@ struct sim_node {
     bool power_lost;          /* the pending exit is a power loss, not just a process kill */
     bool stopping;            /* server_stop was called */
     bool stay_down;           /* not restarted automatically, and exempt from liveness checks */
-    bool absent;              /* not a member: it never was one, or was removed */
+    bool absent;              /* neither a member nor about to join */
     bool joins;               /* not an initial member: it joins a running cluster */
     bool witness;             /* it starts as a witness; may change only together with an empty disk */
     bool corrupt;             /* its disk is corrupt: it may fail to start if it names the file */

@@ -141,7 +141,7 @@ class CloneTest(IdentityCase):
             shutil.copytree(image.data_dir, node.data_dir)
             start(node, name, dict(zip(("one", "two"), machines)))
             self.assertNotEqual(node.wait(), 0)
-        self.assertIn("is a copy from the single-node cluster", machines[0].log())
+        self.assertIn("is from the single-node cluster", machines[0].log())
 
         start(machines[0], "one", {"one": machines[0]})
         e2e.wait_until_writable(machines[0])

@@ -274,9 +274,9 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     if (is_copied_single_node(startup, state)) {
         return error_format(
             text, ERR_CONFIG,
-            "%s is a copy from the single-node cluster of \"%.100s\", but the settings list other members. If this "
-            "machine was made from an image, move the data directory away. To continue with this data, start the node "
-            "once with only itself in the list",
+            "%s is from the single-node cluster of \"%.100s\", and was copied or renamed, but the settings list other "
+            "members. To keep the data, start the node once with only itself in the list, and the others with --join. "
+            "If this machine was made from an image, move the data directory away",
             config->raft_state_file, state->node_id);
     }
     if (has_other_name) {

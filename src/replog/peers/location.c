@@ -149,14 +149,17 @@ bool location_find_peer(struct peer_connection *connection)
     struct expected_addresses expected = peers->handler->expect(peers->user, &peers->own, peer, &peers->dialed);
     connection->address_row = expected.row;
     connection->is_in_settings = expected.is_in_settings;
+
+    /* A cached address is the last resort. It may lead there under an old name, which introduces nobody. */
+    peer->found_at = (struct member_url){0};
     for (uint32_t i = 0; i < expected.count; i++) {
         if (!was_found_at(peers, peer, &expected.items[i])) continue;
         peer->found_at = expected.items[i];
         peer->is_found_by_cache = dial_records_find(&peers->dialed, &peer->found_at)->is_by_cache;
-        return true;
+        if (!peer->is_found_by_cache) break;
     }
+    if (peer->found_at.host[0] != '\0') return true;
 
-    peer->found_at = (struct member_url){0};
     for (uint32_t i = 0; i < expected.count; i++) dial_back(peers, &expected.items[i], connection->since);
     return false;
 }

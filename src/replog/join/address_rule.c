@@ -71,6 +71,7 @@ static const struct member_url *find_in_settings(const struct admission_rules *r
     if (is_set_at(rules, &peer->hello, &peer->hello.peer_url)) return &peer->hello.peer_url;
     for (size_t i = 0; i < ARRAY_COUNT(dialed->items); i++) {
         const struct dial_record *record = &dialed->items[i];
+        if (record->is_by_cache) continue; /* the peer may have left that name, and a clone's settings still have it */
         if (dial_record_shows(record, peer) && is_set_at(rules, &peer->hello, &record->url)) return &record->url;
     }
     return NULL;

@@ -113,6 +113,18 @@ TEST_WITH(nodes_that_have_moved_accept_each_other, begin, NULL)
     assert_string_equal(expected(peer), "b new-b");
 }
 
+/* This node may be a clone with its original's settings and cache, and B would take its word. */
+TEST_WITH(a_cached_old_name_in_the_settings_introduces_nobody, begin, NULL)
+{
+    settings = (struct configuration){.count = 1, .items = {{.node_id = "b", .peer_urls = {1, {at("b")}}}}};
+    dialed.items[0] = (struct dial_record){.url = at("b")};
+    struct peer_identity *peer = claiming(B, "new-b", false);
+    assert_true(address_rule_expect(&rules, &own, peer, &dialed).is_in_settings);
+
+    dialed.items[0].is_by_cache = true;
+    assert_false(address_rule_expect(&rules, &own, peer, &dialed).is_in_settings);
+}
+
 /* B is the original, and would accept this clone. */
 TEST_WITH(a_clone_avoids_a_member_that_has_missed_its_own_update, begin, NULL)
 {

@@ -237,7 +237,10 @@ static void find_lost_quorum(const struct member *member, const struct presences
         result->way == RECOVERY_NEEDS_BACKUP ? member->state.member : assessed.members.items[result->source].id;
     const char *name = configuration_find(&assessed.members, out->runs_on)->node_id;
     if (result->way == RECOVERY_CONTINUES) {
-        ADVISE(out, "%s run this command where %.100s runs. Writes that never reached it are then lost.", first, name);
+        /* Its log may have a change of the members that this one lacks, and it checks --gone against that. */
+        const char *caveat = out->runs_on != member->state.member ? " If it names another --gone, use that." : "";
+        ADVISE(out, "%s run this command where %.100s runs. Writes that never reached it are then lost.%s", first, name,
+               caveat);
     } else {
         ADVISE(out,
                "%s stop %.100s, and run this command where it ran. It can't continue with its files, so the "

@@ -47,13 +47,18 @@ static void operator_poll(struct sim_event *event)
 
 /* Does what `coracle recover --run` does on the node of `obstacle->runs_on`. Returns false if no node runs as that
    member. */
-static bool request_recovery(struct sim_operator *op, const struct obstacle *obstacle)
+static bool request_recovery(struct sim_operator *op, const struct sim_node *adviser, const struct obstacle *obstacle)
 {
     struct sim_cluster *cluster = op->cluster;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
         const struct replog *replog = sim_node_replog(node);
         if (replog == NULL || replog_status(replog).self != obstacle->runs_on) continue;
+
+        /* The advice is to prefer this node's own --gone. That must only be needed if the two list other members. */
+        struct obstacle own = sim_node_obstacle(node);
+        bool has_other_members = replog_members(replog)->index != replog_members(sim_node_replog(adviser))->index;
+        if (has_other_members && own.remedy == REMEDY_RECOVER && own.runs_on == obstacle->runs_on) obstacle = &own;
 
         /* The advice is to stop the members in --gone that still run. */
         bool stops = strstr(obstacle->advice, "Stop them") != NULL || strstr(obstacle->advice, "stop it, and") != NULL;
@@ -91,7 +96,7 @@ enum sim_way_out sim_operator_recover(struct sim_operator *op)
 
         struct obstacle obstacle = sim_node_obstacle(node);
         if (obstacle.remedy == REMEDY_RESTORE) return SIM_WAY_OUT_RESTORE;
-        if (obstacle.remedy == REMEDY_RECOVER && request_recovery(op, &obstacle)) return SIM_WAY_OUT_RECOVERY;
+        if (obstacle.remedy == REMEDY_RECOVER && request_recovery(op, node, &obstacle)) return SIM_WAY_OUT_RECOVERY;
     }
     return any_has_log ? SIM_WAY_OUT_NONE : SIM_WAY_OUT_RESTORE;
 }

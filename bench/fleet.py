@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Serves thousands of clients with Coracle and with the current etcd, and prints each result beside its goal.
 
-  ./dev bench fleet                                          all rows, in about ten minutes
+  ./dev bench fleet                                          all rows, in about 20 minutes
   ./dev bench fleet --scale=0.1 --no-etcd fanout reconnect   two rows, with a tenth of the clients
 
 The exit code is 0 if Coracle reaches all goals. The clients share the machine with the members, so times only compare the two stores.

@@ -51,7 +51,6 @@ build() {
     lint) options=(--buildtype=debug -Dunit_tests=false) ;;
     coverage) options=("${checked[@]}" -Db_coverage=true) ;;
     fuzz) compiler=clang options=("${checked[@]}" "${fuzz[@]}") ;;
-    fuzz-quick) compiler=clang options=(--buildtype=debug -Dc_args=-g1 "${fuzz[@]}") ;; # optimizing would take longer than fuzzing
     sim) # adds coverage probes and planted bugs, in a copy of the sources
         need python3 patch
         python3 -B tools/plant_mutants.py || die "the simulator can't be built: its planted bugs don't fit the sources"

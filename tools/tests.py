@@ -157,21 +157,14 @@ def log_of(build_dir, base="testlog"):
 # ---- ./dev fuzz ----
 
 
-def build_fuzzers(phases, build, parts, testing):
+def build_fuzzers(phases, parts):
     """Returns the names of their tests."""
-    build_dir = f"build/{build}"
-    phases.require(build_dir, shell(f'need "${{FUZZ_PACKAGES[@]}}"; need_llhttp; build {build} build.ninja', testing))
-    names = select(build_dir, parts)
+    phases.require("build/fuzz", shell("need_llhttp; build fuzz build.ninja", testing=False))
+    names = select("build/fuzz", parts)
     if not names:
         sys.exit(f"dev: no fuzz target has {' '.join(parts)} in its name; they are in test/fuzz/")
-    phases.require(build_dir, shell(shlex.join(["build", build, *targets_of(build_dir, names)["checked"]]), testing))
+    phases.require("build/fuzz", shell(shlex.join(["build", "fuzz", *targets_of("build/fuzz", names)["checked"]]), testing=False))
     return names
-
-
-def run_fuzzers(phases, build, parts, arguments, testing):
-    """Returns true if nothing was found."""
-    names = build_fuzzers(phases, build, parts, testing)
-    return phases.wait(phases.start("fuzzing", meson_test(f"build/{build}", 0, "--timeout-multiplier=0", f"--test-args={arguments}", *names)))
 
 
 def call_fuzzer(phases, name, *arguments, **options):
@@ -223,7 +216,7 @@ def keep_corpus(phases, name):
 
 def replay_input(phases, path):
     name = f"libfuzzer/{path.name.partition('-')[0]}"
-    if not path.is_file() or name not in build_fuzzers(phases, "fuzz", [name], testing=False):
+    if not path.is_file() or name not in build_fuzzers(phases, [name]):
         sys.exit("dev: --replay takes a file that a fuzzer wrote, such as build/fuzz/test/fuzz/http1-crash-HASH")
     return call_fuzzer(phases, name, path)
 
@@ -232,7 +225,9 @@ def fuzz(phases, options):
     if options.replay:
         return replay_input(phases, options.replay)
 
-    passed = run_fuzzers(phases, "fuzz", options.parts, f"-max_total_time={options.seconds}", testing=False)
+    names = build_fuzzers(phases, options.parts)
+    command = meson_test("build/fuzz", 0, "--timeout-multiplier=0", f"--test-args=-max_total_time={options.seconds}", *names)
+    passed = phases.wait(phases.start("fuzzing", command))
     replays = []
     for name, result in test_report.results([log_of("build/fuzz")]):
         if result["result"] != "OK":
@@ -305,7 +300,6 @@ def test(phases, options):
         print("the tests for every change: up to 10 minutes on two cores, and less once everything is built")
         parts = DEFAULT_TESTS
     builds = choose_builds(options, is_default)
-    fuzz_build = "fuzz" if options.long else "fuzz-quick"
 
     # All tests read this variable to decide how much to do.
     os.environ.pop("CORACLE_TEST_QUICK", None)
@@ -318,7 +312,7 @@ def test(phases, options):
     if options.all:
         need(phases, "go")
         in_idle_time.append(phases.start_in_idle_time("go-peers", shell(COMPILE_GO_PEERS)))
-        need(phases, '"${FUZZ_PACKAGES[@]}" "${CHAOS_PACKAGES[@]}"')
+        need(phases, '"${CHAOS_PACKAGES[@]}"')
     phases.require("set-up", shell(f"need_llhttp; build {builds['checked']} build.ninja"))  # after this, Meson knows the tests
     names = select(f"build/{builds['checked']}", parts)
     need(phases, " ".join(packages_of(names)))
@@ -326,17 +320,9 @@ def test(phases, options):
     if options.all or is_default:  # includes targets that no test runs, so that they keep compiling
         phases.require(f"build/{builds['checked']}", shell(f"build {builds['checked']}"))
     build_targets(phases, builds, names)
-    if options.all:
-        phases.wait(*in_idle_time)
-        in_idle_time.append(phases.start_in_idle_time(f"build/{fuzz_build}", shell(f"build {fuzz_build} fuzzers")))
+    phases.wait(*in_idle_time)
 
     passed, logs = run_tests(phases, options, builds, names) if names else (True, [])
-    if options.all or any(part.startswith("libfuzzer") for part in parts):
-        phases.wait(*in_idle_time)
-        arguments = "-max_total_time=5" if options.long else "-max_total_time=2 -seed=1 -timeout=60"  # the same inputs in each run
-        passed &= run_fuzzers(phases, fuzz_build, [], arguments, testing=True)
-        logs.append(log_of(f"build/{fuzz_build}"))
-
     phases.show()
     test_report.slowest(*logs)
     test_report.failures(*logs)

@@ -33,7 +33,12 @@ COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/
 COMPUTING_NICENESS = 5
 
 # Fills Go's cache with etcd and the S3 server. Tests that run at the same time would each compile the same packages.
-COMPILE_GO_PEERS = "go -C test/compat/etcd build go.etcd.io/etcd/{server,etcdctl,etcdutl}/v3 ./...; go -C test/compat/s3 tool -n versitygw"
+# With its default GOGC, the compiler spends much of its time on collecting garbage.
+COMPILE_GO_PEERS = """export GOGC=400
+go -C test/compat/etcd build go.etcd.io/etcd/{server,etcdctl,etcdutl}/v3 ./...
+go -C test/compat/s3 tool -n versitygw"""
+# Vet would analyze all of etcd from its sources, and no test needs DWARF. Neither flag changes what Go's cache holds.
+GO_FLAGS = "-vet=off -ldflags=-w"
 
 
 # ---- What Meson knows ----
@@ -311,6 +316,7 @@ def test(phases, options):
     in_idle_time = []
     if options.all:
         need(phases, "go")
+        os.environ["GOFLAGS"] = f"{GO_FLAGS} {subprocess.check_output(['go', 'env', 'GOFLAGS'], text=True).strip()}"
         in_idle_time.append(phases.start_in_idle_time("go-peers", shell(COMPILE_GO_PEERS)))
         need(phases, '"${CHAOS_PACKAGES[@]}"')
     phases.require("set-up", shell(f"need_llhttp; build {builds['checked']} build.ninja"))  # after this, Meson knows the tests

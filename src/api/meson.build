@@ -34,6 +34,7 @@ api_sources = files(
     'status/backup_status.c',
     'status/client_diagnostics.c',
     'status/cluster_status.c',
+    'status/diagnostic_builder.c',
     'status/diagnostics.c',
     'status/health.c',
     'status/load.c',

@@ -1,10 +1,10 @@
 #include "api/status/diagnostics.h"
 #include "api/status/client_diagnostics.h"
+#include "api/status/diagnostic_builder.h"
 #include "base/types.h"
 #include "kv/memory_policy.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <sys/param.h>
 
 /* Warn if a certificate expires within this many days. The warnings in the node's log use the same threshold. */
@@ -30,48 +30,6 @@
 /* A longer prefix wouldn't fit into a diagnostic. */
 #define PREFIX_LABEL_BYTES 96u
 
-/* ---- building diagnostics ---- */
-
-/* Inserts an empty diagnostic, keeping the list sorted with the most severe first. Diagnostics of the same level stay in
-   the order in which they were inserted. */
-static struct diagnostic *insert_diagnostic(struct diagnostics *out, enum diagnostic_level level)
-{
-    if (out->count == DIAGNOSTICS_MAX) out->count--;
-    uint32_t index = 0;
-    while (index < out->count && out->items[index].level >= level) index++;
-    memmove(&out->items[index + 1], &out->items[index], (out->count - index) * sizeof out->items[0]);
-    out->count++;
-    out->items[index] = (struct diagnostic){.level = level};
-    return &out->items[index];
-}
-
-/* Adds a diagnostic about the cluster. The caller fills in `why` and `command`. */
-__attribute__((format(printf, 3, 4))) static struct diagnostic *
-add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
-{
-    struct diagnostic *diagnostic = insert_diagnostic(out, level);
-    va_list arguments;
-    va_start(arguments, format);
-    text_vformat(diagnostic->what, sizeof diagnostic->what, format, arguments);
-    va_end(arguments);
-    return diagnostic;
-}
-
-#define WHY(diagnostic, ...) text_format((diagnostic)->why, sizeof(diagnostic)->why, __VA_ARGS__)
-#define COMMAND(diagnostic, ...) text_format((diagnostic)->command, sizeof(diagnostic)->command, __VA_ARGS__)
-
-static const char *member_label(const struct member_state *state)
-{
-    return state->member->node_id[0] != '\0' ? state->member->node_id : "an unstarted member";
-}
-
-/* Returns true if the name is safe to use unquoted in a shell command. An unstarted member has no name, and release 0.4
-   accepted any name. */
-static bool has_plain_name(const struct member_state *state)
-{
-    return node_id_is_valid(bytes_of_string(state->member->node_id));
-}
-
 static const char *plural_suffix(uint64_t count)
 {
     return count == 1 ? "" : "s";
@@ -96,139 +54,6 @@ static bool is_recovering(const struct member_state *state)
     return state->report != NULL ? state->report->is_recovering != 0 : state->is_empty;
 }
 
-/* A problem that members can have, and how to say that several have it: `before`, their names, `after`. */
-struct symptom {
-    enum diagnostic_level level;
-    const char *before, *after;
-    const char *unit; /* follows each member's value; NULL if the problem has no measure */
-    bool is_lower_worse;
-};
-
-/* The worst member comes first. Equal ones are ordered by name, with "node-9" before "node-10". */
-static bool is_listed_before(const struct symptom *symptom, struct affected_member a, struct affected_member b)
-{
-    if (a.value != b.value) return symptom->is_lower_worse == (a.value < b.value);
-    const char *name = member_label(a.state), *other = member_label(b.state);
-    return strlen(name) != strlen(other) ? strlen(name) < strlen(other) : strcmp(name, other) < 0;
-}
-
-static void describe_affected_members(struct diagnostic *diagnostic)
-{
-    const struct symptom *symptom = diagnostic->symptom;
-    struct buffer names = {0};
-    for (uint32_t i = 0; i < diagnostic->member_count; i++) {
-        const struct affected_member *member = &diagnostic->members[i];
-        if (i > 0) buffer_append_string(&names, i + 1 < diagnostic->member_count ? ", " : " and ");
-        buffer_append_string(&names, member_label(member->state));
-        if (symptom->unit != NULL) buffer_append_format(&names, " (%" PRIu64 " %s)", member->value, symptom->unit);
-    }
-    text_format(diagnostic->what, sizeof diagnostic->what, "%s%s%s", symptom->before, buffer_string(&names),
-                symptom->after);
-    buffer_free(&names);
-}
-
-/* Adds the member to the diagnostic of this symptom, which must be static. `format` is the sentence to use if no other
-   member has the symptom. The caller fills in `why` and `command`, for all members that the diagnostic has so far. */
-__attribute__((format(printf, 5, 6))) static struct diagnostic *add_symptom(struct diagnostics *out,
-                                                                            const struct symptom *symptom,
-                                                                            const struct member_state *state,
-                                                                            uint64_t value, const char *format, ...)
-{
-    struct diagnostic *diagnostic = NULL;
-    for (uint32_t i = 0; i < out->count; i++) {
-        if (out->items[i].symptom == symptom) diagnostic = &out->items[i];
-    }
-    if (diagnostic == NULL) diagnostic = insert_diagnostic(out, symptom->level);
-    diagnostic->symptom = symptom;
-
-    struct affected_member added = {state, value};
-    uint32_t index = diagnostic->member_count++;
-    for (; index > 0 && is_listed_before(symptom, added, diagnostic->members[index - 1]); index--)
-        diagnostic->members[index] = diagnostic->members[index - 1];
-    diagnostic->members[index] = added;
-
-    va_list arguments;
-    va_start(arguments, format);
-    text_vformat(diagnostic->what, sizeof diagnostic->what, format, arguments);
-    va_end(arguments);
-    if (diagnostic->member_count > 1) describe_affected_members(diagnostic);
-    return diagnostic;
-}
-
-/* ---- commands that fit the platform ---- */
-
-static bool is_kubernetes(const struct cluster_state *cluster)
-{
-    return cluster->platform.kind == PLATFORM_KUBERNETES;
-}
-
-static bool is_systemd(const struct cluster_state *cluster)
-{
-    return cluster->platform.kind == PLATFORM_SYSTEMD;
-}
-
-/* Returns the name of the diagnostic's worst member whose name is safe in a command, or NULL. */
-static const char *worst_member_name(const struct diagnostic *diagnostic)
-{
-    for (uint32_t i = 0; i < diagnostic->member_count; i++) {
-        if (has_plain_name(diagnostic->members[i].state)) return diagnostic->members[i].state->member->node_id;
-    }
-    return NULL;
-}
-
-/* Suggests kubectl with these arguments, in the namespace of the pods. */
-__attribute__((format(printf, 3, 4))) static void
-suggest_kubectl(const struct cluster_state *cluster, struct diagnostic *diagnostic, const char *format, ...)
-{
-    char text[sizeof diagnostic->command];
-    va_list arguments;
-    va_start(arguments, format);
-    text_vformat(text, sizeof text, format, arguments);
-    va_end(arguments);
-    const char *name_space = cluster->platform.k8s_namespace;
-    COMMAND(diagnostic, "kubectl%s%s %s", name_space[0] != '\0' ? " -n " : "", name_space, text);
-}
-
-/* The operator of a Kubernetes may have neither the binary nor a route to the pods. So commands of `coracle` run in
-   this member's pod, which is known to be up. */
-static void move_commands_into_pod(const struct cluster_state *cluster, struct diagnostics *out)
-{
-    for (uint32_t i = 0; i < out->count; i++) {
-        struct diagnostic *diagnostic = &out->items[i];
-        if (memcmp(diagnostic->command, "coracle ", strlen("coracle ")) != 0) continue;
-        suggest_kubectl(cluster, diagnostic, "exec %s -- %s", cluster->node_id, diagnostic->command);
-    }
-}
-
-static void suggest_starting(const struct cluster_state *cluster, struct diagnostic *diagnostic)
-{
-    const char *name = worst_member_name(diagnostic);
-    COMMAND(diagnostic, "coracle status");
-    if (name == NULL) return;
-
-    switch (cluster->platform.kind) {
-    case PLATFORM_UNKNOWN:
-        break;
-    case PLATFORM_SYSTEMD:
-        COMMAND(diagnostic, "systemctl status coracle");
-        break;
-    case PLATFORM_KUBERNETES:
-        suggest_kubectl(cluster, diagnostic, "describe pod %s", name);
-        break;
-    case PLATFORM_LOCAL_CLUSTER: /* without a name, this command starts all nodes */
-        COMMAND(diagnostic, "coracle cluster start");
-        if (diagnostic->member_count == 1) COMMAND(diagnostic, "coracle cluster start %s", name);
-        break;
-    }
-}
-
-static void suggest_reading_audit_warnings(const struct cluster_state *cluster, struct diagnostic *diagnostic)
-{
-    const char *name = worst_member_name(diagnostic);
-    if (is_systemd(cluster)) COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
-    if (is_kubernetes(cluster) && name != NULL) suggest_kubectl(cluster, diagnostic, "logs %s", name);
-}
-
 /* ---- rules for one member ---- */
 
 static void check_reachability(const struct cluster_state *cluster, const struct member_state *state,
@@ -237,7 +62,7 @@ static void check_reachability(const struct cluster_state *cluster, const struct
     static const struct symptom unreachable = {DIAGNOSTIC_WARNING, "", .after = " are unreachable"};
     if (state->is_reachable) return;
 
-    struct diagnostic *diagnostic = add_symptom(out, &unreachable, state, 0, "%s is unreachable", member_label(state));
+    struct diagnostic *diagnostic = symptom_add(out, &unreachable, state, 0, "%s is unreachable", member_label(state));
     if (is_kubernetes(cluster)) {
         WHY(diagnostic, "A member catches up automatically once its pod runs. The pod's events say why it doesn't. If "
                         "its volume is lost, delete its PersistentVolumeClaim and then the pod.");
@@ -248,18 +73,18 @@ static void check_reachability(const struct cluster_state *cluster, const struct
             "`coracle member replace`.%s",
             is_systemd(cluster) ? " Run this command on its host:" : "");
     }
-    suggest_starting(cluster, diagnostic);
+    diagnostic_suggest_starting(cluster, diagnostic);
     if (!state->is_unresolved) return;
 
     static const struct symptom unresolved = {DIAGNOSTIC_NOTE, "DNS doesn't resolve the host names of ", .after = ""};
     diagnostic =
-        add_symptom(out, &unresolved, state, 0, "DNS doesn't resolve the host name of %s", member_label(state));
+        symptom_add(out, &unresolved, state, 0, "DNS doesn't resolve the host name of %s", member_label(state));
     WHY(diagnostic, "%s Then the members reconnect by themselves.",
         is_kubernetes(cluster)
             ? "That is normal while a pod doesn't run. If it runs, repair the cluster's DNS, or allow "
               "the pods to reach it, instead of scaling or recovering."
             : "Repair the DNS record, or this host's resolver.");
-    if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pods -o wide");
+    if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pods -o wide");
 }
 
 static bool reports_missing_link(const struct member_state *from, uint32_t to)
@@ -274,7 +99,7 @@ static void check_links(const struct cluster_state *cluster, uint32_t slot, stru
     for (uint32_t i = slot + 1; i < cluster->member_count; i++) {
         if (!reports_missing_link(&members[slot], i) || !reports_missing_link(&members[i], slot)) continue;
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s and %s have no connection to each other",
+            diagnostic_add(out, DIAGNOSTIC_WARNING, "%s and %s have no connection to each other",
                            member_label(&members[slot]), member_label(&members[i]));
         WHY(diagnostic, "Both run, but the cluster may stop if another member fails or restarts. Their logs say why. "
                         "Check DNS and the peer port, in both directions.");
@@ -285,7 +110,7 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
 {
     if (state->copy_host == NULL) return;
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
+        diagnostic_add(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
                        state->copy_host);
     WHY(diagnostic, "That process has the member's key, but not its address. It can't disturb the cluster, but it has "
                     "all data. If it is a clone, stop it, and delete its files. If the member has moved there, its log "
@@ -315,7 +140,7 @@ static void check_staying_clients(const struct member_state *state, struct diagn
     const struct member_report *report = state->report;
     if (report == NULL || report->staying_returned + report->staying_unchecked + report->staying_other == 0) return;
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_NOTE, "Some clients stay on the slow %s", member_label(state));
+        diagnostic_add(out, DIAGNOSTIC_NOTE, "Some clients stay on the slow %s", member_label(state));
     diagnostic->members[diagnostic->member_count++].state = state;
     WHY(diagnostic,
         "Go clients that return after each rejection: %llu; give them all endpoints, and their calls a deadline. "
@@ -333,7 +158,7 @@ static void check_slowness(const struct member_state *state, struct diagnostics 
 
     struct buffer what = {0};
     health_describe(member_label(state), &slow->verdict, slow->hanging, &what);
-    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s", buffer_string(&what));
+    struct diagnostic *diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING, "%s", buffer_string(&what));
     diagnostic->members[diagnostic->member_count++].state = state;
     buffer_clear(&what);
     diagnostics_slow_action(state->member, slow, &what);
@@ -355,7 +180,7 @@ static void check_availability(const struct cluster_state *cluster, const struct
     static const struct symptom unavailable = {DIAGNOSTIC_WARNING, "", .after = " can't serve, and reject requests"};
     if (!rejects_requests(cluster, state)) return;
     struct diagnostic *diagnostic =
-        add_symptom(out, &unavailable, state, 0, "%s can't serve, and rejects requests", member_label(state));
+        symptom_add(out, &unavailable, state, 0, "%s can't serve, and rejects requests", member_label(state));
     WHY(diagnostic, "A member can't serve while it is cut off from the leader, or too far behind it; its /readyz says "
                     "which. Clients that have other endpoints use those.");
 }
@@ -366,12 +191,12 @@ static void check_progress(const struct member_state *state, struct diagnostics 
     static const struct symptom behind = {DIAGNOSTIC_WARNING, "", " are behind", .unit = "entries"};
     struct diagnostic *diagnostic;
     if (state->report != NULL && state->report->is_recovering != 0) {
-        diagnostic = add_symptom(out, &recovering, state, 0, "%s is recovering and doesn't vote", member_label(state));
+        diagnostic = symptom_add(out, &recovering, state, 0, "%s is recovering and doesn't vote", member_label(state));
         WHY(diagnostic, "A recovering member may have lost data, and will vote again once it has caught up. Keep the "
                         "other members running.");
     }
     if (state->is_reachable && state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
-        diagnostic = add_symptom(out, &behind, state, state->entries_behind, "%s is %" PRIu64 " entries behind",
+        diagnostic = symptom_add(out, &behind, state, state->entries_behind, "%s is %" PRIu64 " entries behind",
                                  member_label(state), state->entries_behind);
         WHY(diagnostic, "If the lag doesn't shrink, the member's disk or network is too slow.");
     }
@@ -388,13 +213,13 @@ static void check_role(const struct member_state *state, struct diagnostics *out
 
     bool is_joining = state->member->role == MEMBER_JOINING;
     struct diagnostic *diagnostic =
-        add_symptom(out, is_joining ? &joining : &learner, state, 0, "%s is not a voter", member_label(state));
+        symptom_add(out, is_joining ? &joining : &learner, state, 0, "%s is not a voter", member_label(state));
     if (is_joining) {
         WHY(diagnostic, "A joining member is promoted automatically once it has caught up.");
         return;
     }
     WHY(diagnostic, "A learner remains a learner until you promote it.");
-    const char *name = worst_member_name(diagnostic);
+    const char *name = diagnostic_worst_name(diagnostic);
     COMMAND(diagnostic, "coracle member promote %016" PRIx64, diagnostic->members[0].state->member->id);
     if (name != NULL) COMMAND(diagnostic, "coracle member promote %s", name);
 }
@@ -413,17 +238,17 @@ static void check_disk(const struct cluster_state *cluster, const struct member_
     const struct member_report *report = state->report;
     struct diagnostic *diagnostic;
     if (report->is_disk_full != 0) {
-        diagnostic = add_symptom(out, &full, state, 0, "The disk of %s is full", member_label(state));
+        diagnostic = symptom_add(out, &full, state, 0, "The disk of %s is full", member_label(state));
         WHY(diagnostic,
             "Puts are rejected unless a majority has free space. A member needs space for a new snapshot of up to "
             "%" PRIu64 " MB beside its files. Enlarge the disk, remove files outside of the data directory, or delete "
             "keys and run `coracle compact`, until the rest of the data fits into the free space.",
             report->snapshot_estimate_bytes / 1000000 + 1);
         COMMAND(diagnostic, "df -h");
-        if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pvc");
+        if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pvc");
     } else if (report->disk_free_bytes < report->disk_needed_bytes) {
         uint64_t free_mb = report->disk_free_bytes / 1000000, needed_mb = report->disk_needed_bytes / 1000000 + 1;
-        diagnostic = add_symptom(out, state->member->witness ? &small_witness : &small, state, needed_mb - free_mb,
+        diagnostic = symptom_add(out, state->member->witness ? &small_witness : &small, state, needed_mb - free_mb,
                                  "The disk of %s has %" PRIu64 " MB free, and the member needs %" PRIu64 " MB",
                                  member_label(state), free_mb, needed_mb);
         WHY(diagnostic, "%s Enlarge the disk, remove files outside of the data directory, or delete keys.",
@@ -432,18 +257,18 @@ static void check_disk(const struct cluster_state *cluster, const struct member_
                   "the cluster's data. If they don't fit, writes stop."
                 : "A member's log and two snapshots must fit on its disk, or it stops storing writes.");
         COMMAND(diagnostic, "df -h");
-        if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pvc");
+        if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pvc");
     }
     if (state->slow.verdict.cause == HEALTH_DISK) return; /* check_slowness says more */
     uint64_t age_s = report->write_age_ns / TIME_NS_PER_S;
     if (age_s >= HANGING_WRITE_S) {
         diagnostic =
-            add_symptom(out, &hanging, state, age_s, "The disk of %s hasn't finished a write for %" PRIu64 " s",
+            symptom_add(out, &hanging, state, age_s, "The disk of %s hasn't finished a write for %" PRIu64 " s",
                         member_label(state), age_s);
         WHY(diagnostic, DISKS_OF_A_MAJORITY "Check the storage and the kernel's log.");
     } else if (report->log_sync_us >= SLOW_SYNC_US) {
         uint64_t sync_ms = report->log_sync_us / 1000;
-        diagnostic = add_symptom(out, &slow, state, sync_ms, "The disk of %s is slow: an fsync takes %" PRIu64 " ms",
+        diagnostic = symptom_add(out, &slow, state, sync_ms, "The disk of %s is slow: an fsync takes %" PRIu64 " ms",
                                  member_label(state), sync_ms);
         WHY(diagnostic, "That is the mean of the last minutes. " DISKS_OF_A_MAJORITY "%s",
             health_cause_advice(HEALTH_DISK));
@@ -459,19 +284,19 @@ static void check_audit_losses(const struct cluster_state *cluster, const struct
     uint64_t line_count = state->report->audit_lines_missing, gap_count = state->report->audit_gap_count;
     struct diagnostic *diagnostic;
     if (line_count > 0) {
-        diagnostic = add_symptom(out, &lines, state, line_count, "The audit log of %s is missing %" PRIu64 " line%s",
+        diagnostic = symptom_add(out, &lines, state, line_count, "The audit log of %s is missing %" PRIu64 " line%s",
                                  member_label(state), line_count, plural_suffix(line_count));
         WHY(diagnostic, "The audit log's disk was full or too slow; the node's own log has the cause. The action "
                         "lines_missing marks each gap in the audit log. This warning remains until a restart.");
-        suggest_reading_audit_warnings(cluster, diagnostic);
+        diagnostic_suggest_audit_warnings(cluster, diagnostic);
     }
     if (gap_count > 0) {
-        diagnostic = add_symptom(out, &gaps, state, gap_count, "The audit log of %s has %" PRIu64 " gap%s",
+        diagnostic = symptom_add(out, &gaps, state, gap_count, "The audit log of %s has %" PRIu64 " gap%s",
                                  member_label(state), gap_count, plural_suffix(gap_count));
         WHY(diagnostic,
             "The file was deleted, moved or truncated, or the node crashed or ran without an audit log. Lines with the "
             "action lines_missing give the reason. This warning remains until the node is restarted.");
-        suggest_reading_audit_warnings(cluster, diagnostic);
+        diagnostic_suggest_audit_warnings(cluster, diagnostic);
     }
 }
 
@@ -486,7 +311,7 @@ static void check_audit_level(const struct cluster_state *cluster, const struct 
         if (other->report == NULL || other->report->audit_level <= level) continue;
         const char *flag = level == 0 ? "--audit-log" : "--audit-reads";
         struct diagnostic *diagnostic =
-            add_symptom(out, level == 0 ? &no_log : &no_reads, state, 0, "%s runs without %s, unlike %s",
+            symptom_add(out, level == 0 ? &no_log : &no_reads, state, 0, "%s runs without %s, unlike %s",
                         member_label(state), flag, member_label(other));
         WHY(diagnostic,
             "Each node audits only the requests that it receives, so a client can bypass the audit log by using such a "
@@ -504,7 +329,7 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
     if (report->is_memory_full != 0) {
         uint64_t used_mib = report->memory_used_bytes >> 20;
         struct diagnostic *diagnostic =
-            add_symptom(out, &full, state, used_mib, "The memory of %s is full", member_label(state));
+            symptom_add(out, &full, state, used_mib, "The memory of %s is full", member_label(state));
         uint64_t limit_mib = report->memory_limit_bytes >> 20;
         WHY(diagnostic,
             "%s uses %" PRIu64 " of %" PRIu64 " MiB, and is full from 75 %%. New keys are rejected unless a majority "
@@ -515,7 +340,7 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
         COMMAND(diagnostic, "coracle usage");
     } else if (report->memory_limit_bytes > 0 && report->memory_used_bytes > report->memory_limit_bytes / 5 * 3) {
         uint64_t percent = percent_of(report->memory_used_bytes, report->memory_limit_bytes);
-        struct diagnostic *diagnostic = add_symptom(
+        struct diagnostic *diagnostic = symptom_add(
             out, &high, state, percent, "%s has used %" PRIu64 " %% of its memory", member_label(state), percent);
         WHY(diagnostic, "History is compacted early at 65 %%, and new keys are rejected at 75 %%. Delete keys, compact "
                         "more often, or give the member more memory.");
@@ -534,7 +359,7 @@ static void check_memory_fit(const struct member_state *state, struct diagnostic
     if (report->memory_overflow_bytes > 0) {
         uint64_t mib = report->memory_overflow_bytes >> 20;
         diagnostic =
-            add_symptom(out, &overflow, state, mib, "%" PRIu64 " MiB of %s's memory have overflowed to the disk", mib,
+            symptom_add(out, &overflow, state, mib, "%" PRIu64 " MiB of %s's memory have overflowed to the disk", mib,
                         member_label(state));
         WHY(diagnostic, "Nothing is lost, but requests for that data are much slower. Restart the member once its data "
                         "fits. Until then, give it more memory, delete keys, or stop other processes beside it.");
@@ -545,7 +370,7 @@ static void check_memory_fit(const struct member_state *state, struct diagnostic
     if (full_bytes > 0 && report->is_memory_full == 0 &&
         report->quota_used_bytes > full_bytes + KV_COMPRESSED_UNIT_BYTES && report->memory_used_bytes < full_bytes) {
         uint64_t mib = report->quota_used_bytes >> 20;
-        diagnostic = add_symptom(out, &compressed, state, mib,
+        diagnostic = symptom_add(out, &compressed, state, mib,
                                  "The data fits into the memory of %s only because it compresses", member_label(state));
         WHY(diagnostic,
             "Encrypted values don't compress. Before you encrypt them, give each member %" PRIu64 " MiB of memory.",
@@ -562,13 +387,13 @@ static void check_store_limits(const struct member_state *state, struct diagnost
     struct diagnostic *diagnostic;
     if (report->quota_bytes > 0 && report->quota_used_bytes > report->quota_bytes / 5 * 4) {
         uint64_t percent = percent_of(report->quota_used_bytes, report->quota_bytes);
-        diagnostic = add_symptom(out, &quota, state, percent, "%s has used %" PRIu64 " %% of its quota",
+        diagnostic = symptom_add(out, &quota, state, percent, "%s has used %" PRIu64 " %% of its quota",
                                  member_label(state), percent);
         WHY(diagnostic,
             "Once the quota is exceeded, puts are rejected. Delete keys, or raise --quota-bytes on all nodes.");
     }
     if (report->early_compactions > 0) {
-        diagnostic = add_symptom(out, &compacted, state, report->early_compactions,
+        diagnostic = symptom_add(out, &compacted, state, report->early_compactions,
                                  "%s has compacted the history early %" PRIu64 " time%s", member_label(state),
                                  report->early_compactions, plural_suffix(report->early_compactions));
         WHY(diagnostic, "Memory was short, or the history exceeded its budget. Clients that read old revisions may "
@@ -585,7 +410,7 @@ static void check_process_limits(const struct cluster_state *cluster, const stru
     const struct member_report *report = state->report;
     struct diagnostic *diagnostic;
     if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
-        diagnostic = add_symptom(out, &files, state, percent_of(report->open_files, report->open_files_max),
+        diagnostic = symptom_add(out, &files, state, percent_of(report->open_files, report->open_files_max),
                                  "%s has %" PRIu64 " open files, and its limit is %" PRIu64, member_label(state),
                                  report->open_files, report->open_files_max);
         WHY(diagnostic, "Raise %s, or reduce the number of client connections.",
@@ -596,7 +421,7 @@ static void check_process_limits(const struct cluster_state *cluster, const stru
     }
     if (report->thread_headroom > 0 && report->thread_headroom <= THREADS_NEEDED) {
         uint64_t left = report->thread_headroom - 1;
-        diagnostic = add_symptom(out, &threads, state, left, "%s can start only %" PRIu64 " more thread%s",
+        diagnostic = symptom_add(out, &threads, state, left, "%s can start only %" PRIu64 " more thread%s",
                                  member_label(state), left, plural_suffix(left));
         WHY(diagnostic,
             "Without new threads, a node can't verify passwords or resolve host names, and may fail to restart. "
@@ -619,18 +444,18 @@ static void diagnostics_check_certificate(const struct cluster_state *cluster, c
     if (days == 0 || days > CERTIFICATE_DAYS) return;
 
     struct diagnostic *diagnostic =
-        days == 1 ? add_symptom(out, &expired, state, 0, "A certificate of %s has expired, or expires within a day",
+        days == 1 ? symptom_add(out, &expired, state, 0, "A certificate of %s has expired, or expires within a day",
                                 member_label(state))
-                  : add_symptom(out, &expiring, state, days - 1, "A certificate of %s expires in %" PRIu64 " day%s",
+                  : symptom_add(out, &expiring, state, days - 1, "A certificate of %s expires in %" PRIu64 " day%s",
                                 member_label(state), days - 1, plural_suffix(days - 1));
     if (is_kubernetes(cluster)) {
         WHY(diagnostic, "Renew the certificate in its Secret, or find out why cert-manager hasn't. The pods reload it "
                         "without a restart.");
-        suggest_kubectl(cluster, diagnostic, "get secrets --field-selector=type=kubernetes.io/tls");
+        diagnostic_suggest_kubectl(cluster, diagnostic, "get secrets --field-selector=type=kubernetes.io/tls");
         return;
     }
     WHY(diagnostic, "Renew the certificate and copy it to the node, which reloads it without a restart.");
-    const char *name = worst_member_name(diagnostic);
+    const char *name = diagnostic_worst_name(diagnostic);
     if (name != NULL) COMMAND(diagnostic, "coracle cert node %s --renew", name);
 }
 
@@ -644,10 +469,10 @@ static void check_access(const struct cluster_state *cluster, const struct membe
     struct diagnostic *diagnostic;
     if (cluster->has_authentication) {
         if (!is_plain) return;
-        diagnostic = add_symptom(out, &plaintext, state, 0, "%s serves clients without TLS", member_label(state));
+        diagnostic = symptom_add(out, &plaintext, state, 0, "%s serves clients without TLS", member_label(state));
         WHY(diagnostic, "Passwords and data cross the network in plaintext.");
     } else if (is_plain || (state->report->unguarded_ports & 1) != 0) {
-        diagnostic = add_symptom(out, &open, state, 0, "Anyone who can reach %s can read and change all keys",
+        diagnostic = symptom_add(out, &open, state, 0, "Anyone who can reach %s can read and change all keys",
                                  member_label(state));
         WHY(diagnostic,
             "The client port is open to other hosts, without client certificates and without "
@@ -663,7 +488,7 @@ static void check_secret(const struct member_state *state, struct diagnostics *o
                                            .after = " differs from the cluster's"};
     if (state->report->has_other_secret == 0) return;
     struct diagnostic *diagnostic =
-        add_symptom(out, &differs, state, 0, "%s%s%s", differs.before, member_label(state), differs.after);
+        symptom_add(out, &differs, state, 0, "%s%s%s", differs.before, member_label(state), differs.after);
     WHY(diagnostic,
         "If such a member loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you "
         "are rotating the secret, restart the other members with the new one, too.");
@@ -679,12 +504,12 @@ static void check_clock(const struct cluster_state *cluster, const struct member
     if (difference_ms < CLOCK_DIFFERENCE_MS + (is_ahead ? 0 : cluster->report_interval_ms)) return;
 
     struct diagnostic *diagnostic =
-        add_symptom(out, &differs, state, difference_ms / 1000, "The clock of %s is %" PRIu64 " s %s this node's clock",
+        symptom_add(out, &differs, state, difference_ms / 1000, "The clock of %s is %" PRIu64 " s %s this node's clock",
                     member_label(state), difference_ms / 1000, is_ahead ? "ahead of" : "behind");
     WHY(diagnostic, "Certificates, auth tokens and log timestamps depend on synchronized clocks.%s",
         is_kubernetes(cluster) ? " A pod has the clock of its Kubernetes node." : "");
     COMMAND(diagnostic, is_systemd(cluster) ? "timedatectl status" : "date -u");
-    if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pods -o wide");
+    if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pods -o wide");
 }
 
 /* ---- cluster-wide rules ---- */
@@ -699,7 +524,7 @@ static void check_admission(const struct cluster_state *cluster, struct diagnost
         const struct member_report *report = cluster->members[i].report;
         is_exposed |= report != NULL && (report->unguarded_ports & 2) != 0;
     }
-    struct diagnostic *diagnostic = add_diagnostic(out, is_exposed ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
+    struct diagnostic *diagnostic = diagnostic_add(out, is_exposed ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
                                                    "The cluster admits new nodes by address alone");
     WHY(diagnostic, "Anyone who takes over the address of a stopped member, or the name of a pod in k8s mode, becomes "
                     "a member and receives all data. To require credentials, restart the nodes one by one with the "
@@ -716,7 +541,7 @@ static void check_versions(const struct cluster_state *cluster, struct diagnosti
         if (first[0] == '\0') first = version;
         if (strcmp(first, version) == 0) continue;
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "The members run different versions: %s and %s", first, version);
+            diagnostic_add(out, DIAGNOSTIC_NOTE, "The members run different versions: %s and %s", first, version);
         WHY(diagnostic, "Upgrade the remaining members. The upgrade is finalized automatically a day later.");
         return;
     }
@@ -746,15 +571,15 @@ static void check_scale_down(const struct cluster_state *cluster, struct diagnos
     }
     if (last == NULL || last->is_reachable) return;
 
-    struct diagnostic *diagnostic = add_diagnostic(out, cluster->has_leader ? DIAGNOSTIC_WARNING : DIAGNOSTIC_BAD,
+    struct diagnostic *diagnostic = diagnostic_add(out, cluster->has_leader ? DIAGNOSTIC_WARNING : DIAGNOSTIC_BAD,
                                                    "The StatefulSet may have fewer pods than the cluster has members");
     WHY(diagnostic,
         "Scaling a StatefulSet down removes no member. If that happened, scaling up again heals the cluster, "
         "and no data is lost. Keep the volumes. To shrink it afterwards, lower the Helm chart's "
         "replicaCount, or first run `coracle k8s scale`.");
     const char *name = last->member->node_id;
-    suggest_kubectl(cluster, diagnostic, "scale statefulset %.*s --replicas=%d", (int)strlen(name) - 2, name,
-                    last_ordinal + 1);
+    diagnostic_suggest_kubectl(cluster, diagnostic, "scale statefulset %.*s --replicas=%d", (int)strlen(name) - 2, name,
+                               last_ordinal + 1);
 }
 
 static void check_size(const struct cluster_state *cluster, struct diagnostics *out)
@@ -763,7 +588,7 @@ static void check_size(const struct cluster_state *cluster, struct diagnostics *
     for (uint32_t i = 0; i < cluster->member_count; i++) voters += state_is_voter(&cluster->members[i]);
     if (voters >= 3) return;
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_NOTE, "The cluster can't tolerate the failure of a member");
+        diagnostic_add(out, DIAGNOSTIC_NOTE, "The cluster can't tolerate the failure of a member");
     WHY(diagnostic, "A cluster of three voters tolerates one failure. %s",
         is_kubernetes(cluster) ? "With the Helm chart, set replicaCount to 3." : "Add members on other hosts.");
     if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle member add --help");
@@ -783,9 +608,9 @@ static void check_shared_host(const struct cluster_state *cluster, const struct 
     for (uint32_t i = 0; i < cluster->member_count; i++) {
         if (!are_voters_on_one_host(state, &cluster->members[i])) continue;
         struct diagnostic *diagnostic =
-            add_symptom(out, &shares, state, 0, "%s shares a host with another voter", member_label(state));
+            symptom_add(out, &shares, state, 0, "%s shares a host with another voter", member_label(state));
         WHY(diagnostic, "A failure of that host takes down several voters. That is fine for testing.");
-        if (is_kubernetes(cluster)) suggest_kubectl(cluster, diagnostic, "get pods -o wide");
+        if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pods -o wide");
         return;
     }
 }
@@ -803,30 +628,30 @@ static void check_archive(const struct cluster_state *cluster, const struct arch
     uint64_t age_s = archive->safe_age_s;
     struct diagnostic *diagnostic;
     if (record->state == ARCHIVE_UNRESTORABLE) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive can't restore this cluster (%s)", target);
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING, "The archive can't restore this cluster (%s)", target);
     } else if (record->state == ARCHIVE_UNVERIFIED) {
         bool is_trouble = archive->is_behind || archive->problem[0] != '\0';
-        diagnostic = add_diagnostic(out, is_trouble ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
+        diagnostic = diagnostic_add(out, is_trouble ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
                                     "The archive has no base backup yet (%s)", target);
     } else if (age_s == BACKUP_AGE_UNKNOWN) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING,
                                     "The last report of the archive is dated in the future (%s)", target);
     } else if (archive->is_behind) {
         diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING,
+            diagnostic_add(out, DIAGNOSTIC_WARNING,
                            "The archive is missing the changes of the last %" PRIu64 " min (%s)", age_s / 60, target);
     } else if (archive->problem[0] != '\0') {
         diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The archiver reports a problem with the archive (%s)", target);
+            diagnostic_add(out, DIAGNOSTIC_WARNING, "The archiver reports a problem with the archive (%s)", target);
     } else {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "The archive has all changes up to %" PRIu64 " s ago (%s)",
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_NOTE, "The archive has all changes up to %" PRIu64 " s ago (%s)",
                                     age_s, target);
     }
 
     if (diagnostic->level != DIAGNOSTIC_NOTE) {
         if (is_systemd(cluster)) COMMAND(diagnostic, "journalctl -u coracle-archive");
         if (is_kubernetes(cluster))
-            suggest_kubectl(cluster, diagnostic, "logs -l app.kubernetes.io/component=archiver");
+            diagnostic_suggest_kubectl(cluster, diagnostic, "logs -l app.kubernetes.io/component=archiver");
     }
     if (archive->problem[0] != '\0') {
         WHY(diagnostic, "The archiver reports: \"%s\". %s", archive->problem,
@@ -849,18 +674,18 @@ static void check_drill(const struct archive_status *archive, struct diagnostics
     const struct archive_record *record = archive->record;
     struct diagnostic *diagnostic;
     if (record->drill_failed) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last restore drill of the archive failed (%s)",
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING, "The last restore drill of the archive failed (%s)",
                                     record->target);
         WHY(diagnostic,
             "The drill reported: \"%s\". This warning remains until `coracle archive check --restore` passes. %s",
             record->drill_problem[0] != '\0' ? record->drill_problem : "failed", FORGET_ADVICE);
     } else if (archive->drill_age_s == BACKUP_AGE_UNKNOWN) {
-        diagnostic = add_diagnostic(
+        diagnostic = diagnostic_add(
             out, DIAGNOSTIC_NOTE, "The last restore drill of the archive is dated in the future (%s)", record->target);
         WHY(diagnostic, FUTURE_ADVICE " Run `coracle archive check --restore` again.");
     } else if (archive->drill_age_s >= ARCHIVE_DRILL_OVERDUE_S) {
         diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "The last restore drill of the archive was %" PRIu64 " days ago (%s)",
+            diagnostic_add(out, DIAGNOSTIC_NOTE, "The last restore drill of the archive was %" PRIu64 " days ago (%s)",
                            archive->drill_age_s / 86400, record->target);
         WHY(diagnostic, "Check the timer that runs `coracle archive check --restore`. " FORGET_ADVICE);
     }
@@ -881,7 +706,7 @@ static void check_backups(const struct cluster_state *cluster, struct diagnostic
 
     struct diagnostic *diagnostic;
     if (registry->has_overflowed) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING,
                                     "An archive isn't monitored, because the cluster tracks at most %u archives",
                                     BACKUP_REGISTRY_TARGETS_MAX);
         WHY(diagnostic, "Run `coracle archive forget` for the archives that are no longer in use.");
@@ -890,14 +715,14 @@ static void check_backups(const struct cluster_state *cluster, struct diagnostic
 
     if (registry->backup_s == 0) {
         if (has_good_archive) return;
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "This cluster has never been backed up");
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_NOTE, "This cluster has never been backed up");
         WHY(diagnostic, "Schedule a nightly backup, and test restoring it.%s",
             is_kubernetes(cluster) ? " With the Helm chart, set archive.enabled." : "");
     } else if (backups->backup_age_s == BACKUP_AGE_UNKNOWN) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is dated in the future");
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING, "The last backup is dated in the future");
         WHY(diagnostic, FUTURE_ADVICE " Take a new backup.");
     } else if (backups->backup_age_s >= BACKUP_OVERDUE_S) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is %" PRIu64 " days old",
+        diagnostic = diagnostic_add(out, DIAGNOSTIC_WARNING, "The last backup is %" PRIu64 " days old",
                                     backups->backup_age_s / 86400);
         WHY(diagnostic, "Schedule a nightly backup, and test restoring it. If you rely on an archive instead, run "
                         "`coracle archive forget --last-backup`.");
@@ -935,7 +760,7 @@ static void check_prefix_quotas(const struct cluster_state *cluster, struct diag
         char label[PREFIX_LABEL_BYTES];
         prefix_label(cluster, use->prefix, label);
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its quota of %s", label,
+            diagnostic_add(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its quota of %s", label,
                            is_about_keys ? keys_percent : bytes_percent, is_about_keys ? "keys" : "bytes");
         WHY(diagnostic, "At the limit, new keys below this prefix are rejected, and all other writes continue. Delete "
                         "keys, or raise the limit with `coracle quota set`.");
@@ -953,7 +778,7 @@ static void check_dominant_prefix(const struct cluster_state *cluster, struct di
     char label[PREFIX_LABEL_BYTES];
     bool is_plain = prefix_label(cluster, cluster->dominant.prefix, label);
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_NOTE, "%s holds %" PRIu64 " %% of the data, and has no quota", label,
+        diagnostic_add(out, DIAGNOSTIC_NOTE, "%s holds %" PRIu64 " %% of the data, and has no quota", label,
                        percent_of(used.bytes, cluster->live.bytes));
     WHY(diagnostic, "If it fills the store, all puts are rejected. With a quota, only new keys below this prefix are.");
     uint64_t suggested_mib = (used.bytes + used.bytes / 2) / (1024 * 1024) + 1;
@@ -967,13 +792,13 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 {
     if (cluster->is_over_quota) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_BAD, "The storage quota was exceeded, so puts are rejected");
+            diagnostic_add(out, DIAGNOSTIC_BAD, "The storage quota was exceeded, so puts are rejected");
         WHY(diagnostic, "Delete keys, or raise --quota-bytes on all nodes. Then disarm the alarm.");
         COMMAND(diagnostic, "coracle alarm disarm");
     }
     if (cluster->is_corrupt) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_BAD, "The members' data has diverged, so writes are rejected");
+            diagnostic_add(out, DIAGNOSTIC_BAD, "The members' data has diverged, so writes are rejected");
         WHY(diagnostic,
             "Keep the data of all nodes, and read 'A node has diverged' in docs/guides/troubleshooting.md.");
         COMMAND(diagnostic, "coracle hashkv");
@@ -987,7 +812,7 @@ static void add_obstacle(const struct cluster_state *cluster, struct diagnostics
 {
     const struct obstacle *obstacle = cluster->obstacle;
     const char *sentence = obstacle_sentence(obstacle->reason), *pod = cluster->node_id;
-    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "%c%s", sentence[0] & ~0x20, sentence + 1);
+    struct diagnostic *diagnostic = diagnostic_add(out, DIAGNOSTIC_BAD, "%c%s", sentence[0] & ~0x20, sentence + 1);
     WHY(diagnostic, "%s", obstacle->advice);
     COMMAND(diagnostic, "%s", obstacle->command);
     for (uint32_t i = 0; i < cluster->member_count; i++) {
@@ -995,7 +820,7 @@ static void add_obstacle(const struct cluster_state *cluster, struct diagnostics
         if (state->member->id == obstacle->runs_on && has_plain_name(state)) pod = state->member->node_id;
     }
     if (is_kubernetes(cluster) && obstacle->runs_on != 0)
-        suggest_kubectl(cluster, diagnostic, "exec %s -- %s", pod, obstacle->command);
+        diagnostic_suggest_kubectl(cluster, diagnostic, "exec %s -- %s", pod, obstacle->command);
 
     out->level = DIAGNOSTIC_BAD;
     text_format(out->sentence, sizeof out->sentence, "%s doesn't take part in a cluster%s%s.", cluster->node_id,
@@ -1100,7 +925,7 @@ static void check_clients(const struct cluster_state *cluster, uint32_t index, s
 {
     struct diagnostic found;
     for (enum reported_role role = 0; role < REPORTED_ROLE_COUNT; role++) {
-        if (client_diagnostics_check(cluster, index, role, &found)) *insert_diagnostic(out, found.level) = found;
+        if (client_diagnostics_check(cluster, index, role, &found)) *diagnostic_insert(out, found.level) = found;
     }
 }
 
@@ -1151,7 +976,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
     check_backups(cluster, out);
 
     if (out->count > 0 && out->items[0].level > out->level) out->level = out->items[0].level;
-    if (is_kubernetes(cluster)) move_commands_into_pod(cluster, out);
+    if (is_kubernetes(cluster)) diagnostic_move_commands_into_pod(cluster, out);
 }
 
 const char *diagnostic_level_name(enum diagnostic_level level)

@@ -52,6 +52,7 @@ sim_sources = files(
     'ports/sim_overflow.c',
     'ports/sim_passwords.c',
     'sim_cluster.c',
+    'sim_draw.c',
     'sim_run.c',
     'sim_settings.c',
     'sim_trace.c',

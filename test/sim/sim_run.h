@@ -16,27 +16,7 @@
 #ifndef CORACLE_SIM_RUN_H
 #define CORACLE_SIM_RUN_H
 
-#include "test/sim/clients/sim_workload.h"
-#include "test/sim/faults/sim_nemesis.h"
-
-#define SIM_LOAD_DRAWN UINT32_MAX
-#define SIM_LOAD_DRAWN_MAX 200u
-
-/* Whether one of the initial members is a witness. If drawn, a third of the clusters of three or more have one. */
-enum sim_witness { SIM_WITNESS_DRAWN, SIM_WITNESS_YES, SIM_WITNESS_NO };
-
-struct sim_run_options {
-    uint64_t seed;
-    unsigned node_count; /* 0: draws 1, 3 or 5 */
-    enum sim_witness witness;
-    time_ns duration;        /* time limit of the fault phase */
-    bool duration_is_mean;   /* draws a duration of up to twice `duration` */
-    uint32_t load;           /* operations a second; SIM_LOAD_DRAWN: draws 0 to SIM_LOAD_DRAWN_MAX */
-    uint64_t writes_max;     /* the fault phase ends after this many acknowledged writes; 0: no limit */
-    sim_fault_set faults;    /* the allowed kinds; SIM_FAULTS_ALL: the seed decides */
-    bool defaults;           /* uses the product's timeouts and limits instead of drawing them */
-    struct sim_trace *trace; /* NULL if there is none */
-};
+#include "test/sim/sim_draw.h"
 
 /* sim_run never returns the last one. The caller uses it if the process of a run crashed. */
 enum sim_run_outcome { SIM_RUN_CLEAN, SIM_RUN_VIOLATED, SIM_RUN_STUCK, SIM_RUN_CRASHED };

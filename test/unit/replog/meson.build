@@ -21,6 +21,7 @@ replog_tests = [
     'wal_faults',
     'wal_format',
     'wal',
+    'wal_repair',
     'wal_salvage',
     'wal_scan',
     'wal_scrub',

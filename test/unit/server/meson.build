@@ -1,5 +1,6 @@
 server_tests = [
     'catch_up',
+    'connection_limits',
     'connections',
     'costs',
     'failover_check',

@@ -14,7 +14,7 @@ lint_clang-format() {
 }
 
 lint_clang-tidy() {
-    git ls-files 'src/*.c' | xargs -P "$(nproc)" -n 20 clang-tidy -p build/lint --quiet --extra-arg=-w --extra-arg=-fno-caret-diagnostics
+    git ls-files 'src/*.c' | xargs -P "$(nproc)" -n 20 clang-tidy -p build/lint --quiet --extra-arg=-fno-caret-diagnostics
 }
 
 lint_shellcheck() {

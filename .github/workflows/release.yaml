@@ -47,6 +47,8 @@ jobs:
         with:
           name: downloads
           path: build/static/downloads/
+      - name: Replay the fuzzers' corpora under clang's UBSan, which finds more than gcc's
+        run: ./dev fuzz --seconds=2
 
   # Only this job may write, and it compiles nothing.
   publish:

@@ -69,7 +69,6 @@ fuzz_sources = {
     'txn_format': files('../sim/checks/sim_check_store.c'),
 }
 
-fuzzers = []
 foreach name, fuzz_dependencies : fuzz_targets
     fuzz_corpus = 'corpus' / name
     if get_option('fuzz')
@@ -99,7 +98,7 @@ foreach name, fuzz_dependencies : fuzz_targets
             command: ['sh', '-c', 'rm -rf "$1" && mkdir "$1" && tar -xf "$0" -C "$1"', '@INPUT@', '@OUTPUT@'],
         )
     endif
-    fuzzers += executable(
+    fuzzer = executable(
         'fuzz_' + name,
         ['fuzz_@0@.c'.format(name), fuzz_sources.get(name, []), fuzz_main],
         dependencies: fuzz_dependencies,
@@ -107,7 +106,7 @@ foreach name, fuzz_dependencies : fuzz_targets
     )
     test(
         fuzz_suite / name,
-        fuzzers[-1],
+        fuzzer,
         args: fuzz_arguments,
         suite: fuzz_suite,
         env: test_environment,
@@ -115,4 +114,3 @@ foreach name, fuzz_dependencies : fuzz_targets
         timeout: 300,
     )
 endforeach
-alias_target('fuzzers', fuzzers)

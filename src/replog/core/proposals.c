@@ -15,6 +15,9 @@
  * - The first entry of a later term has been applied, and the command wasn't applied before it. The command can't come
  *   later in the log either: terms in a log never decrease, and a forwarded command may only be appended in the term in
  *   which it was forwarded.
+ *
+ * A command that may have been lost with a connection is retransmitted with the same sequence number and term. If both
+ * copies reach the log, only the first is applied (dedup.h).
  */
 #include <inttypes.h>
 
@@ -208,16 +211,11 @@ bool proposals_blocked_by_disk(const struct replog *replog)
     return replog->current.disk_full && replog_disk_hangs(replog);
 }
 
-static void proposal_forward(struct replog *replog, struct proposal *write, member_id leader,
-                             struct replog_effects *effects)
+static void proposal_forward(struct replog *replog, const struct proposal *write, struct replog_effects *effects)
 {
-    write->forwarded = true;
-    if (replog->config.forward_timeout != 0 && write->expires > replog->current.now + replog->config.forward_timeout) {
-        write->expires = replog->current.now + replog->config.forward_timeout;
-    }
     struct peer_message message = {.type = PEER_FORWARD,
                                    .from = replog->config.raft.self,
-                                   .to = leader,
+                                   .to = write->leader,
                                    .term = write->term,
                                    .context = write->sequence,
                                    .incarnation = replog->config.incarnation,
@@ -268,7 +266,8 @@ static bool proposal_try_dispatch(struct replog *replog, struct proposal *propos
     write->sequence = sequence;
     write->expires = proposal->deadline;
     write->term = status.term;
-    write->forwarded = false;
+    write->leader = status.role == RAFT_LEADER ? 0 : status.leader;
+    write->is_retransmitted = false;
     write->waits_for = 0;
     if (replog->write_count++ == 0) replog->oldest_sequence = sequence;
     struct entry *entry = write->entry = proposal_unshare_entry(proposal->entry);
@@ -286,7 +285,9 @@ static bool proposal_try_dispatch(struct replog *replog, struct proposal *propos
         }
         write_budgets_charge_backlog(replog, proposal, effects->raft.proposed_index);
     } else {
-        proposal_forward(replog, write, status.leader, effects);
+        if (replog->config.forward_timeout != 0)
+            write->expires = MIN(write->expires, replog->current.now + replog->config.forward_timeout);
+        proposal_forward(replog, write, effects);
     }
     timer_set_earliest(&replog->writes_timer, write->expires);
     return true;
@@ -355,6 +356,19 @@ void proposals_force_members(struct replog *replog, const struct configuration *
 }
 
 /* ---- forwarded ---- */
+
+void proposals_retransmit(struct replog *replog, member_id peer, struct replog_effects *effects)
+{
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct proposal *write = proposal_find(replog, sequence);
+        if (write == NULL || write->leader != peer) continue;
+        /* A membership change takes effect when it is appended, before duplicates are detected. */
+        if (entry_type_of(write->entry) != ENTRY_COMMAND) continue;
+
+        write->is_retransmitted = true;
+        proposal_forward(replog, write, effects);
+    }
+}
 
 /* Replies that a forwarded command wasn't appended, which allows the sender to retry it. The PEER_FORWARD message may
    be duplicated, and all copies must have the same outcome, or the command could be applied twice. So a rejected command
@@ -481,7 +495,10 @@ void proposals_on_forward_reply(struct replog *replog, const struct peer_message
 {
     if (!message->rejected || message->incarnation != replog->config.incarnation) return;
     struct proposal *write = proposal_find(replog, message->context);
-    if (write == NULL || !write->forwarded) return;
+    if (write == NULL || write->leader == 0) return;
+    /* The leader may have appended the first copy, and restarted before it rejected the second. */
+    if (write->is_retransmitted) return;
+
     enum error reason =
         message->reason > ERR_OK && message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
     if (reason != ERR_NO_LEADER) {

@@ -257,6 +257,7 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         divergence_forget(replog, raft->connected.peer);
         struct peer_view *peer_view = replog_peer_view(replog, raft->connected.peer);
         if (peer_view != NULL) peer_view->release = event->peer_release;
+        proposals_retransmit(replog, raft->connected.peer, effects);
     } else if (raft->type == RAFT_TRANSFER && raft->target == 0) {
         leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, HANDICAPS_ALL), effects);
         return;

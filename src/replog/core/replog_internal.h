@@ -49,7 +49,8 @@ struct proposal {
     uint64_t sequence; /* 0 if the slot is free */
     time_ns expires;   /* the deadline, or the expiry of forward_timeout if that is earlier */
     raft_term term;    /* the term in which it was proposed or forwarded */
-    bool forwarded;
+    member_id leader;  /* to which it was forwarded; 0 if it was appended locally */
+    bool is_retransmitted;
     uint64_t waits_for; /* nonzero if the command was applied and its response is deferred (replog_entry) */
 };
 
@@ -367,6 +368,8 @@ void proposals_serve_queue(struct replog *replog, struct replog_effects *effects
 void proposals_limit_deadlines(struct replog *replog, time_ns deadline);
 /* Schedules a retry of the waiting commands for the end of this loop iteration. */
 void proposals_leader_changed(struct replog *replog);
+/* Sends the commands that were forwarded to `peer` again, over the connection that has just replaced theirs. */
+void proposals_retransmit(struct replog *replog, member_id peer, struct replog_effects *effects);
 void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
 void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message);
 /* Finds the local request that waits for this command. Returns false if there is none. */

@@ -38,7 +38,7 @@ enum peer_message_type {
     /* Forwards a command to the leader. entries: the one command to propose; context: its sequence number; incarnation:
        the sender's incarnation number; requester: the user on whose behalf the command is proposed. */
     PEER_FORWARD,
-    /* context: the command's sequence number. If `rejected` is set, the command wasn't proposed, and `reason` says why.
+    /* context: the command's sequence number. If `rejected` is set, this copy wasn't proposed, and `reason` says why.
        Otherwise the command was applied, and `commit` is the leader's commit index. */
     PEER_FORWARD_REPLY,
     PEER_GOODBYE,  /* the sender is closing the connection gracefully, and hasn't crashed */

@@ -170,14 +170,73 @@ TEST(test_sent_again_to_self)
     sent_again(true);
 }
 
-/* No leader has confirmed that the write wasn't proposed, so it is never sent again, to any leader. */
-TEST(test_not_sent_again_over_a_new_connection)
+TEST(test_lost_with_its_connection)
 {
     struct harness *harness = new_harness(3);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     uint64_t put = harness_put(harness, follower, 1);
     harness_flush(harness, follower);
-    harness_connect(harness, follower, leader); /* messages in transit are lost */
+    for (int i = 0; i < 2; i++) {
+        harness_connect(harness, follower, leader); /* messages in transit are lost */
+        harness_flush_all(harness);
+    }
+    harness_stabilize(harness);
+    requests_assert_done(harness, put, ERR_OK);
+    assert_int_equal(harness->revision, 2);
+    requests_end(harness);
+}
+
+TEST(test_arrived_before_its_connection_was_lost)
+{
+    struct harness *harness = new_harness(3);
+    member_id leader = harness_elect(harness), follower = harness_follower(harness);
+    uint64_t put = harness_put(harness, follower, 1);
+    harness_flush(harness, follower);
+    requests_deliver_first(harness, PEER_FORWARD, follower, leader);
+    harness_connect(harness, follower, leader);
+    harness_flush(harness, follower);
+    requests_deliver_first(harness, PEER_FORWARD, follower, leader);
+    harness_run(harness, 300 * MS);
+    requests_assert_done(harness, put, ERR_OK);
+    assert_int_equal(harness->revision, 2);
+    requests_end(harness);
+}
+
+/* The restarted leader has forgotten that it appended the write, and rejects the second copy. A retry under a new
+   identity would apply the write twice. */
+TEST(test_retransmitted_to_a_leader_that_has_restarted)
+{
+    struct harness_options options = {
+        .count = 3, .seed = 7, .request_timeout = 10000 * MS, .forward_timeout = 10000 * MS};
+    struct harness *harness = harness_new(&options);
+    member_id leader = harness_elect(harness), follower = harness_follower(harness),
+              other = requests_third(leader, follower);
+    uint64_t put = harness_put(harness, follower, 1);
+    harness_flush(harness, follower);
+    requests_deliver_first(harness, PEER_FORWARD, follower, leader);
+    harness_flush(harness, leader);
+    assert_true(harness_complete_write(harness, leader, true));
+    requests_deliver_first(harness, PEER_APPEND, leader, other);
+
+    harness_crash(harness, leader, true);
+    harness_start(harness, leader);
+    harness_flush_all(harness);
+    requests_deliver_first(harness, PEER_FORWARD, follower, leader);
+    harness_run(harness, 5000 * MS);
+    requests_assert_done(harness, put, ERR_OK);
+    assert_int_equal(harness->revision, 2);
+    requests_end(harness);
+}
+
+/* Only a new connection to the leader shows that the message may be lost. */
+TEST(test_lost_without_a_trace)
+{
+    struct harness *harness = new_harness(3);
+    member_id leader = harness_elect(harness), follower = harness_follower(harness);
+    uint64_t put = harness_put(harness, follower, 1);
+    harness_flush(harness, follower);
+    harness_drop_all(harness, PEER_FORWARD, follower, leader);
+    harness_connect(harness, follower, requests_third(leader, follower));
     harness_flush_all(harness);
     assert_int_equal(harness_find(harness, PEER_FORWARD, follower, 0), harness->network_count);
     harness_run(harness, 1400 * MS);

@@ -258,6 +258,20 @@ static void assert_leader_responds(struct harness *harness, const struct member_
     requests_assert_done(harness, number, expected);
 }
 
+/* Nothing would keep a second copy from taking effect. */
+TEST(test_a_request_is_not_retransmitted)
+{
+    struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+    member_id leader = harness_leader(harness), follower = harness_follower(harness);
+    struct member_change request = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
+    uint64_t number = harness_command(harness, follower, member_change_entry(&request));
+    harness_flush(harness, follower);
+    harness_connect(harness, follower, leader); /* messages in transit are lost */
+    harness_run(harness, 2 * HARNESS_ELECTION_TIMEOUT);
+    requests_assert_done(harness, number, ERR_TIMEOUT);
+    requests_end(harness);
+}
+
 /* The member that proposes the joiner may have missed a change of the policy. */
 TEST(test_the_leader_adds_by_address_only_if_the_policy_allows_it)
 {

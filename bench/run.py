@@ -65,6 +65,7 @@ def main():
     parser.add_argument("--quick", action="store_true", help="shorter runs, for a rough result")
     parser.add_argument("--json", metavar="FILE", help="also write all results to FILE")
     parser.add_argument("--no-etcd", action="store_true", help="measure only Coracle")
+    parser.add_argument("--current-etcd", action="store_true", help="build the current etcd, and measure it instead of Debian's; needs Go")
     group = parser.add_argument_group("all kubernetes sections")
     group.add_argument("--memory-limit", type=int, metavar="MIB", help="run each member in a cgroup with this limit; 0 is none [none; 8 GB for the long runs]")
     group.add_argument("--opaque", action="store_true", help="encrypt the values, so that they don't compress")
@@ -85,7 +86,7 @@ def main():
     bench = Bench(options)
     if options.no_etcd:
         bench.etcd_binary = None
-    elif ("charts" in sections or "kubernetes" in sections) and not os.environ.get("ETCD_BINARY"):
+    elif options.current_etcd or ({"charts", "kubernetes"} & set(sections) and not os.environ.get("ETCD_BINARY")):
         bench.etcd_binary = kubernetes.build_etcd()  # Debian's is old, and has no RangeStream
     bench.say(f"machine: {machine()}")
     if bench.etcd_binary:

@@ -162,15 +162,16 @@ static uint64_t run_sweep(const struct options *options, const struct sim_sweep 
         if (options->has_case) number = options->number;
         if (!options->has_case && round % options->parts != options->part - 1) continue;
         struct sim_sweep_case one = {.number = number, .trace = options->trace ? &trace : NULL};
-        snprintf(crash_text, sizeof crash_text, "the process crashed; replay: sweeps %s --case %" PRIu64 " --trace%s\n",
-                 sweep->name, number, options->full ? " --full" : "");
+        snprintf(crash_text, sizeof crash_text,
+                 "the process crashed; replay: ./dev sweeps %s --case %" PRIu64 " --trace%s\n", sweep->name, number,
+                 options->full ? " --full" : "");
         sweep->run(state, &one);
         ran++;
         halted += one.halted;
         noticed += one.noticed;
         if (one.text[0] != 0 && ++failures <= FAILURES_SHOWN) {
-            printf("FAIL %s: %s: %s\nreplay: sweeps %s --case %" PRIu64 " --trace%s\n", sweep->name, one.what, one.text,
-                   sweep->name, number, options->full ? " --full" : "");
+            printf("FAIL %s: %s: %s\nreplay: ./dev sweeps %s --case %" PRIu64 " --trace%s\n", sweep->name, one.what,
+                   one.text, sweep->name, number, options->full ? " --full" : "");
             fflush(stdout);
         }
         if (options->has_case) break;

@@ -15,6 +15,39 @@ static _Noreturn void out_of_memory(size_t size_bytes)
     abort();
 }
 
+/* ---- counting ---- */
+
+/* The bytes in use are shared_bytes, plus thread_bytes of the one thread that calls mem_used_bytes. */
+static _Atomic int64_t shared_bytes;
+static _Thread_local int64_t thread_bytes;
+static _Thread_local bool thread_measures;
+
+static inline void count_bytes(int64_t change_bytes)
+{
+    thread_bytes += change_bytes;
+    if (!thread_measures) atomic_fetch_add_explicit(&shared_bytes, change_bytes, memory_order_relaxed);
+}
+
+/* Counts and returns a block that the C library was asked for. */
+static inline void *count_heap_block(void *memory, size_t size_bytes)
+{
+    if (__builtin_expect(memory == NULL && size_bytes > 0, 0)) out_of_memory(size_bytes);
+    count_bytes((int64_t)malloc_usable_size(memory));
+    return memory;
+}
+
+uint64_t mem_used_bytes(void)
+{
+    if (!thread_measures) atomic_fetch_sub_explicit(&shared_bytes, thread_bytes, memory_order_relaxed);
+    thread_measures = true;
+    return (uint64_t)(thread_bytes + atomic_load_explicit(&shared_bytes, memory_order_relaxed));
+}
+
+int64_t mem_thread_bytes(void)
+{
+    return thread_bytes;
+}
+
 /* ---- the overflow ---- */
 
 static const struct mem_overflow *overflow;
@@ -43,7 +76,11 @@ static inline void *alloc_if_short(size_t size_bytes, enum mem_shortage threshol
         shortage = overflow->check(unchecked_bytes, expected_bytes);
         unchecked_bytes = 0;
     }
-    return __builtin_expect(shortage >= threshold && size_bytes > 0, 0) ? overflow->alloc(size_bytes) : NULL;
+    if (__builtin_expect(shortage < threshold || size_bytes == 0, 1)) return NULL;
+
+    void *memory = overflow->alloc(size_bytes);
+    if (memory != NULL) count_bytes((int64_t)overflow->block_bytes(memory));
+    return memory;
 }
 
 static inline bool is_in_overflow(const void *memory)
@@ -65,9 +102,7 @@ size_t mem_read_ahead(const void *memory)
 static inline void *alloc_anywhere(size_t size_bytes, enum mem_shortage threshold)
 {
     void *memory = alloc_if_short(size_bytes, threshold);
-    if (memory == NULL) memory = malloc(size_bytes);
-    if (__builtin_expect(memory == NULL && size_bytes > 0, 0)) out_of_memory(size_bytes);
-    return memory;
+    return memory != NULL ? memory : count_heap_block(malloc(size_bytes), size_bytes);
 }
 
 void *mem_alloc(size_t size_bytes)
@@ -86,9 +121,7 @@ void *mem_alloc_zero(size_t size_bytes)
     if (memory != NULL) return memset(memory, 0, size_bytes);
 
     /* Use calloc rather than malloc and memset: it skips zeroing pages that come fresh from the kernel. */
-    memory = calloc(1, size_bytes);
-    if (__builtin_expect(memory == NULL && size_bytes > 0, 0)) out_of_memory(size_bytes);
-    return memory;
+    return count_heap_block(calloc(1, size_bytes), size_bytes);
 }
 
 static void *move_block(void *from, size_t from_bytes, void *to, size_t to_bytes)
@@ -111,9 +144,8 @@ void *mem_realloc(void *memory, size_t size_bytes)
 
     void *moved = alloc_if_short(size_bytes, MEM_EXHAUSTED);
     if (moved != NULL) return move_block(memory, malloc_usable_size(memory), moved, size_bytes);
-    moved = realloc(memory, size_bytes);
-    if (__builtin_expect(moved == NULL, 0)) out_of_memory(size_bytes);
-    return moved;
+    count_bytes(-(int64_t)malloc_usable_size(memory));
+    return count_heap_block(realloc(memory, size_bytes), size_bytes);
 }
 
 void *mem_alloc_aligned(size_t alignment, size_t size_bytes)
@@ -122,7 +154,7 @@ void *mem_alloc_aligned(size_t alignment, size_t size_bytes)
     if (alignment < sizeof(void *)) alignment = sizeof(void *);
     void *memory = NULL;
     if (posix_memalign(&memory, alignment, size_bytes) != 0) out_of_memory(size_bytes);
-    return memory;
+    return count_heap_block(memory, size_bytes);
 }
 
 char *mem_copy_string(const char *text)
@@ -151,9 +183,12 @@ char *mem_format(const char *format, ...)
 
 void mem_free(void *memory)
 {
+    if (memory == NULL) return;
     if (__builtin_expect(is_in_overflow(memory), 0)) {
+        count_bytes(-(int64_t)overflow->block_bytes(memory));
         overflow->free(memory);
     } else {
+        count_bytes(-(int64_t)malloc_usable_size(memory));
         free(memory);
     }
 }

@@ -4,6 +4,9 @@
  * If memory runs out, the process aborts with a message, so callers never handle allocation failure. Each module's
  * limits on requests keep them from exhausting memory.
  *
+ * The allocator counts the bytes that are in use, as Valkey's does. So nobody has to add up the sizes of objects to learn
+ * whether memory is short (api/client_memory.h).
+ *
  * ---- The overflow ----
  *
  * A process may have a second, slower place to allocate from, such as a mapped file (os/overflow.h). Callers
@@ -36,6 +39,13 @@ char *mem_copy_string(const char *text);
 /* Returns a printf-style formatted string. Free it with mem_free. */
 char *mem_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void mem_free(void *memory);
+
+/* Returns the size of all allocated blocks of all threads, with the allocator's rounding, in the heap and in the overflow.
+   Only one thread of a process may call it. That thread then counts without atomic instructions. */
+uint64_t mem_used_bytes(void);
+/* Returns what the calling thread has allocated so far, minus what it has freed. The difference between two results is
+   what the code between them has kept. */
+int64_t mem_thread_bytes(void);
 
 /* If the block is in the overflow, starts to read it from the disk, and returns its size. Otherwise returns 0. */
 size_t mem_read_ahead(const void *memory);

@@ -1,4 +1,5 @@
 /* The overflow's allocator, by itself and behind mem_alloc, against a model of its blocks and its committed slabs. */
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -130,13 +131,14 @@ static void assert_filled(const uint8_t *block, size_t size, uint8_t byte)
     assert_true(size == 0 || (block[0] == byte && memcmp(block, block + 1, size - 1) == 0));
 }
 
-TEST_WITH(blocks_keep_their_content_wherever_they_move, begin, end)
+TEST_WITH(blocks_keep_their_content_and_are_counted_wherever_they_move, begin, end)
 {
     static uint8_t *blocks[BLOCK_COUNT];
     static size_t sizes[BLOCK_COUNT];
     struct random random;
     random_seed(&random, 1);
     set_overflow();
+    uint64_t before_bytes = mem_used_bytes();
     for (unsigned step = 0; step < 30000; step++) {
         if (step % 100 == 0) shortage = (enum mem_shortage)random_below(&random, MEM_EXHAUSTED + 1);
         if (step % 1000 == 0) committed_bytes_max = random_below(&random, RANGE_BYTES);
@@ -154,6 +156,30 @@ TEST_WITH(blocks_keep_their_content_wherever_they_move, begin, end)
         if (size > 0) memset(blocks[i], (uint8_t)i, size);
     }
     assert_true(overflow_heap_used_bytes(heap) > 0);
+    uint64_t asked_bytes = 0;
+    for (size_t i = 0; i < BLOCK_COUNT; i++) asked_bytes += sizes[i];
+    assert_in_range(mem_used_bytes() - before_bytes, asked_bytes, 2 * asked_bytes);
+
     for (size_t i = 0; i < BLOCK_COUNT; i++) mem_free(blocks[i]);
     assert_int_equal(overflow_heap_used_bytes(heap), 0);
+    assert_int_equal(mem_used_bytes(), before_bytes);
+}
+
+static void *replace_block(void *block)
+{
+    mem_free(block);
+    return mem_alloc_aligned(4096, 100000);
+}
+
+TEST(blocks_are_counted_across_threads)
+{
+    uint64_t before_bytes = mem_used_bytes();
+    pthread_t thread;
+    void *block = mem_alloc(30000);
+    assert_int_equal(pthread_create(&thread, NULL, replace_block, block), 0);
+    assert_int_equal(pthread_join(thread, &block), 0);
+    assert_in_range(mem_used_bytes() - before_bytes, 100000, 110000);
+
+    mem_free(block);
+    assert_int_equal(mem_used_bytes(), before_bytes);
 }

@@ -51,7 +51,8 @@ struct connection_operations {
     ssize_t (*send)(struct os_connection *connection, const struct bytes *parts, size_t part_count);
     /* Returns true if `receive` might return data even though the socket isn't readable. */
     bool (*pending)(const struct os_connection *connection);
-    /* Shuts down the sending direction. Returns false if the peer has disconnected. */
+    /* Shuts down the sending direction. Returns false if the peer has disconnected. From then on, `receive` may return
+       undecrypted bytes, which are only good for discarding. */
     bool (*end)(struct os_connection *connection);
     /* Closes the socket and frees the session. */
     void (*close)(struct os_connection *connection);

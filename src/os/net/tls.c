@@ -654,6 +654,10 @@ static bool tls_end(struct os_connection *connection)
     ERR_clear_error();
     SSL_shutdown(session->ssl);
     ERR_clear_error();
+
+    /* Further input is discarded, so it needn't be decrypted. A peer that never closes then keeps no session alive. */
+    tls_session_free(session);
+    *connection = connection_plain(connection->fd);
     return shutdown(connection->fd, SHUT_WR) == 0;
 }
 

@@ -52,6 +52,7 @@ if unit_tests
             'as_etcd',
             'audit',
             'auth',
+            'backstop',
             'backup_alarms',
             'budgets',
             'catching_up',

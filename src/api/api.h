@@ -14,7 +14,6 @@
 #include "api/status/load.h"
 #include "api/status/rejections.h"
 #include "base/duration_histogram.h"
-#include "base/shares.h"
 #include "http/http1.h"
 #include "kv/kv.h"
 #include "replog/host/member.h"
@@ -320,8 +319,9 @@ struct api_carrier {
     /* Requests one `drained` event, to be delivered when at most `bytes` are queued for the client. The event is always
        asynchronous, even if the queue is already that short. */
     void (*await_drain)(void *user, size_t bytes);
-    /* Reports the memory that the streaming method uses. It counts toward the memory of the connection. */
-    void (*report_memory)(void *user, size_t bytes);
+    /* Reports that a watch was created, with its rough size, or removed, with the negative of that. The server ranks
+       connections by it when memory is short. */
+    void (*count_watch)(void *user, int64_t change_bytes);
     /* Pauses the delivery of client messages while `held` is true. This function is NULL for an HTTP response, because
        the request body has already arrived completely. */
     void (*hold)(void *user, bool held);

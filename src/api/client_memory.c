@@ -2,47 +2,58 @@
 
 #include <sys/param.h>
 
-#define FLOOR_SHARE 16u
+/* Clients and the store together may use this much of the limit. The rest is for the allocator's overhead, and for the
+   parts of the process that it doesn't see, such as code and stacks. */
+#define USABLE_PERCENT 75u
+/* The minimum is 1/MINIMUM_SHARE of the limit. */
+#define MINIMUM_SHARE 16u
+/* The log's buffers stay below 1/LOG_SHARE of the limit (node/memory_budget.h). */
+#define LOG_SHARE 8u
 /* A value may arrive base64-encoded, in a buffer that grows by doubling. */
 #define REQUEST_EXPANSION 4u
-/* Root may always reserve this part of the floor. */
-#define ROOT_SHARE 4u
+/* Memory is short once less than this many times the buffers is free. The clients that come later then still fit. */
+#define FREE_PER_BUFFERED_BYTE 3
 #define WINDOW_BYTES_MIN (8u * 1024)
 
 void client_memory_set_limit(struct client_memory *memory, struct client_memory_limit limit)
 {
-    if (limit.process_bytes == 0) limit.process_bytes = UINT64_MAX;
-    uint64_t usable_bytes = limit.process_bytes / 4 * 3;
-    uint64_t free_bytes = usable_bytes - MIN(limit.store_bytes, usable_bytes);
-    uint64_t floor_bytes = MAX(limit.process_bytes / FLOOR_SHARE, REQUEST_EXPANSION * limit.request_bytes);
+    /* A witness has only a configured limit. It gets the budget of a node for which that is the minimum. */
+    uint64_t process_bytes = limit.process_bytes > 0 ? limit.process_bytes : MINIMUM_SHARE * limit.configured_bytes;
+    uint64_t minimum_bytes = MAX(process_bytes / MINIMUM_SHARE, REQUEST_EXPANSION * limit.request_bytes);
+    memory->minimum_bytes = MIN(minimum_bytes, limit.configured_bytes);
+    memory->log_bytes_max = process_bytes / LOG_SHARE;
+    memory->held_bytes_max = limit.configured_bytes;
 
-    memory->floor_bytes = MIN(floor_bytes, limit.configured_bytes);
-    memory->budget_bytes = MIN(MAX(free_bytes, floor_bytes), limit.configured_bytes);
+    uint64_t usable_bytes = process_bytes / 100 * USABLE_PERCENT;
+    uint64_t left_bytes = usable_bytes - MIN(limit.store_bytes, usable_bytes);
+    uint64_t kept_bytes = MIN(memory->budget_bytes, memory->measured_bytes + memory->minimum_bytes);
+    if (process_bytes < memory->process_bytes) kept_bytes = 0; /* or a lowered limit would get the process killed */
+    memory->process_bytes = process_bytes;
+    memory->budget_bytes = MAX(left_bytes, kept_bytes);
 }
 
-bool client_memory_allows(const struct client_memory *memory, uint64_t owner, uint64_t bytes)
+int64_t client_memory_excess_bytes(const struct client_memory *memory)
 {
-    const struct shares *reserved = &memory->reserved;
-    bool is_root = owner != 0 && owner == memory->root;
-    if (is_root && shares_of(reserved, owner) + bytes <= memory->floor_bytes / ROOT_SHARE) return true;
-    return reserved->taken + bytes <= memory->budget_bytes &&
-           shares_allow(reserved, owner, bytes, memory->budget_bytes);
+    int64_t above_budget = (int64_t)(memory->measured_bytes - memory->budget_bytes);
+    int64_t above_minimum = (int64_t)(memory->held_bytes - memory->minimum_bytes);
+    int64_t above_configured = (int64_t)(memory->held_bytes - memory->held_bytes_max);
+
+    /* Clients that hold less than their minimum aren't to blame, unless the log can't explain the rest. */
+    int64_t blamed_bytes = MAX(above_minimum, above_budget - (int64_t)memory->log_bytes_max);
+    return MAX(MIN(above_budget, blamed_bytes), above_configured);
 }
 
-void client_memory_reserve(struct client_memory *memory, uint64_t owner, uint64_t old_bytes, uint64_t new_bytes)
+void client_memory_write_off(struct client_memory *memory)
 {
-    shares_release(&memory->reserved, owner, old_bytes);
-    shares_charge(&memory->reserved, owner, new_bytes);
-    if (memory->reserved.taken == 0) shares_free(&memory->reserved);
+    memory->budget_bytes = MAX(memory->budget_bytes, memory->measured_bytes + memory->minimum_bytes);
 }
 
-uint64_t client_memory_buffer_bytes_max(const struct client_memory *memory)
+bool client_memory_is_short(const struct client_memory *memory)
 {
-    return MAX(memory->budget_bytes - MIN(memory->reserved.taken, memory->budget_bytes), memory->floor_bytes);
+    return -client_memory_excess_bytes(memory) < FREE_PER_BUFFERED_BYTE * (int64_t)memory->buffered_bytes;
 }
 
 size_t client_memory_window_bytes(const struct client_memory *memory)
 {
-    bool is_short = memory->buffer_bytes > client_memory_buffer_bytes_max(memory) / 4;
-    return is_short ? WINDOW_BYTES_MIN : CLIENT_WINDOW_BYTES_MAX;
+    return client_memory_is_short(memory) ? WINDOW_BYTES_MIN : CLIENT_WINDOW_BYTES_MAX;
 }

@@ -306,13 +306,6 @@ void api_reject(struct api_call *call, enum error error, struct buffer *out)
     api_fail_uncounted(call, error, NULL);
 }
 
-size_t api_call_memory_bytes(const struct api_call *call)
-{
-    return call->key.capacity + rest_write_memory_bytes(call->write) +
-           (call->usage != NULL ? usage_scan_memory_bytes(call->usage) : 0) +
-           (call->etcd != NULL ? etcd_call_memory_bytes(call->etcd) : 0);
-}
-
 void api_call_free(struct api_call *call)
 {
     api_drop_awaited_request(&call->awaited_request);

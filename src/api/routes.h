@@ -76,7 +76,5 @@ enum api_wait api_finish(struct api_call *call, const struct kv_result *result, 
 void api_reject(struct api_call *call, enum error error, struct buffer *out);
 
 void api_call_free(struct api_call *call);
-/* Returns the call's memory usage in O(1). */
-size_t api_call_memory_bytes(const struct api_call *call);
 
 #endif

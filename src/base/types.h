@@ -70,6 +70,12 @@ static inline uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+/* Returns by how much `value` exceeds `over`, or 0 if it doesn't. */
+static inline uint64_t saturating_excess(uint64_t value, uint64_t over)
+{
+    return value > over ? value - over : 0;
+}
+
 /* Given a pointer to the field `member` of a struct `type`, returns a pointer to that struct. The result is const if
    `*pointer` is. Compilation fails if `pointer` doesn't point to the field's type. `pointer` is evaluated once, and
    must not be NULL. */

@@ -123,7 +123,6 @@ void grpc_text_encode(struct bytes text, struct buffer *out)
 /* Stored in http2_stream.grpc_state for a gRPC call, or for a non-gRPC request whose body is still arriving. */
 struct grpc_call {
     struct http2_stream *stream;
-    size_t buffer_counted;
 
     struct grpc_frame frame;
     struct buffer paused; /* data received while the call was paused */
@@ -138,16 +137,7 @@ struct grpc_call {
     struct http1_request *head; /* a non-gRPC request's method, path and headers */
     size_t head_bytes;
     struct buffer body;
-    size_t expected_bytes; /* for a body without content-length: flow-control credit requested so far */
 };
-
-static void account_call_buffers(struct grpc_call *call)
-{
-    size_t bytes = call->frame.partial.capacity + call->paused.capacity + call->body.capacity + call->head_bytes +
-                   call->status_text.capacity;
-    call->stream->http2->memory_bytes += bytes - call->buffer_counted;
-    call->buffer_counted = bytes;
-}
 
 static struct grpc_call *grpc_call_new(struct http2_stream *stream)
 {
@@ -168,7 +158,6 @@ static void free_call_buffers(struct grpc_call *call)
     call->head_bytes = 0;
     http2_stream_set_buffered(call->stream, 0);
     if (call->stream->grant_state != GRANT_NONE) http2_stream_expect(call->stream, 0);
-    account_call_buffers(call);
 }
 
 static void grpc_call_free(struct grpc_call *call)
@@ -199,7 +188,6 @@ static void finish_with_status(struct http2_stream *stream, int http_status, enu
     if (text.size > 0) {
         grpc_text_encode(text, &call->status_text);
         work_add_key_visits(call->status_text.size); /* charge for the text, which may quote a large header */
-        account_call_buffers(call);
         call->trailers[count++] =
             (struct http2_field){bytes_of_string("grpc-message"), buffer_bytes(&call->status_text), false};
     }
@@ -311,18 +299,13 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
 
     if (call->frame.delivered) grpc_frame_free(&call->frame);
     if (bytes.size > 0 && !stream->finished) buffer_append(&call->paused, bytes.data, bytes.size);
-    if (!http2_stream_set_buffered(stream, call->frame.partial.size + call->paused.size)) {
-        if (!stream->finished) call->rejection = ERR_OVERLOADED;
-        grpc_finish(stream, GRPC_RESOURCE_EXHAUSTED,
-                    bytes_of_string("grpc: too many incomplete messages on this connection"));
-    }
+    http2_stream_set_buffered(stream, call->frame.partial.size + call->paused.size);
     size_t missing_bytes = grpc_frame_missing_bytes(&call->frame);
     if (stream->finished) {
         free_call_buffers(call);
     } else if (missing_bytes > 0 && !stream->paused && stream->grant_state == GRANT_NONE) {
         http2_stream_expect(stream, missing_bytes);
     }
-    account_call_buffers(call);
 }
 
 static void half_close(struct grpc_call *call)
@@ -388,31 +371,22 @@ static void reject_plain(struct grpc_call *call, enum error error)
     free_call_buffers(call);
 }
 
-/* If a body of unknown length has used up its flow-control credit, requests enough for it to double in size. */
-static void request_body_window(struct grpc_call *call)
-{
-    if (call->body.size < call->expected_bytes) return;
-    size_t more = call->body.size > 0 ? call->body.size : call->stream->http2->limits.stream_window_bytes;
-    call->expected_bytes = call->body.size + more;
-    http2_stream_expect(call->stream, more);
-}
-
-static void account_plain_request(struct grpc_call *call)
-{
-    account_call_buffers(call);
-    if (!http2_stream_set_buffered(call->stream, call->head_bytes + call->body.size))
-        reject_plain(call, ERR_OVERLOADED);
-}
-
 static void plain_data(struct grpc_call *call, struct bytes data)
 {
-    if (data.size > call->stream->http2->limits.http_body_bytes_max - call->body.size) {
+    struct http2_stream *stream = call->stream;
+    const struct http2_limits *limits = &stream->http2->limits;
+    if (data.size > limits->http_body_bytes_max - call->body.size) {
         reject_plain(call, ERR_TOO_LARGE);
         return;
     }
     buffer_append(&call->body, data.data, data.size);
-    account_plain_request(call);
-    if (!call->hidden) request_body_window(call);
+    http2_stream_set_buffered(stream, call->head_bytes + call->body.size);
+
+    /* Once a body of unknown length has filled the window, it asks for the largest size. With grants for smaller steps,
+       many bodies would grow side by side, and none would be complete. */
+    bool has_length = stream->body_left != HTTP2_LENGTH_UNKNOWN;
+    if (!has_length && stream->grant_state == GRANT_NONE && call->body.size >= limits->stream_window_bytes)
+        http2_stream_expect(stream, limits->http_body_bytes_max - call->body.size + 1);
 }
 
 /* ---- callbacks of the HTTP/2 connection ---- */
@@ -510,14 +484,8 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
     if (http2->grpc_handler->http_head != NULL) http2->grpc_handler->http_head(http2->user, &plain);
     call->head = http1_request_copy(&plain);
     call->head_bytes = http1_request_bytes(&plain);
-    account_plain_request(call);
-    if (call->hidden) return;
-    if (length > 0) {
-        call->expected_bytes = (size_t)length;
-        http2_stream_expect(stream, (size_t)length);
-    } else {
-        request_body_window(call);
-    }
+    http2_stream_set_buffered(stream, call->head_bytes);
+    http2_stream_expect(stream, (size_t)length);
 }
 
 static void grpc_on_data(void *user, struct http2_stream *stream, struct bytes data)
@@ -560,7 +528,8 @@ struct http2 *grpc_new(const struct http2_limits *limits, const struct grpc_hand
                                        .end = grpc_on_end,
                                        .drained = handler->drained,
                                        .closed = grpc_on_closed,
-                                       .rejected = handler->rejected};
+                                       .rejected = handler->rejected,
+                                       .may_grant = handler->may_grant};
     struct http2 *http2 = http2_server_new(limits, &from_http2, user, now);
     http2->grpc_handler = handler;
     return http2;

@@ -55,7 +55,7 @@ struct grpc_request {
 };
 
 /* The callback rules of struct http2_handler apply. In addition, `message` and `half_closed` may run inside
-   grpc_resume. Only `http_head` and `rejected` may be NULL. */
+   grpc_resume. Only `http_head`, `rejected` and `may_grant` may be NULL. */
 struct grpc_handler {
     /* An RPC has started. The callback sets the stream's user pointer, and may respond immediately. */
     void (*call)(void *user, struct http2_stream *stream, const struct grpc_request *request);
@@ -79,6 +79,7 @@ struct grpc_handler {
 
     /* A request was rejected before it reached `call` or `http_request`. */
     void (*rejected)(void *user, enum error error);
+    bool (*may_grant)(void *user, size_t bytes);
 };
 
 /* Returns a connection, which the caller drives with http2_feed, http2_out and http2_sweep, and frees with http2_free.
@@ -109,8 +110,7 @@ void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 
 /* Ends the call. `text` is the error message in UTF-8, which is percent-encoded here. `text` may be "" or NULL. */
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text);
-/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if the RPC failed because of an invalid message frame, ERR_OVERLOADED if
-   the connection had too many incomplete messages, and otherwise ERR_OK. */
+/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if the RPC failed because of an invalid message frame, and otherwise ERR_OK. */
 enum error grpc_rejection(const struct http2_stream *stream);
 
 /*

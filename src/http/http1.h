@@ -82,6 +82,10 @@ bool http1_parser_wants_continue(struct http1_parser *parser);
    without its body. Its views are valid until the parser is used again. */
 bool http1_parser_head(struct http1_parser *parser, struct http1_request *out);
 
+/* While a body of more than `small_bytes` is arriving, returns how large it may become: its Content-Length or, if it is
+   chunked, the largest allowed size. Otherwise returns 0. */
+size_t http1_parser_expected_body_bytes(const struct http1_parser *parser, size_t small_bytes);
+
 /* Returns true if the connection is idle between requests: no byte of a next request is buffered. */
 bool http1_parser_idle(const struct http1_parser *parser);
 

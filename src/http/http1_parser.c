@@ -443,6 +443,14 @@ bool http1_parser_wants_continue(struct http1_parser *parser)
     return incoming->body.size == 0 && unparsed(parser).size == 0;
 }
 
+size_t http1_parser_expected_body_bytes(const struct http1_parser *parser, size_t small_bytes)
+{
+    const struct incoming *incoming = &parser->incoming;
+    size_t announced_bytes = incoming->body.size + (size_t)incoming->missing_bytes;
+    if (incoming->parse_stage == COMPLETE || announced_bytes <= small_bytes) return 0;
+    return incoming->parse_stage == LENGTH_BODY ? announced_bytes : parser->body_bytes_max;
+}
+
 bool http1_parser_full(const struct http1_parser *parser)
 {
     return parser->incoming.parse_stage == COMPLETE && unparsed(parser).size >= HTTP1_AHEAD_BYTES_MAX;

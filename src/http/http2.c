@@ -100,7 +100,8 @@ static void *pool_realloc(void *memory, size_t size_bytes, void *http2)
 
 size_t http2_memory_bytes(const struct http2 *http2)
 {
-    return sizeof *http2 + http2->memory_bytes + http2->response_bytes + http2->field_capacity * sizeof *http2->fields;
+    return sizeof *http2 + http2->memory_bytes + http2->response_bytes + http2->buffered_bytes +
+           http2->field_capacity * sizeof *http2->fields;
 }
 
 /* ---- send buffers ---- */
@@ -147,6 +148,11 @@ bool http2_is_full(const struct http2 *http2)
 uint64_t http2_full_count(const struct http2 *http2)
 {
     return http2->full_count;
+}
+
+bool http2_has_unread_stream(const struct http2 *http2)
+{
+    return http2->unread_bytes > 0;
 }
 
 size_t http2_response_bytes(const struct http2 *http2)

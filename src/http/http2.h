@@ -18,7 +18,7 @@
  *   - Headers: a request above HTTP2_HEADER_LIST_BYTES_MAX or HTTP2_HEADER_COUNT_MAX gets status 431. At twice the
  *     size, or after HTTP2_CONTINUATIONS_MAX frames, the connection is aborted.
  *   - Request bodies: a client may send one window on each stream, and more only with a grant (http2_stream_expect).
- *     Incomplete bodies have a budget (http2_stream_set_buffered) and a timeout.
+ *     Incomplete bodies have a timeout, and the owner can see their size (http2_buffered_bytes).
  *   - Responses: the owner must stop sending while http2_is_full. A response that stalls is reset.
  *   - Every frame counts as work (http2_feed). Control frames and resets are also rate limited; see http2_server.c.
  *
@@ -39,6 +39,8 @@
 #define HTTP2_HEADER_LIST_BYTES_MAX HTTP1_HEADERS_BYTES_MAX
 #define HTTP2_HEADER_COUNT_MAX 100u /* excluding the four pseudo-headers */
 #define HTTP2_CONTINUATIONS_MAX 8u
+/* A request up to this size needs no grant. */
+#define HTTP2_STREAM_WINDOW_BYTES_DEFAULT (16u * 1024)
 /* Clients wait silently at this limit, so a low one deadlocks those that queue for a lock. But a connection's streams
    are swept and freed in one step, which must take far less than an election timeout. */
 #define HTTP2_STREAMS_MAX_DEFAULT 100000u
@@ -54,7 +56,6 @@ struct http2_limits {
     uint32_t stream_window_bytes; /* a stream's flow-control window, unless extra window is granted */
     uint32_t connection_window_bytes;
     size_t granted_bytes_max;  /* limit on the extra window granted to all streams; at least the largest body */
-    size_t buffered_bytes_max; /* limit on all incomplete request bodies; at least granted_bytes_max */
     size_t response_bytes_max; /* limit on all send buffers together; see http2_is_full */
     time_ns ping_interval_min; /* minimum interval between client pings (grpc-go's keepalive MinTime) */
     /* The time limit for receiving a header block, message or body, from its first byte. It grows by one second per
@@ -94,6 +95,9 @@ struct http2_handler {
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
     /* A request was rejected, and gets no other callback. May be NULL. */
     void (*rejected)(void *user, enum error error);
+    /* Asks whether a stream may get a grant of this size now (http2_stream_expect). After false, no stream gets one
+       until the owner calls http2_continue_grants. NULL allows all grants. */
+    bool (*may_grant)(void *user, size_t bytes);
 };
 
 /* Returns the server's side of a new connection. `handler` is copied, `user` is borrowed. */
@@ -132,7 +136,8 @@ bool http2_sweep(struct http2 *http2, time_ns now);
 uint32_t http2_stream_count(const struct http2 *http2);
 /* Returns the size of all incomplete request bodies. */
 size_t http2_buffered_bytes(const struct http2 *http2);
-/* Returns the connection's total memory usage, including nghttp2's allocations and buffered request bodies. */
+/* Returns what the connection's own allocator has handed out, also to nghttp2, plus the send buffers and the
+   incomplete request bodies. */
 size_t http2_memory_bytes(const struct http2 *http2);
 
 /* ---- streams ---- */
@@ -180,6 +185,8 @@ void http2_reset(struct http2_stream *stream, uint32_t error);
 bool http2_is_full(const struct http2 *http2);
 /* Returns how often http2_is_full has become true. */
 uint64_t http2_full_count(const struct http2 *http2);
+/* Returns true if the last sweep found a stream that the client has stopped reading. */
+bool http2_has_unread_stream(const struct http2 *http2);
 /* Returns the capacity of all send buffers. */
 size_t http2_response_bytes(const struct http2 *http2);
 /* Returns the bytes in the send buffer, which wait for the peer's window or for http2_out. */
@@ -196,8 +203,11 @@ void http2_stream_consume(struct http2_stream *stream, size_t bytes);
    flow-control window is too small for that, the stream queues for a grant: extra window from the granted_bytes_max
    budget. The stream's previous grant is always released, even if `missing_bytes` is 0. */
 void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
-/* Reports how much of an incomplete body the handler has buffered, which starts the request's timeout. Returns false,
-   and changes nothing, if that would exceed buffered_bytes_max; the handler must then fail the request. */
-bool http2_stream_set_buffered(struct http2_stream *stream, size_t bytes);
+/* Gives the queued streams their grants, as far as the budget and http2_handler.may_grant allow. */
+void http2_continue_grants(struct http2 *http2);
+/* Returns the size of the grants that streams hold. */
+size_t http2_granted_bytes(const struct http2 *http2);
+/* Reports how much of an incomplete body the handler has buffered, which starts the request's timeout. */
+void http2_stream_set_buffered(struct http2_stream *stream, size_t bytes);
 
 #endif

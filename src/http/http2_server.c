@@ -23,10 +23,9 @@ struct http2_limits http2_limits_default(void)
         .message_bytes_max = GRPC_MESSAGE_BYTES_MAX_DEFAULT,
         .http_body_bytes_max = GRPC_MESSAGE_BYTES_MAX_DEFAULT,
         .streams_max = HTTP2_STREAMS_MAX_DEFAULT,
-        .stream_window_bytes = 16 * 1024,
+        .stream_window_bytes = HTTP2_STREAM_WINDOW_BYTES_DEFAULT,
         .connection_window_bytes = 2048 * 1024,
         .granted_bytes_max = 2048 * 1024,
-        .buffered_bytes_max = 4096 * 1024,
         .response_bytes_max = 2048 * 1024,
         .ping_interval_min = 5 * TIME_NS_PER_S,
         .request_time_max = 10 * TIME_NS_PER_S,
@@ -170,8 +169,15 @@ void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes)
         stream->grant_bytes = missing_bytes < bytes_max ? missing_bytes : bytes_max;
         TAILQ_INSERT_TAIL(&http2->grants, stream, in_grants);
     }
+    http2_continue_grants(http2);
+}
 
-    while ((stream = TAILQ_FIRST(&http2->grants)) != NULL && http2->granted_bytes + stream->grant_bytes <= bytes_max) {
+void http2_continue_grants(struct http2 *http2)
+{
+    for (struct http2_stream *stream; (stream = TAILQ_FIRST(&http2->grants)) != NULL;) {
+        if (http2->granted_bytes + stream->grant_bytes > http2->limits.granted_bytes_max) return;
+        if (http2->handler.may_grant != NULL && !http2->handler.may_grant(http2->user, stream->grant_bytes)) return;
+
         TAILQ_REMOVE(&http2->grants, stream, in_grants);
         stream->grant_state = GRANT_GIVEN;
         stream->grant_left = stream->grant_bytes;
@@ -180,20 +186,22 @@ void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes)
     }
 }
 
+size_t http2_granted_bytes(const struct http2 *http2)
+{
+    return http2->granted_bytes;
+}
+
 size_t http2_buffered_bytes(const struct http2 *http2)
 {
     return http2->buffered_bytes;
 }
 
-bool http2_stream_set_buffered(struct http2_stream *stream, size_t bytes)
+void http2_stream_set_buffered(struct http2_stream *stream, size_t bytes)
 {
     struct http2 *http2 = stream->http2;
-    size_t total = http2->buffered_bytes - stream->buffered_bytes + bytes;
-    if (total > http2->limits.buffered_bytes_max) return false;
     if (stream->buffered_bytes == 0) stream->buffered_since = http2->now;
-    http2->buffered_bytes = total;
+    http2->buffered_bytes += bytes - stream->buffered_bytes;
     stream->buffered_bytes = bytes;
-    return true;
 }
 
 /*
@@ -356,7 +364,7 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
 {
     (void)flags;
     struct http2 *http2 = user;
-    /* Return the connection's flow-control credit at once, since buffered_bytes_max already bounds memory. */
+    /* Return the connection's flow-control credit at once, so that streams that wait hold up no others. */
     nghttp2_session_consume_connection(session, size);
     struct http2_stream *stream = http2_lookup(http2, id);
     if (stream == NULL || size == 0 || http2->state != HTTP2_OPEN) return 0;
@@ -553,7 +561,7 @@ struct http2 *http2_server_new(const struct http2_limits *limits, const struct h
                                time_ns now)
 {
     CHECK(limits->streams_max > 0 && limits->stream_window_bytes > 0 && limits->granted_bytes_max <= INT32_MAX / 2);
-    CHECK(limits->buffered_bytes_max >= limits->granted_bytes_max && limits->response_bytes_max > 0);
+    CHECK(limits->response_bytes_max > 0);
     CHECK(limits->granted_bytes_max >= limits->message_bytes_max);
     CHECK(limits->granted_bytes_max >= limits->http_body_bytes_max);
     struct http2 *http2 = http2_new(true, configure_server, limits, handler, user);

@@ -189,12 +189,13 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_MAX_CONNECTIONS] = {
         "max_connections", "max-connections", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, 1000000, NULL,
         "Maximum number of client connections. By default, only memory and the open files limit bound them. At the "
-        "limit, unauthenticated, silent and greedy connections are closed first."},
+        "limit, unauthenticated and silent connections are closed first."},
     [SETTING_CONNECTION_MEMORY] = {
         "connection_memory_bytes", "connection-memory-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 4 * MIB,
         1024 * GIB, NULL,
-        "Upper bound for the memory of all clients' connections and watches, and again for their buffers. By "
-        "default, clients may use three quarters of the memory limit, minus the store."},
+        "Limit for the estimated memory of all clients' connections, watches and buffers. Above it, new watches wait, "
+        "and connections are closed. By default, the node measures its memory, and clients may use three quarters of "
+        "the memory limit, minus the store."},
     [SETTING_IDLE_TIMEOUT] = {
         "idle_timeout_in_millis", "idle-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 100, 24 * HOUR_MS, NULL,
         "Close a client connection that has been idle for this long."},

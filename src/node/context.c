@@ -30,6 +30,7 @@
 #include "os/log_output.h"
 #include "os/loop.h"
 #include "os/net/net.h"
+#include "os/net/tls_handshakes.h"
 #include "os/notify.h"
 #include "os/overflow.h"
 #include "os/thread.h"
@@ -266,6 +267,15 @@ static struct memory_measurement context_measure_memory(void *user)
     struct os_overflow_status status = os_overflow_status();
     if (status.limit_bytes > 0) limit_client_handshakes(user, status.limit_bytes);
     return (struct memory_measurement){status.limit_bytes, status.overflow_bytes};
+}
+
+/* Handshakes have limits of their own, and closing connections doesn't end them. If they counted, anybody could get the
+   users' connections closed with a flood of them. */
+static uint64_t context_allocated_bytes(void *user)
+{
+    (void)user;
+    uint64_t used_bytes = mem_used_bytes();
+    return used_bytes - min_u64(handshakes_memory_bytes(), used_bytes);
 }
 
 static void context_release_memory(void *user)
@@ -782,7 +792,8 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
         .signer = context->signer != NULL ? os_signer_port(context->signer) : NULL,
         .audit = context->audit,
         .refresh_host = context_refresh_host,
-        .refresh_user = context,
+        .allocated_bytes = context_allocated_bytes,
+        .user = context,
     };
     uint64_t limit_bytes = context->server_config.memory_limit_bytes;
     if (limit_bytes > 0)

@@ -88,7 +88,6 @@ struct net_listener_handler {
 struct net {
     const struct net_operations *operations;
     bool secured;                      /* all streams are encrypted */
-    uint32_t stream_bytes;             /* the memory that encryption adds to an idle stream */
     char error_text[ERROR_TEXT_BYTES]; /* describes the last failed listen, host check or TLS handshake */
 };
 
@@ -111,8 +110,10 @@ struct net_operations {
     void (*write)(struct net_stream *stream, const struct bytes *parts, size_t part_count);
     /* Returns the number of bytes that are still queued in this process. */
     size_t (*queued_bytes)(const struct net_stream *stream);
-    /* See net_limit_unsent. NULL if the implementation has no such buffer. */
+    /* See net_limit_unsent, net_limit_unread and net_kernel_bytes. NULL if the implementation has no such buffers. */
     void (*limit_unsent)(struct net_stream *stream, uint32_t bytes);
+    void (*limit_unread)(struct net_stream *stream, uint32_t bytes);
+    size_t (*kernel_bytes)(const struct net_stream *stream);
     /* Pauses or resumes the `received` callbacks. While the stream is paused, backpressure slows the sender down. */
     void (*pause)(struct net_stream *stream, bool paused);
     /* Sends the queued bytes, then shuts the stream down gracefully. */
@@ -173,6 +174,18 @@ static inline size_t net_queued_bytes(struct net *net, const struct net_stream *
 static inline void net_limit_unsent(struct net *net, struct net_stream *stream, uint32_t bytes)
 {
     if (net->operations->limit_unsent != NULL) net->operations->limit_unsent(stream, bytes);
+}
+/* Lets the operating system buffer only about this many received bytes, and keeps it from enlarging that buffer for a fast
+   sender (SO_RCVBUF in socket(7)). This can't be undone, and limits the stream to that many bytes per round trip. */
+static inline void net_limit_unread(struct net *net, struct net_stream *stream, uint32_t bytes)
+{
+    if (net->operations->limit_unread != NULL) net->operations->limit_unread(stream, bytes);
+}
+/* Returns the bytes that wait in the operating system: those that it can't send yet, and, while the stream is paused, those
+   that it has received. This takes a system call. */
+static inline size_t net_kernel_bytes(struct net *net, const struct net_stream *stream)
+{
+    return net->operations->kernel_bytes != NULL ? net->operations->kernel_bytes(stream) : 0;
 }
 static inline void net_pause(struct net *net, struct net_stream *stream, bool paused)
 {

@@ -7,7 +7,7 @@
 /* A request number has the slot index in its low bits, and the slot's generation above them. Generations start at 1,
    so the number is never 0. RECHECK_BIT marks the read barrier after which a request is authorized again (struct
    recheck). */
-#define SLOT_BITS 24u
+#define SLOT_BITS 31u
 #define SLOT_MASK ((1u << SLOT_BITS) - 1)
 #define GENERATION_MASK ((1ull << (63 - SLOT_BITS)) - 1)
 #define RECHECK_BIT (UINT64_C(1) << 63)

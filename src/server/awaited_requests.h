@@ -15,6 +15,7 @@
 #include <sys/queue.h>
 
 #include "api/api.h"
+#include "base/shares.h"
 #include "port/crypto.h"
 #include "port/loop.h"
 #include "server/scheduler.h"

@@ -8,7 +8,10 @@
  *     host_header_check.c  the Host header check against DNS rebinding
  *     connection_shedding.c  sends the clients of a slow member to the others
  *     connection_load.c    whose load a call is, and the log of slow requests
- *     connection_limits.c  limits on the number, memory and CPU time of connections
+ *     connection_limits.c  limits on the number and CPU time of connections
+ *     connection_usage.c   whether a connection is a guest, and roughly how much memory it holds
+ *     connection_memory.c  closes connections if they use too much memory
+ *     connection_uploads.c lets large requests take turns
  */
 #ifndef CORACLE_SERVER_CONNECTION_H
 #define CORACLE_SERVER_CONNECTION_H
@@ -39,8 +42,8 @@ struct http_call_functions {
     /* Starts a streamed response, which is sent through the transport functions in call->api.carrier. */
     void (*open_stream)(struct http_call *call);
     void (*submit)(struct http_call *call, const struct awaited_request *request);
-    /* Saves the request in call->held. Returns false if the connection's limit for waiting requests is reached. */
-    bool (*hold)(struct http_call *call, const struct http1_request *request);
+    /* Saves the request in call->held. */
+    void (*hold)(struct http_call *call, const struct http1_request *request);
 };
 
 /* A plain (non-gRPC) HTTP request and its response: REST, the JSON gateway, or a health check. */
@@ -62,6 +65,7 @@ struct client_http1 {
     struct http1_parser *parser;
     struct http_call call;
     bool accepts_chunked; /* the last request allows a chunked response */
+    size_t upload_bytes;  /* of the current request, if it is large and has had its turn */
     struct {
         bool in_progress; /* a response is being streamed; the other fields describe it */
         bool begun;
@@ -69,7 +73,6 @@ struct client_http1 {
         struct buffer piece;
         bool wants_drain;
         size_t low_water_bytes;
-        size_t kept_bytes; /* memory that the streaming method uses */
     } body;
 };
 
@@ -93,9 +96,16 @@ struct client_http2 {
     /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
        streams needn't be paused again. */
     uint64_t stopped_at;
-    size_t waiting_bytes; /* memory of requests that await a result */
-    size_t kept_bytes;    /* memory that streaming methods use */
-    size_t calls_bytes;   /* memory of the calls themselves */
+    size_t request_bytes; /* the requests of all open calls, which may have kept copies of them */
+    size_t upload_bytes;  /* the part of that which is large, and awaits a result */
+};
+
+/* Rough figures for the memory of a connection. They rank connections, and may miss anything. */
+struct connection_usage {
+    size_t held_bytes;     /* everything */
+    size_t buffered_bytes; /* the part of it that is requests and responses */
+    size_t upload_bytes;   /* the part of that which has had its turn (connection_uploads.c) */
+    size_t kernel_bytes;   /* net_kernel_bytes, when it was last asked for */
 };
 
 struct client_connection {
@@ -105,7 +115,7 @@ struct client_connection {
     struct connections *clients;
     LIST_ENTRY(client_connection) in_all;
     TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or ->established, until the socket is closed */
-    uint64_t owner;                          /* 0 for a guest; otherwise a copy of flow.owner */
+    bool is_established;
     TAILQ_ENTRY(client_connection) in_events;
     bool has_events; /* in clients->with_events */
     struct net_stream *stream;
@@ -125,12 +135,17 @@ struct client_connection {
     bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
-    bool ended;                          /* the client has half-closed the connection, but might still read */
-    size_t reserved_bytes, buffer_bytes; /* its part of api->memory */
+    bool ended;                     /* the client has half-closed the connection, but might still read */
+    struct connection_usage usage;  /* its part of the sums in api->memory and struct connections */
+    size_t watch_bytes;             /* see api_carrier.count_watch */
+    uint64_t kernel_asked_at_bytes; /* written_bytes when usage.kernel_bytes was updated */
+    size_t wanted_upload_bytes;     /* not 0 while it is in clients->waiting_uploads */
+    TAILQ_ENTRY(client_connection) in_uploads;
     /* For detecting a stalled client. written_bytes counts all bytes passed to net_write. taken_bytes counts those that
        the kernel had accepted at time taken_at. */
     uint64_t written_bytes, taken_bytes;
     time_ns taken_at;
+    bool is_stalled;        /* the kernel has accepted none of the queued bytes between the last two sweeps */
     uint64_t quantum_end;   /* yield to other connections when scheduler_work() reaches this */
     uint64_t iteration;     /* the last loop iteration that sent data to the client */
     size_t iteration_bytes; /* bytes sent in that iteration */
@@ -160,9 +175,7 @@ struct connections {
     LIST_HEAD(, client_connection) all;                    /* the newest first */
     /* LRU queues. A connection counts as used when it is accepted, and at each request. */
     struct client_queue guests, established;
-    struct shares owners;      /* the number of established connections of each owner */
     struct shares guest_hosts; /* the number of guests of each host */
-    uint64_t largest_owner;    /* in `owners`; may be out of date until the next sweep */
     struct client_connection **dirty;
     uint32_t dirty_count, dirty_capacity;
     /* Connections that have only watch events to send. They are flushed in order, as the budget allows. */
@@ -170,9 +183,13 @@ struct connections {
     uint32_t event_send_count, freed_stream_count; /* in this iteration */
     bool is_pumping;                               /* inside connections_pump_events */
     uint32_t open_count;
-    size_t guest_bytes;   /* the guests' part of api->memory.buffer_bytes */
-    size_t flushed_bytes; /* api->memory.buffer_bytes after the last flush */
-    size_t peak_bytes;    /* the most that clients have used since memory was last returned to the system */
+    size_t guest_bytes;   /* the guests' part of api->memory.held_bytes */
+    size_t kernel_bytes;  /* the sum of connection_usage.kernel_bytes */
+    size_t upload_bytes;  /* the sum of connection_usage.upload_bytes */
+    size_t flushed_bytes; /* api->memory.buffered_bytes after the last flush */
+    size_t peak_bytes;    /* the most that clients have held since memory was last returned to the system */
+    struct client_queue waiting_uploads;
+    struct client_connection *upload_turn; /* see connections_next_upload_turn */
     uint64_t iteration;
     uint64_t flush_left; /* what is left of FLUSH_WORK_MAX in this iteration */
     time_ns leader_seen;
@@ -200,6 +217,11 @@ struct connections {
 static inline time_ns connection_now(const struct client_connection *client)
 {
     return loop_now(client->clients->ports->loop);
+}
+
+static inline struct client_queue *connection_queue(struct client_connection *client)
+{
+    return client->is_established ? &client->clients->established : &client->clients->guests;
 }
 
 /* Reading from a connection pauses while more than this many bytes are queued for it. */
@@ -276,28 +298,20 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
 void connection_mark_dirty(struct client_connection *client);
 /* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Establishes a guest if that is possible now, and follows a change of client->flow.owner. */
-void connection_update_owner(struct client_connection *client);
-/* Adapts the connection's reservation to its number of streams. Call it at each sweep. */
-void connection_update_reservation(struct client_connection *client);
 /* Marks the connection as dead after its socket was closed. A later flush frees the struct, because functions further
    up the call stack might still use it. */
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */
 void connection_drop(struct client_connection *client);
-/* Recomputes the connection's memory usage in O(1), and enforces the limit for all connections. That might close any
-   connection, including this one. */
-void connection_count_memory(struct client_connection *client);
-/* Call this when there might be new output. Large output is counted toward the memory limit immediately; small output
-   is counted at the next flush. */
+/* Call this when there might be new output. */
 void connection_notify_output(struct client_connection *client);
 /* The same for a message of a stream. A small watch event only queues the connection in clients->with_events. */
 void connection_notify_message(struct client_connection *client);
-/* Evicts a connection to free a slot for a new one from the host `origin`. Returns false if the new connection must be
-   rejected instead. */
-bool connections_evict_one(struct connections *clients, uint64_t origin);
-/* Adapts the clients' budget to the memory limit and the store. Call it before each sweep. */
-void connections_update_budget(struct connections *clients);
+/* Returns the least recently used guest of the host that has the most, or NULL if there are no guests. One that awaits a
+   response, such as a login, is spared unless its host has far more. */
+struct client_connection *connections_find_oldest_guest(const struct connections *clients);
+/* Evicts a connection to free a slot for a new one. Returns false if the new connection must be rejected instead. */
+bool connections_evict_one(struct connections *clients);
 
 /* Stops or resumes reading from the client. */
 void connection_pause(struct client_connection *client, bool paused);
@@ -308,6 +322,37 @@ uint64_t connection_budget(struct client_connection *client);
 bool connection_has_large_input(const struct client_connection *client);
 /* Yields to other connections. The scheduler calls client->resume.on_result later. */
 void connection_yield(struct client_connection *client);
+
+/* ---- connection_usage.c ---- */
+/* Establishes a guest if that is possible now, or makes a connection a guest again if client->flow.owner is 0. */
+void connection_update_standing(struct client_connection *client);
+/* Recomputes client->usage in O(1). A dead connection has none. */
+void connection_update_usage(struct client_connection *client);
+/* Does that, and also asks the kernel what it keeps for the socket. */
+void connection_update_kernel_usage(struct client_connection *client);
+
+/* ---- connection_memory.c ---- */
+/* Frees nearly all memory of a dead connection. The struct itself stays until a flush. */
+void connection_release(struct client_connection *client);
+/* Measures the memory, and closes connections if far too much is in use. That frees their calls, and their `http1` and
+   `http2`. So call it only where no function of a call or of a protocol is running. */
+void connections_enforce_memory(struct connections *clients);
+/* Adapts the budget to the memory limit and the store, and also closes connections for a small excess. Call it before each
+   sweep, under the same condition. */
+void connections_review_memory(struct connections *clients);
+
+/* ---- connection_uploads.c ---- */
+/* A request up to this size never waits for a turn. */
+#define SMALL_REQUEST_BYTES_MAX HTTP2_STREAM_WINDOW_BYTES_DEFAULT
+/* Returns true if the client may send a large request of this size now. Otherwise the connection waits for its turn. */
+bool connection_may_upload(struct client_connection *client, size_t bytes);
+/* Ends the connection's wait for a turn, if it waits. */
+void connection_cancel_upload(struct client_connection *client);
+/* Returns the waiting connection whose turn has come, or NULL. Its next connection_may_upload succeeds. Call this until it
+   returns NULL. */
+struct client_connection *connections_next_upload_turn(struct connections *clients);
+/* Returns true if there is such a connection. */
+bool connections_have_upload_turn(const struct connections *clients);
 
 /* ---- connection_shedding.c; for HTTP/2 connections ---- */
 /* Returns true if this member sheds clients. */
@@ -364,9 +409,12 @@ void http_call_free(struct http_call *call);
 
 /* ---- connection_http1.c ---- */
 void connection_http1_open(struct client_connection *client);
+/* Frees client->http1, if there is one, and sets it to NULL. */
 void connection_http1_free(struct client_connection *client);
 /* Executes buffered requests until one has to wait. */
 void connection_http1_process(struct client_connection *client);
+/* Lets the request that is arriving continue, if it is large and gets its turn. Otherwise pauses reading. */
+void connection_http1_continue_upload(struct client_connection *client);
 /* Returns true if the response in progress is an unbounded stream, such as a watch. */
 bool connection_http1_is_endless(const struct client_connection *client);
 /* Called at each flush. Continues a streamed response. */
@@ -382,6 +430,7 @@ void connection_http1_reject(struct client_connection *client, enum error error)
 
 /* ---- connection_http2.c ---- */
 void connection_http2_open(struct client_connection *client);
+/* Frees client->http2, if there is one, and sets it to NULL. */
 void connection_http2_free(struct client_connection *client);
 /* Processes input until work_done() reaches `work_end`. Returns the number of bytes consumed. */
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end);

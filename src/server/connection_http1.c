@@ -6,6 +6,9 @@
 
 /* A buffer above this capacity is freed after use, because a connection may stay idle for a long time. */
 #define SPARE_BYTES_MAX 4096u
+/* Once an upload has had to wait, the kernel buffers only about this much for its socket, as it does for a new one. It would
+   otherwise take the connection's next uploads whole, and they wouldn't wait at the client. */
+#define WAITING_UPLOAD_BYTES_MAX (64u * 1024)
 
 bool connection_http1_is_endless(const struct client_connection *client)
 {
@@ -92,10 +95,9 @@ static void http1_on_await_drain(void *user, size_t bytes)
     connection_mark_dirty(client);
 }
 
-static void http1_on_report_memory(void *user, size_t bytes)
+static void http1_on_count_watch(void *user, int64_t change_bytes)
 {
-    ((struct client_http1 *)user)->body.kept_bytes = bytes;
-    connection_count_memory(http1_connection_of(user));
+    http1_connection_of(user)->watch_bytes += (size_t)change_bytes;
 }
 
 static const struct api_carrier carrier = {.begin = http1_on_begin_piece,
@@ -104,7 +106,7 @@ static const struct api_carrier carrier = {.begin = http1_on_begin_piece,
                                            .submit = http1_on_submit,
                                            .waiting_bytes = http1_on_waiting_bytes,
                                            .await_drain = http1_on_await_drain,
-                                           .report_memory = http1_on_report_memory};
+                                           .count_watch = http1_on_count_watch};
 
 bool connection_http1_is_drained(const struct client_connection *client)
 {
@@ -137,6 +139,7 @@ static void http1_on_response(struct http_call *call, struct buffer *out)
     call->api.awaited_request.caller.load = NULL;
     client->active = connection_now(client);
     client->receiving = false;
+    client->http1->upload_bytes = 0;
     if (!client->dead) connection_touch(client);
     if (!call->api.keep_alive) client->closing = true;
     connection_notify_output(client);
@@ -145,6 +148,7 @@ static void http1_on_response(struct http_call *call, struct buffer *out)
 static void http1_on_open_stream(struct http_call *call)
 {
     call->client->http1->body.in_progress = true; /* even if the method hasn't sent anything yet */
+    call->client->http1->upload_bytes = 0;
 }
 
 static void http1_on_wait(struct http_call *call, const struct awaited_request *request)
@@ -154,12 +158,11 @@ static void http1_on_wait(struct http_call *call, const struct awaited_request *
 
 /* Saves a deferred request. A shallow copy is enough: the request points into the parser's buffer, which stays valid
    until the next request is parsed. */
-static bool http1_on_hold(struct http_call *call, const struct http1_request *request)
+static void http1_on_hold(struct http_call *call, const struct http1_request *request)
 {
     call->held = mem_alloc(sizeof *call->held);
     *call->held = *request;
     connection_touch(call->client);
-    return true;
 }
 
 static const struct http_call_functions functions = {.out = http1_on_out,
@@ -185,8 +188,24 @@ void connection_http1_reject(struct client_connection *client, enum error error)
     if (error == ERR_TOO_LARGE || error == ERR_HEADERS_TOO_LARGE || error == ERR_URI_TOO_LONG)
         connection_count_rejection(client, LIMIT_REQUEST_SIZE);
     api_reject(&client->http1->call.api, error, &client->out);
+    client->http1->upload_bytes = 0;
     client->closing = true;
     connection_mark_dirty(client);
+}
+
+void connection_http1_continue_upload(struct client_connection *client)
+{
+    struct client_http1 *http1 = client->http1;
+    size_t bytes = http1_parser_expected_body_bytes(http1->parser, SMALL_REQUEST_BYTES_MAX);
+    if (bytes == 0 || http1->upload_bytes > 0) return;
+
+    if (connection_may_upload(client, bytes)) {
+        http1->upload_bytes = bytes;
+        client->active = connection_now(client); /* the wait doesn't count toward the request's timeout */
+    } else {
+        connection_pause(client, true);
+        net_limit_unread(client->clients->ports->net, client->stream, WAITING_UPLOAD_BYTES_MAX);
+    }
 }
 
 /* Handles a partially received request. */
@@ -197,12 +216,13 @@ static void http1_on_partial_request(struct client_connection *client)
     if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
         connection_set_owner_early(client, &head);
         /* If the request's headers identified the client, mark the connection dirty, so that the next flush calls
-           connection_update_owner. */
+           connection_update_standing. */
         if (client->flow.owner != 0) connection_mark_dirty(client);
     }
     if (!client->receiving) client->active = connection_now(client);
     client->receiving = true;
-    if (http1_parser_wants_continue(http1->parser)) {
+    connection_http1_continue_upload(client);
+    if (client->wanted_upload_bytes == 0 && http1_parser_wants_continue(http1->parser)) {
         buffer_append_string(&client->out, "HTTP/1.1 100 Continue\r\n\r\n");
         connection_mark_dirty(client);
     }
@@ -273,6 +293,7 @@ void connection_http1_free(struct client_connection *client)
     http_call_free(&http1->call);
     http1_parser_free(http1->parser);
     mem_free(http1);
+    client->http1 = NULL;
 }
 
 void connection_http1_flush(struct client_connection *client)

@@ -4,16 +4,13 @@
  * This file connects the gRPC framing (http/grpc.h) to the methods (api/etcd/etcd.h, api/etcd/stream.h), and to the
  * replog through awaited_requests.h.
  *
- * A connection has the limits of http2_limits_default. In addition, the request messages that waiting calls retain are
- * limited by request_bytes_max. While more than response_bytes_max (2 MiB) are queued for a client, it gets only small
- * responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to writes
- * can't be deferred, so only the global memory limit (connections.h) bounds them.
+ * A connection has the limits of http2_limits_default. While more than response_bytes_max (2 MiB) are queued for a client,
+ * its streams pause, and ranges are sent incrementally. Other responses can't be deferred, so only the backstop
+ * (connection_memory.c) bounds them.
  *
- * A request is counted only while its call waits. So it is freed after that: the client decides when the call closes.
+ * A request is freed once its call has its result, because the client decides when the call closes.
  */
 #include "api/etcd/stream.h"
-
-#include <sys/param.h>
 
 #include "api/routes.h"
 #include "base/check.h"
@@ -74,9 +71,8 @@ struct http2_call {
     enum failover_kind failover;
     bool never_resumes;                  /* as in struct caller */
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
-    size_t waiting_bytes, kept_bytes;
-    size_t audit_bytes;         /* part of client_http2.calls_bytes */
-    const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
+    size_t request_bytes, upload_bytes;  /* its parts of those in struct client_http2 */
+    const struct buffer *piece;          /* receives the next part of a streamed response, from piece_offset on */
     size_t piece_offset;
     struct load_call load; /* last, because load_call_begin clears it */
 };
@@ -100,50 +96,32 @@ static struct buffer *scratch_buffer(struct connections *clients)
 
 /* ---- waiting for the replog ---- */
 
-/* Returns the limit for one connection's requests that are incomplete, and again for those that await a result. It keeps
-   the connection from being evicted: further requests are rejected instead. */
-static size_t request_bytes_max(const struct client_connection *client)
+static void count_request(struct http2_call *call, size_t bytes)
 {
-    return MAX(client_memory_buffer_bytes_max(&client->clients->api->memory) / 4,
-               client->clients->api->memory.floor_bytes / 2);
+    call->client->http2->request_bytes += bytes - call->request_bytes;
+    call->request_bytes = bytes;
 }
 
-/* A single request may exceed the limit, so that one of the maximum size can always run. */
-static bool exceeds_waiting_limit(const struct client_connection *client, size_t more_bytes)
+static void count_upload(struct http2_call *call, size_t bytes)
 {
-    size_t waiting_bytes = client->http2->waiting_bytes;
-    return waiting_bytes > 0 && waiting_bytes + more_bytes > request_bytes_max(client);
+    call->client->http2->upload_bytes += bytes - call->upload_bytes;
+    call->upload_bytes = bytes;
 }
 
-/* Records the memory that the call retains while it waits. */
-static void count_waiting(struct http2_call *call, size_t bytes)
-{
-    call->client->http2->waiting_bytes += bytes - call->waiting_bytes;
-    call->waiting_bytes = bytes;
-}
-
-/* Records the memory of the call's audit record, which grows when it gets the request's keys. */
-static void count_audit(struct http2_call *call)
-{
-    const struct caller *caller = call->plain != NULL ? &call->plain->call.api.awaited_request.caller : &call->caller;
-    size_t bytes = audit_call_bytes(caller->audit);
-    call->client->http2->calls_bytes += bytes - call->audit_bytes;
-    call->audit_bytes = bytes;
-}
-
-static void call_submit_request(struct http2_call *call, const struct awaited_request *request, size_t waiting_bytes)
+static void call_submit_request(struct http2_call *call, const struct awaited_request *request)
 {
     struct awaited_request own = *request;
     own.deadline = call->deadline;
     if (own.wait == API_PROPOSE) call->proposed = true;
-    count_waiting(call, waiting_bytes);
+    /* A large request keeps its turn until the result, or a slow disk would let such requests pile up in the log. */
+    if (call->request_bytes > SMALL_REQUEST_BYTES_MAX) count_upload(call, call->request_bytes);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
 }
 
 static void forget_request(struct http2_call *call)
 {
     awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
-    count_waiting(call, 0);
+    count_upload(call, 0);
 }
 
 /* ---- metrics ---- */
@@ -186,7 +164,6 @@ static struct http2_call *http2_call_new(struct client_connection *client)
 {
     struct connections *clients = client->clients;
     client->http2->had_request = true;
-    client->http2->calls_bytes += sizeof(struct http2_call);
     struct http2_call *call = free_list_pop(&clients->spares);
     if (call == NULL) {
         call = mem_alloc_zero(sizeof *call);
@@ -251,12 +228,12 @@ void connection_http2_trim(struct connections *clients)
 void connection_http2_free_spares(struct connections *clients)
 {
     free_spares(clients, clients->spare_count);
+    clients->spare_low_water = 0;
     buffer_free(&clients->scratch);
 }
 
 static void http2_call_free(struct http2_call *call)
 {
-    struct client_http2 *http2 = call->client->http2;
     /* If the call has no status yet, the client canceled it or its deadline expired. */
     count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
     unlist_call(call);
@@ -264,8 +241,7 @@ static void http2_call_free(struct http2_call *call)
     /* Clear the deadline before freeing the stream. Freeing the stream of a Lock call might propose a command that
        deletes the lock's key, and that command must not inherit the call's deadline. */
     call->deadline = TIME_NS_NEVER;
-    http2->kept_bytes -= call->kept_bytes;
-    http2->calls_bytes -= sizeof *call + call->audit_bytes;
+    count_request(call, 0);
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
@@ -330,12 +306,9 @@ static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_res
     }
 }
 
-static void http2_on_report_memory(void *user, size_t bytes)
+static void http2_on_count_watch(void *user, int64_t change_bytes)
 {
-    struct http2_call *call = user;
-    call->client->http2->kept_bytes += bytes - call->kept_bytes;
-    call->kept_bytes = bytes;
-    notify_output(call->client);
+    ((struct http2_call *)user)->client->watch_bytes += (size_t)change_bytes;
 }
 
 static struct buffer *remember_piece(struct http2_call *call, struct buffer *piece)
@@ -455,7 +428,7 @@ static void http2_on_hold(void *user, bool held)
 static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
                                                 .sent = http2_on_message_sent,
                                                 .announce = http2_on_announce,
-                                                .report_memory = http2_on_report_memory,
+                                                .count_watch = http2_on_count_watch,
                                                 .finish = http2_on_finish,
                                                 .submit = http2_on_submit,
                                                 .waiting_bytes = http2_on_waiting_bytes,
@@ -492,7 +465,7 @@ static void http2_on_pieces_finished(void *user, int status, struct bytes text)
 
 static const struct api_carrier body_carrier = {.begin = http2_on_begin_piece,
                                                 .sent = http2_on_piece_sent,
-                                                .report_memory = http2_on_report_memory,
+                                                .count_watch = http2_on_count_watch,
                                                 .finish = http2_on_pieces_finished,
                                                 .submit = http2_on_submit,
                                                 .waiting_bytes = http2_on_waiting_bytes,
@@ -590,7 +563,6 @@ static void begin_audit(struct http2_call *call, struct bytes token)
     if (audit == NULL || etcd_is_check(call->method)) return;
     struct audit_client from = connection_for_audit(call->client, &call->forwarded, token);
     audit_begin_grpc(audit, &from, call->method->path, &call->caller);
-    count_audit(call);
 }
 
 /* Authenticates the call, and opens its stream if the method has one. `result` is passed on to authenticator_identify.
@@ -607,7 +579,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
         request.caller.origin = connection_origin(client, &call->forwarded);
         request.caller.load = &call->load;
         connection_identify_user(client, &call->load, 0);
-        call_submit_request(call, &request, token.size);
+        call_submit_request(call, &request);
         return false;
     }
     begin_audit(call, token);
@@ -730,10 +702,8 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         call->method->resumes && patience_never_resumes(request->http->headers, request->http->header_count);
     call->waits_for_node = should_hold_call(call, call->began);
     if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
-    if (call->waits_for_node) {
-        count_waiting(call, request->token.size);
-        list_call(call);
-    }
+    if (call->waits_for_node) list_call(call);
+    count_request(call, request->token.size);
     buffer_append(&call->token, request->token.data, request->token.size);
     grpc_pause(http);
 }
@@ -741,24 +711,21 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
 static void resume_authenticated_call(struct http2_call *call)
 {
     buffer_free(&call->token);
+    count_request(call, 0);
     grpc_resume(call->http);
 }
 
 /* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
 static void continue_unary_call(struct http2_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
-    count_audit(call);
     if (wait == API_DONE) {
         send_unary_response(call, out);
     } else if (wait == API_STREAM) { /* the response is too large to build in one step */
         open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
-    } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
-        api_count_rejection(call->client->clients->api, &call->load, LIMIT_REQUESTS);
-        fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS);
     } else {
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
-        call_submit_request(call, &request, call->etcd.message.capacity);
+        call_submit_request(call, &request);
         return;
     }
     free_unary_request(call);
@@ -773,12 +740,12 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     call->calls->messages_received++;
     call->load.is_open_ended = etcd_is_open_ended(call->method);
     load_count(&call->load, LOAD_BYTES_RECEIVED, message.size);
+    if (call->stream == NULL || call->method->one_request) count_request(call, message.size);
     if (call->stream != NULL) {
         /* Charge the connection to the call's user only once a message arrives. Merely opening a stream is too cheap to
            count as a request. */
         update_call_owner(call);
         etcd_stream_message(call->stream, message);
-        count_audit(call);
         return;
     }
     if (call->failover == FAILS_OVER_IF_POSSIBLE && reject_for_failover(call, message)) return;
@@ -823,7 +790,6 @@ static void http2_on_closed(void *user, struct http2_stream *http, uint32_t erro
     if (rejection != ERR_OK) audit_rejected(call->caller.audit, rejection);
     if (rejection != ERR_OK) load_count_error(&call->load, error_code(rejection));
     if (rejection == ERR_TOO_LARGE) api_count_rejection(call->client->clients->api, &call->load, LIMIT_REQUEST_SIZE);
-    if (rejection == ERR_OVERLOADED) api_count_rejection(call->client->clients->api, &call->load, LIMIT_STREAMS);
     http2_call_free(call);
 }
 
@@ -865,11 +831,6 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
 {
     struct plain_request *plain = CONTAINER_OF(http_call, struct plain_request, call);
     struct client_connection *client = http_call->client;
-    if (http2_is_full(http2_of(client)) && body->size > ETCD_SMALL_BYTES_MAX && !plain->owner->proposed) {
-        buffer_clear(body);
-        api_count_rejection(client->clients->api, &http_call->load, LIMIT_REQUESTS);
-        api_reject(&http_call->api, ERR_OVERLOADED, body);
-    }
     load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
     api_call_free(&http_call->api);
@@ -881,26 +842,19 @@ static void http2_on_open_stream(struct http_call *http_call)
 {
     struct http2_call *call = call_of(http_call);
     api_call_free(&http_call->api); /* the stream has its own copy of the request */
-    count_audit(call);
     call->deadline = TIME_NS_NEVER;
     list_call(call);
 }
 
 static void http2_on_wait(struct http_call *http_call, const struct awaited_request *request)
 {
-    struct http2_call *call = call_of(http_call);
-    size_t held_bytes = http_call->held != NULL ? call->waiting_bytes : 0;
-    count_audit(call);
-    call_submit_request(call, request, held_bytes + api_call_memory_bytes(&http_call->api));
+    call_submit_request(call_of(http_call), request);
 }
 
-static bool http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)
+static void http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)
 {
-    if (exceeds_waiting_limit(http_call->client, http1_request_bytes(request))) return false;
     http_call->held = http1_request_copy(request);
-    count_waiting(call_of(http_call), http1_request_bytes(request));
     list_call(call_of(http_call));
-    return true;
 }
 
 static const struct http_call_functions plain_functions = {.out = http2_on_out,
@@ -927,6 +881,7 @@ static void http2_on_http_request(void *user, struct http2_stream *stream, const
         .api = {.carrier = &body_carrier, .carrier_user = call, .response = &plain->response},
     };
     http2_stream_set_user(stream, call);
+    count_request(call, http1_request_bytes(request));
     http_call_begin(&plain->call, request);
 }
 
@@ -939,6 +894,11 @@ static void http2_on_rejected(void *user, enum error error)
     connection_audit_unreadable(user, &(struct forwarded_client){0}, error);
 }
 
+static bool http2_on_may_grant(void *user, size_t bytes)
+{
+    return connection_may_upload(user, bytes);
+}
+
 static const struct grpc_handler handler = {.call = http2_on_call,
                                             .message = http2_on_message,
                                             .half_closed = http2_on_half_closed,
@@ -946,7 +906,8 @@ static const struct grpc_handler handler = {.call = http2_on_call,
                                             .closed = http2_on_closed,
                                             .http_head = http2_on_http_head,
                                             .http_request = http2_on_http_request,
-                                            .rejected = http2_on_rejected};
+                                            .rejected = http2_on_rejected,
+                                            .may_grant = http2_on_may_grant};
 
 void connection_http2_open(struct client_connection *client)
 {
@@ -959,7 +920,6 @@ void connection_http2_open(struct client_connection *client)
     if (limits.granted_bytes_max < limits.http_body_bytes_max) {
         limits.granted_bytes_max = limits.http_body_bytes_max;
     }
-    limits.buffered_bytes_max = MAX(request_bytes_max(client), 2 * limits.granted_bytes_max);
     CHECK(client->http1 == NULL && client->http2 == NULL);
     client->http2 = mem_alloc_zero(sizeof *client->http2);
     client->http2->grpc = grpc_new(&limits, &handler, client, connection_now(client));
@@ -971,6 +931,7 @@ void connection_http2_free(struct client_connection *client)
     if (client->http2 == NULL) return;
     http2_free(client->http2->grpc); /* closes all calls */
     mem_free(client->http2);
+    client->http2 = NULL;
 }
 
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
@@ -1001,11 +962,9 @@ void connection_http2_flush(struct client_connection *client)
 static void resume_held_call(struct http2_call *call, time_ns now)
 {
     if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
-        count_waiting(call, 0);
         http_call_resume_held(&call->plain->call);
     } else if (call->waits_for_node && !should_hold_call(call, now)) {
         call->waits_for_node = false;
-        count_waiting(call, 0);
         if (begin_grpc_call(call, buffer_bytes(&call->token))) resume_authenticated_call(call);
     }
 }

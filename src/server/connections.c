@@ -1,5 +1,7 @@
 #include "server/connections.h"
 
+#include <sys/param.h>
+
 #include "api/etcd/watch_service.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -20,10 +22,10 @@
 #define QUANTUM_WORK (WORK_STEP_MAX / 2)
 /* Buffered responses are flushed before the end of the iteration once they exceed this size. */
 #define GATHERED_BYTES_MAX (4u * 1024 * 1024)
-/* The network layer sends at most this much after a connection was closed, since no budget counts it. */
-#define CLOSING_BYTES_MAX (16u * 1024)
-/* Nor does one count the kernel's send buffer, which would take megabytes for a client that doesn't read. */
+/* The limit for the kernel's send buffer, which would otherwise take megabytes for a client that doesn't read. */
 #define UNSENT_BYTES_MAX (32u * 1024)
+/* The kernel is asked what it keeps for a socket each time this much was written to it. */
+#define UNASKED_BYTES_MAX (UNSENT_BYTES_MAX / 2)
 /* A connection is reset if its nonempty send queue makes no progress for this long. */
 #define STALL_TIME_MAX (60 * TIME_NS_PER_S)
 /* The time limit for receiving a request, measured from its first byte. The limit grows by one second for every
@@ -48,7 +50,8 @@ struct connections *connections_new(const struct server_config *config, const st
     api->load = load_new(loop_now(ports->loop), loop_wall_clock(ports->loop));
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->established);
-    connections_update_budget(clients);
+    TAILQ_INIT(&clients->waiting_uploads);
+    connections_review_memory(clients);
     clients->flush_left = FLUSH_WORK_MAX;
     return clients;
 }
@@ -59,24 +62,21 @@ static void free_connection(struct client_connection *client)
     struct connections *clients = client->clients;
     if (clients->unswept == client) clients->unswept = LIST_NEXT(client, in_all);
     LIST_REMOVE(client, in_all);
-    awaited_requests_cancel(&clients->awaited_requests, &client->resume);
-    connection_http1_free(client);
-    connection_http2_free(client);
-    scheduler_remove(&clients->awaited_requests.scheduler, &client->flow);
-    buffer_free(&client->held);
-    buffer_free(&client->out);
+    connection_release(client);
     load_client_unref(client->identity);
     mem_free(client->address);
     mem_free(client);
 }
 
-/* Flushes if GATHERED_BYTES_MAX have accumulated. A flush frees closed connections, so the caller must not keep a
-   pointer to any connection. */
-static void flush_if_over_threshold(struct connections *clients)
+/* Call it after each piece of work that may have taken memory. Flushes if GATHERED_BYTES_MAX have accumulated
+   (or less on a small node), and then lets the backstop act. Both free closed connections, so the caller must not keep a pointer to any. */
+static void limit_memory(struct connections *clients)
 {
-    size_t bytes = clients->api->memory.buffer_bytes;
-    if (bytes < clients->flushed_bytes) clients->flushed_bytes = bytes;
-    if (bytes - clients->flushed_bytes > GATHERED_BYTES_MAX) connections_flush(clients);
+    const struct client_memory *memory = &clients->api->memory;
+    if (memory->buffered_bytes < clients->flushed_bytes) clients->flushed_bytes = memory->buffered_bytes;
+    if (memory->buffered_bytes - clients->flushed_bytes > MIN(GATHERED_BYTES_MAX, memory->minimum_bytes / 4))
+        connections_flush(clients);
+    connections_enforce_memory(clients);
 }
 
 /* ---- received bytes ---- */
@@ -138,7 +138,7 @@ static void process_received_bytes(struct client_connection *client, struct byte
         if (client->dead) return;
         if (has_enough_http1_input(client)) connection_pause(client, true);
     }
-    connection_count_memory(client);
+    connection_update_usage(client);
 }
 
 static void connections_on_received(void *user, struct bytes bytes)
@@ -148,13 +148,14 @@ static void connections_on_received(void *user, struct bytes bytes)
     uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
     process_received_bytes(client, bytes);
     scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
-    flush_if_over_threshold(clients);
+    limit_memory(clients);
 }
 
 static void resume_if_possible(struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
     if (!client->paused || client->dead || client->held.size > 0 || client->resume.number != 0) return;
+    if (http1 != NULL && client->wanted_upload_bytes > 0) return;
     if (net_queued_bytes(client->clients->ports->net, client->stream) > connection_window_bytes(client)) return;
     if (http1 != NULL && connection_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
     connection_pause(client, false);
@@ -182,7 +183,7 @@ static void connections_on_resume(struct pending *pending, const struct kv_resul
     resume_if_possible(client);
     if (client->http1 != NULL) connection_http1_process(client);
     client->quantum_end = 0;
-    connection_count_memory(client);
+    connection_update_usage(client);
 }
 
 static void connections_on_drained(void *user)
@@ -250,7 +251,7 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     const struct client_listener *listener = user;
     struct connections *clients = listener->clients;
     uint64_t origin = address_origin(address) | CALLER_ORIGIN_BIT;
-    if (clients->open_count >= clients->config->connections_max && !connections_evict_one(clients, origin)) {
+    if (clients->open_count >= clients->config->connections_max && !connections_evict_one(clients)) {
         net_abort(clients->ports->net, stream);
         return;
     }
@@ -271,14 +272,15 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     LIST_INSERT_HEAD(&clients->all, client, in_all);
     client->active = client->used_at = client->taken_at = loop_now(clients->ports->loop);
     clients->open_count++;
+    net_attach(clients->ports->net, stream, &stream_handler, client);
+    net_limit_unsent(clients->ports->net, stream, UNSENT_BYTES_MAX);
+    connection_update_usage(client);
     if (!clients->sweep.is_set) {
         timer_set(&clients->sweep, client->active + sweep_interval(clients));
         clients->leader_seen = client->active;
-        connections_update_budget(clients);
+        connections_review_memory(clients);
     }
-    net_attach(clients->ports->net, stream, &stream_handler, client);
-    net_limit_unsent(clients->ports->net, stream, UNSENT_BYTES_MAX);
-    connection_count_memory(client);
+    connections_enforce_memory(clients);
 }
 
 /* ---- listeners ---- */
@@ -334,15 +336,14 @@ static void connection_listeners_close(struct connections *clients)
 
 /* ---- sending ---- */
 
-/* Closes the connection once its send queue is short; the network layer sends the remainder. During shutdown, waits
-   until the queue is empty, because the process would exit before the remainder is sent. */
+/* Closes the connection once its send queue is empty. The network layer could send the remainder, but the backstop couldn't
+   free it anymore, and during shutdown the process would exit first. */
 static void close_when_sent(struct client_connection *client)
 {
     struct connections *clients = client->clients;
-    size_t may_wait = clients->stopped ? 0 : CLOSING_BYTES_MAX;
-    if (net_queued_bytes(clients->ports->net, client->stream) > may_wait) {
+    if (net_queued_bytes(clients->ports->net, client->stream) > 0) {
         connection_pause(client, true);
-        connection_count_memory(client);
+        connection_update_usage(client);
         return;
     }
     net_close(clients->ports->net, client->stream);
@@ -364,6 +365,8 @@ static void send_responses(struct client_connection *client)
     work_add_bytes(part.size);
     buffer_clear(&client->out);
     if (client->out.capacity > SPARE_BYTES_MAX) buffer_free(&client->out);
+    if (client->written_bytes - client->kernel_asked_at_bytes >= UNASKED_BYTES_MAX)
+        connection_update_kernel_usage(client);
 }
 
 static void flush_client(struct client_connection *client)
@@ -386,7 +389,7 @@ static void flush_client(struct client_connection *client)
     if (net_queued_bytes(clients->ports->net, client->stream) > connection_window_bytes(client))
         connection_pause(client, true);
     resume_if_possible(client);
-    connection_count_memory(client);
+    connection_update_usage(client);
     /* Process the buffered requests that had to wait because the output buffer was too large. */
     if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
 }
@@ -408,8 +411,21 @@ bool connections_pump_events(struct connections *clients)
     return more;
 }
 
+static void continue_uploads(struct connections *clients)
+{
+    for (struct client_connection *client; (client = connections_next_upload_turn(clients)) != NULL;) {
+        if (client->http2 != NULL) {
+            http2_continue_grants(client->http2->grpc);
+        } else {
+            connection_http1_continue_upload(client);
+        }
+        connection_mark_dirty(client); /* the flush sends the credit, or resumes reading */
+    }
+}
+
 void connections_flush(struct connections *clients)
 {
+    continue_uploads(clients);
     while (clients->event_send_count < SENDS_PER_ITERATION_MAX && !TAILQ_EMPTY(&clients->with_events)) {
         connection_mark_dirty(TAILQ_FIRST(&clients->with_events));
         clients->event_send_count++;
@@ -425,6 +441,7 @@ void connections_flush(struct connections *clients)
         flush_client(client);
         uint64_t work = scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
         clients->flush_left -= work < clients->flush_left ? work : clients->flush_left;
+        connections_enforce_memory(clients);
     }
     uint32_t count = clients->dirty_count;
     clients->dirty_count = 0;
@@ -438,7 +455,7 @@ void connections_flush(struct connections *clients)
             clients->dirty[clients->dirty_count++] = client;
         }
     }
-    clients->flushed_bytes = clients->api->memory.buffer_bytes;
+    clients->flushed_bytes = clients->api->memory.buffered_bytes;
 }
 
 /* ---- functions for the server ---- */
@@ -453,14 +470,14 @@ void connections_deliver_results(struct connections *clients, const struct kv_re
                                       left < STORE_PREFETCH_MAX ? left : STORE_PREFETCH_MAX);
         }
         awaited_requests_complete(&clients->awaited_requests, result);
-        flush_if_over_threshold(clients);
+        limit_memory(clients);
     }
 }
 
 void connections_resume_postponed(struct connections *clients)
 {
     scheduler_begin_drain(&clients->awaited_requests.scheduler);
-    while (awaited_requests_complete_postponed(&clients->awaited_requests)) flush_if_over_threshold(clients);
+    while (awaited_requests_complete_postponed(&clients->awaited_requests)) limit_memory(clients);
 }
 
 void connections_charge_work(struct connections *clients, uint64_t work)
@@ -480,7 +497,8 @@ bool connections_iteration_end(struct connections *clients)
     clients->event_send_count = clients->freed_stream_count = 0;
     clients->flush_left = FLUSH_WORK_MAX;
     bool more = scheduler_next_iteration(&clients->awaited_requests.scheduler);
-    return more || clients->dirty_count > 0 || !TAILQ_EMPTY(&clients->with_events);
+    return more || clients->dirty_count > 0 || !TAILQ_EMPTY(&clients->with_events) ||
+           connections_have_upload_turn(clients);
 }
 
 void connections_stop(struct connections *clients)
@@ -526,7 +544,6 @@ void connections_free(struct connections *clients)
     }
     awaited_requests_free(&clients->awaited_requests);
     connection_http2_free_spares(clients);
-    shares_free(&clients->owners);
     shares_free(&clients->guest_hosts);
     mem_free(clients->dirty);
     connections_forget_shed_rounds(clients, TIME_NS_NEVER);
@@ -555,15 +572,15 @@ static bool is_idle_too_long(const struct client_connection *client, time_ns now
     return now >= client->active + clients->config->idle_timeout;
 }
 
-/* Returns true if the send queue is nonempty and has made no progress for STALL_TIME_MAX. */
-static bool is_stalled(struct client_connection *client, time_ns now)
+/* Notes whether the send queue has made progress since the last sweep. */
+static void update_stall(struct client_connection *client, time_ns now)
 {
     size_t queued = net_queued_bytes(client->clients->ports->net, client->stream);
     uint64_t taken = client->written_bytes - queued;
-    if (queued > 0 && taken == client->taken_bytes) return now >= client->taken_at + STALL_TIME_MAX;
+    client->is_stalled = queued > 0 && taken == client->taken_bytes;
+    if (client->is_stalled) return;
     client->taken_bytes = taken;
     client->taken_at = now;
-    return false;
 }
 
 static time_ns request_time_max(const struct client_connection *client)
@@ -582,13 +599,13 @@ static void sweep_client(struct client_connection *client, time_ns now)
        on, such a connection must count as unauthenticated again. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
-    connection_update_reservation(client);
-    if (is_stalled(client, now)) {
+    update_stall(client, now);
+    if (client->is_stalled && now >= client->taken_at + STALL_TIME_MAX) {
         connection_drop(client);
         return;
     }
-    connection_count_memory(client);
-    if (client->dead) return;
+    if (client->paused || client->usage.kernel_bytes > 0) connection_update_kernel_usage(client);
+    connection_update_usage(client);
     if (client->http1 != NULL) {
         connection_http1_sweep(client, now);
         if (client->dead || connection_http1_is_waiting(client)) return;
@@ -618,7 +635,7 @@ void connections_tick(struct connections *clients, time_ns now)
     if (!timer_has_expired(clients->sweep, now) && clients->is_impaired == was_impaired) return;
     if (clients->unswept == NULL) {
         update_leader_absence(clients, now);
-        connections_update_budget(clients);
+        connections_review_memory(clients);
         clients->unswept = LIST_FIRST(&clients->all);
     }
 
@@ -629,6 +646,7 @@ void connections_tick(struct connections *clients, time_ns now)
         work_add(WORK_REQUEST);
         sweep_client(client, now);
         scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
+        connections_enforce_memory(clients);
     }
     timer_set(&clients->sweep, now);
     if (clients->unswept != NULL) return;
@@ -683,31 +701,37 @@ static void connection_check_invariants(const struct client_connection *client)
         CHECK(!client->only_checks);
         CHECK(http2->preface_sent || client->written_bytes == 0);
         /* Calls end with their streams, and give back all that they were charged. */
-        if (http2_stream_count(http2->grpc) == 0) CHECK(http2->calls_bytes == 0);
-        if (http2->calls_bytes == 0) CHECK(http2->waiting_bytes + http2->kept_bytes == 0 && LIST_EMPTY(&http2->listed));
+        if (http2_stream_count(http2->grpc) == 0) {
+            CHECK(http2->request_bytes == 0 && http2->upload_bytes == 0 && client->watch_bytes == 0);
+            CHECK(LIST_EMPTY(&http2->listed));
+        }
     }
 }
 
 void connections_check_invariants(const struct connections *clients)
 {
-    size_t dirty_count = 0, open_count = 0, owned_count = 0, buffer_bytes = 0, guest_bytes = 0, reserved_bytes = 0;
+    size_t dirty_count = 0, open_count = 0, guest_count = 0, guest_bytes = 0;
+    struct connection_usage sum = {0};
     const struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         connection_check_invariants(client);
         dirty_count += client->dirty;
         if (client->dead) continue;
         open_count++;
-        owned_count += client->owner != 0;
-        CHECK((client->owner != 0) == (client->reserved_bytes > 0));
-        reserved_bytes += client->reserved_bytes;
-        buffer_bytes += client->buffer_bytes;
-        if (client->owner == 0) guest_bytes += client->buffer_bytes;
+        guest_count += !client->is_established;
+        guest_bytes += client->is_established ? 0 : client->usage.held_bytes;
+        sum.held_bytes += client->usage.held_bytes;
+        sum.buffered_bytes += client->usage.buffered_bytes;
+        sum.upload_bytes += client->usage.upload_bytes;
+        sum.kernel_bytes += client->usage.kernel_bytes;
     }
-    CHECK(dirty_count == clients->dirty_count && owned_count == clients->owners.taken);
+    CHECK(dirty_count == clients->dirty_count);
     CHECK(open_count == clients->open_count && open_count <= clients->config->connections_max);
-    const struct client_memory *memory = &clients->api->memory;
-    CHECK(buffer_bytes == memory->buffer_bytes && buffer_bytes <= clients->config->connection_memory_max);
-    CHECK(clients->guest_hosts.taken == open_count - owned_count);
-    CHECK(guest_bytes == clients->guest_bytes && reserved_bytes <= memory->reserved.taken);
+    CHECK(guest_count == clients->guest_hosts.taken && guest_bytes == clients->guest_bytes);
     CHECK(open_count == 0 || clients->sweep.is_set); /* or no timeout would fire */
+
+    const struct client_memory *memory = &clients->api->memory;
+    CHECK(sum.held_bytes == memory->held_bytes && sum.buffered_bytes == memory->buffered_bytes);
+    CHECK(sum.upload_bytes == clients->upload_bytes && sum.kernel_bytes == clients->kernel_bytes);
+    CHECK(clients->upload_turn == NULL);
 }

@@ -8,20 +8,14 @@
  * Timeouts. Reading from a client pauses while it is slow to read its responses. A request that arrives too slowly gets
  * status 408. An idle connection is closed. A connection is reset if its send queue makes no progress.
  *
- * Memory. A connection's memory is recomputed at each flush, and whenever it may have grown significantly.
- * api/client_memory.h has the budget.
+ * Guests. A new connection is a *guest*. It becomes *established* with its first request that has valid credentials, or that
+ * needs none because authentication is off. Health checks don't count. Established connections get 15/16 of the slots
+ * (connections_max), and further ones stay guests. Guests are served too, so probes and `doctor` reach a full node. But they
+ * give way first. If no slot is free, a new connection evicts an old guest of the host that has the most. If that guest has
+ * valid credentials, it takes the slot of an established connection that has long been silent instead.
  *
- * Fairness. A connection's owner is the authenticated user, or the client's host if authentication is off. Health checks
- * have none. A connection that a proxy shares among its clients belongs to the owner of its latest request.
- *
- * A new connection is a *guest*. It becomes *established* once it has an owner, memory is reserved for it, and it gets
- * one of 15/16 of the slots (connections_max). Guests are served too, so probes and `doctor` reach a full node. But they
- * give way first:
- *
- *      no slot is free     A new connection evicts an old guest of the host with the most. If it has an owner, it rather
- *                          takes the slot of a connection that has long been silent, or whose owner has far more.
- *      buffers are full    If guests have more than 1/16 of them, greedy guests are reset, or else the oldest. Otherwise
- *                          the largest connections of the owners with the most buffers are.
+ * Memory. Nothing is reserved for a connection. If clients use too much memory (api/client_memory.h), connections are
+ * closed until they don't (connection_memory.c). Large requests take turns (connection_uploads.c).
  */
 #ifndef CORACLE_SERVER_CONNECTIONS_H
 #define CORACLE_SERVER_CONNECTIONS_H

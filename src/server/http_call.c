@@ -49,12 +49,9 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
                                                 &client->flow, result, caller, &awaited_request);
     if (!is_known) {
         connection_identify_user(client, &call->load, 0);
-        if (call->functions->hold(call, request)) {
-            call->functions->submit(call, &awaited_request);
-            return;
-        }
-        api_count_rejection(clients->api, &call->load, LIMIT_REQUESTS);
-        *caller = (struct caller){.problem = ERR_OVERLOADED};
+        call->functions->hold(call, request);
+        call->functions->submit(call, &awaited_request);
+        return;
     }
     caller->origin = origin;
     caller->never_resumes =
@@ -104,8 +101,12 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
                     call->began);
     load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
 
-    call->waits_for_node = hold_time(clients, request) > 0 && call->functions->hold(call, request);
-    if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);
+    call->waits_for_node = hold_time(clients, request) > 0;
+    if (call->waits_for_node) {
+        call->functions->hold(call, request);
+    } else {
+        authenticate_and_begin(call, request, NULL);
+    }
 }
 
 void http_call_continue(struct http_call *call, const struct kv_result *result)

@@ -670,7 +670,7 @@ static void server_refresh_host(void *user)
     if (server->api.replog != NULL) replog_slow_members(server->api.replog, &server->host.slow);
     if (server->ports.refresh_host == NULL || timer_is_running(server->refresh_pause, now_of(server))) return;
     timer_set(&server->refresh_pause, now_of(server) + REFRESH_INTERVAL);
-    server->ports.refresh_host(server->ports.refresh_user, &server->host);
+    server->ports.refresh_host(server->ports.user, &server->host);
 
     /* The network port counts these, and logs their addresses. */
     struct rejections *rejections = &server->host.rejections;

@@ -39,7 +39,7 @@ struct server_config {
     struct content_scrub_limits content_scrub;
     uint64_t snapshot_step_bytes; /* bytes of a snapshot that are written per loop iteration */
     uint32_t connections_max;
-    uint64_t connection_memory_max; /* an upper bound for the budget of api/client_memory.h */
+    uint64_t connection_memory_max; /* a limit for the held memory of api/client_memory.h */
     time_ns idle_timeout;           /* how long a client connection may stay open without a request */
     time_ns watch_progress_interval;
     struct platform platform;
@@ -81,7 +81,10 @@ struct server_ports {
     struct kv_memory_host memory; /* all zero if memory isn't guarded */
     /* Updates the operating system stats in `host`. May be NULL. */
     void (*refresh_host)(void *user, struct api_host *host);
-    void *refresh_user;
+    /* Returns the memory that the process has allocated, with the store. It is called for every request, so it must be
+       cheap. If it is NULL, only the clients' rough figures count (api/client_memory.h). */
+    uint64_t (*allocated_bytes)(void *user);
+    void *user; /* for these two */
 };
 
 #endif

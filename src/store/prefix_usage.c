@@ -150,9 +150,3 @@ void usage_scan_free(struct usage_scan *scan)
     buffer_free(&scan->next);
     *scan = (struct usage_scan){0};
 }
-
-size_t usage_scan_memory_bytes(const struct usage_scan *scan)
-{
-    return scan->prefix.capacity + scan->separator.capacity + scan->item.name.capacity + scan->next.capacity +
-           scan->names_bytes + scan->limit * sizeof *scan->largest;
-}

@@ -54,7 +54,6 @@ struct usage_scan {
 bool usage_scan_step(struct usage_scan *scan, const struct store *store);
 /* Frees the buffers and zeroes the scan. */
 void usage_scan_free(struct usage_scan *scan);
-size_t usage_scan_memory_bytes(const struct usage_scan *scan);
 
 /* Returns `key` up to and including the first separator after its first `prefix_bytes` bytes, or an empty view if there
    is no such separator. */

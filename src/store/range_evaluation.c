@@ -398,12 +398,6 @@ void range_scan_rewind(struct range_scan *scan)
     range_scan_start_reading(scan);
 }
 
-size_t range_scan_memory_bytes(const struct range_scan *scan)
-{
-    size_t scratch = scan->sort.scratch != NULL ? scan->sort.count : 0;
-    return (scan->capacity + scratch) * sizeof scan->sort.array[0];
-}
-
 void range_scan_end(struct range_scan *scan)
 {
     store_cursor_close(&scan->cursor);

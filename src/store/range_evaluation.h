@@ -104,7 +104,6 @@ size_t range_scan_next(struct range_scan *scan, const struct store *store, const
 bool range_scan_done(const struct range_scan *scan);
 /* Starts again from the first record. */
 void range_scan_rewind(struct range_scan *scan);
-size_t range_scan_memory_bytes(const struct range_scan *scan);
 void range_scan_end(struct range_scan *scan);
 
 #endif

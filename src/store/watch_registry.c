@@ -212,7 +212,6 @@ enum error watch_add(struct watch_registry *registry, const struct watch_options
 {
     CHECK(options->start_revision >= 0);
     if (watch_range_is_empty(options->key, options->range_end)) return ERR_BAD_REQUEST;
-    if (registry->watcher_count >= WATCH_WATCHERS_MAX) return ERR_OVERLOADED;
     struct watcher *watcher = mem_alloc(sizeof *watcher);
     *watcher = (struct watcher){
         .target = watch_index_acquire(&registry->index, options->key, options->range_end, options->classes),

@@ -88,8 +88,6 @@
 #include "store/store.h"
 #include "store/watch_event.h"
 
-#define WATCH_WATCHERS_MAX (1u << 24)
-
 /* These limit how much work one loop iteration spends on watchers that are catching up. No further catch-up batch
    begins once WATCH_ITERATION_RECORDS_MAX history records have been scanned, or WATCH_ITERATION_BYTES_MAX of events
    gathered. */
@@ -120,7 +118,7 @@ void watch_owner_init(struct watch_owner *owner);
  * Adds a watcher, which the registry owns until watch_remove. Its start revision may be in the past or the future. A
  * compacted start revision isn't an error here: watch_next cancels the watcher.
  *
- * Errors: ERR_BAD_REQUEST if the range is empty; ERR_OVERLOADED if there are already WATCH_WATCHERS_MAX watchers.
+ * Errors: ERR_BAD_REQUEST if the range is empty.
  */
 enum error watch_add(struct watch_registry *registry, const struct watch_options *options, struct watcher **out);
 /* Removes a watcher, which receives no further deliveries. May be called between calls of watch_next. */

@@ -178,17 +178,17 @@ class BudgetsTest(e2e.TestCase):
         return "root", "bob"
 
     def watches(self):
-        """alice creates watches until she is rejected."""
+        """alice creates watches, and never cancels one. They have to wait, and then her connection is closed."""
         create = json.dumps({"create_request": {"key": encode("alice/k")}}).encode()
-        while True:
-            greedy = Streams(self.node, self.tokens["alice"])
-            self.kept.append(greedy.socket)
-            greedy.send("/v3/watch", create * 200, count=50)
-            received = b""
-            while received.count(b'"created"') < 10000 and b"too many requests" not in received and b"error" not in received:
-                received += greedy.read_responses(1)[0]
-            if b"too many requests" in received or b"there is no connection available" in received:
-                return "root", "bob"
+        greedy = Streams(self.node, self.tokens["alice"])
+        self.kept.append(greedy.socket)
+        with self.assertRaises(ConnectionError):
+            while True:
+                greedy.send("/v3/watch", create * 300)
+                received = b""
+                while received.count(b'"created"') < 300:
+                    received += greedy.read_responses(1)[0]
+        return "root", "alice", "bob"
 
     def leases(self):
         """alice requests leases until she is rejected."""

@@ -15,7 +15,6 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define MESSAGE_BYTES_MAX 3000u
-#define KEPT_BYTES_MAX 8000u
 /* The limit for the memory of 20 streams with their responses and unsent data. */
 #define MEMORY_BYTES_MAX (1024u * 1024)
 
@@ -163,7 +162,6 @@ static void begin(struct fuzz_owner *owner)
     limits.streams_max = 20;
     limits.stream_window_bytes = 1000;
     limits.granted_bytes_max = 2 * MESSAGE_BYTES_MAX;
-    limits.buffered_bytes_max = KEPT_BYTES_MAX;
     owner->grpc = grpc_new(&limits, &handler, owner, 0);
 }
 
@@ -184,7 +182,6 @@ static void feed(struct fuzz_owner *owner, struct bytes bytes, time_ns now)
         at += http2_feed(owner->grpc, bytes_of(copy + at, bytes.size - at), work_end, now);
     }
     mem_free(copy);
-    CHECK(owner->grpc->buffered_bytes <= KEPT_BYTES_MAX);
     CHECK(http2_stream_count(owner->grpc) <= 60);
 }
 

@@ -196,6 +196,13 @@ static struct memory_measurement node_measure_memory(void *user)
     return (struct memory_measurement){.limit_bytes = 1ull << 40};
 }
 
+/* A node that overflows also measures memory that no client holds. Its backstop must stop closing connections. */
+static uint64_t node_allocated_bytes(void *user)
+{
+    const struct sim_node *node = user;
+    return node->memory.overflow_bytes > 0 ? 1ull << 30 : 0;
+}
+
 static bool lists_node(const struct sim_node *node, unsigned other)
 {
     const struct sim_cluster *cluster = node->cluster;
@@ -283,6 +290,8 @@ static void node_start(struct sim_node *node)
         .keys = &sim_keys,
         .logger = &node->logger,
         .passwords = &node->passwords.port,
+        .allocated_bytes = node_allocated_bytes,
+        .user = node,
     };
     if (cluster->limits_memory) ports.memory = (struct kv_memory_host){.measure = node_measure_memory, .user = node};
     char text[ERROR_TEXT_BYTES] = "";

@@ -329,11 +329,6 @@ void audit_begin_grpc(struct audit *audit, const struct audit_client *client, co
     call->action = action_at(bytes_of_string(path));
 }
 
-size_t audit_call_bytes(const struct audit_call *call)
-{
-    return call != NULL ? sizeof *call + call->who.capacity + call->subject.capacity : 0;
-}
-
 static void call_destroy(struct audit_call *call)
 {
     buffer_free(&call->who);

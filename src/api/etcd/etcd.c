@@ -272,13 +272,6 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
     return API_DONE;
 }
 
-size_t etcd_call_memory_bytes(const struct etcd_call *call)
-{
-    /* The arena counts as one chunk, because trim_call_buffers frees all others. */
-    size_t arena_bytes = call->arena.chunks != NULL ? ARENA_CHUNK_BYTES : 0;
-    return sizeof *call + call->message.capacity + call->password.capacity + call->problem.capacity + arena_bytes;
-}
-
 void etcd_call_free(struct etcd_call *call)
 {
     api_drop_awaited_request(&call->awaited_request);

@@ -122,7 +122,6 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
    request is in call->message. If the call's log entry was never submitted, frees it. */
 enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result, struct buffer *out);
 void etcd_call_free(struct etcd_call *call);
-size_t etcd_call_memory_bytes(const struct etcd_call *call);
 
 /* ---- for the files that implement methods ---- */
 

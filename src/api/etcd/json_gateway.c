@@ -160,7 +160,6 @@ struct etcd_text_stream {
     struct buffer requests; /* the HTTP request body; the part from `at` on hasn't been parsed yet */
     size_t at;
     uint32_t request_count;
-    size_t kept_bytes; /* memory that the method holds */
     bool held;
     bool reading; /* read_requests is running */
     bool begun;   /* part of the response was sent */
@@ -259,17 +258,10 @@ static void text_stream_on_await_drain(void *user, size_t bytes)
     call->carrier->await_drain(call->carrier_user, bytes);
 }
 
-static void text_stream_count_memory(const struct etcd_text_stream *text)
+static void text_stream_on_count_watch(void *user, int64_t change_bytes)
 {
-    const struct api_call *call = text->call;
-    call->carrier->report_memory(call->carrier_user, sizeof *text + text->requests.capacity + text->kept_bytes);
-}
-
-static void text_stream_on_report_memory(void *user, size_t bytes)
-{
-    struct etcd_text_stream *text = user;
-    text->kept_bytes = bytes;
-    text_stream_count_memory(text);
+    struct api_call *call = ((struct etcd_text_stream *)user)->call;
+    call->carrier->count_watch(call->carrier_user, change_bytes);
 }
 
 /* ---- the client's requests ---- */
@@ -301,7 +293,6 @@ static void read_requests(struct etcd_text_stream *text)
     }
     buffer_free(&message);
     text->reading = false;
-    text_stream_count_memory(text);
 }
 
 /* Parses the single object of a method that takes one request. Malformed JSON is rejected as for unary methods. */
@@ -329,7 +320,7 @@ static void text_stream_on_hold(void *user, bool held)
 static const struct api_carrier to_text = {.begin = text_stream_on_begin,
                                            .sent = text_stream_on_sent,
                                            .announce = text_stream_on_announce,
-                                           .report_memory = text_stream_on_report_memory,
+                                           .count_watch = text_stream_on_count_watch,
                                            .finish = text_stream_on_finish,
                                            .submit = text_stream_on_submit,
                                            .waiting_bytes = text_stream_on_waiting_bytes,

@@ -148,8 +148,6 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
 
 /* The maximum number of renewals in flight per stream, and so per round trip among the members. */
 #define RENEWALS_MAX 4095u
-/* About what one of them takes, here and in the replog. */
-#define RENEWAL_BYTES 256u
 
 struct renewal {
     uint64_t lease;
@@ -183,7 +181,6 @@ static void keep_alive_resize(struct keep_alive *keep_alive, uint64_t capacity)
     mem_free(keep_alive->renewals);
     keep_alive->renewals = renewals;
     keep_alive->capacity = capacity;
-    etcd_stream_report_memory(&keep_alive->stream, capacity * RENEWAL_BYTES);
 }
 
 static void keep_alive_hold_or_release(struct keep_alive *keep_alive)

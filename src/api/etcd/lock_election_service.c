@@ -156,11 +156,6 @@ struct waiter {
     struct buffer prefix, key, value;
 };
 
-static void waiter_count_memory(struct waiter *waiter)
-{
-    etcd_stream_report_memory(&waiter->stream, waiter->prefix.capacity + waiter->key.capacity + waiter->value.capacity);
-}
-
 static void fail_as_unknown(struct etcd_stream *stream, enum error error)
 {
     etcd_stream_finish(stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
@@ -319,7 +314,6 @@ static void waiter_on_enqueued(struct waiter *waiter, const struct kv_result *re
     /* If a key for this lease already existed, it keeps its position in the queue. */
     if (!txn->succeeded) waiter->created = store_record_create_revision(txn->responses[0].records[0]);
     buffer_free(&waiter->value); /* the value is no longer needed, and the call may now wait for days */
-    waiter_count_memory(waiter);
     waiter_advance(waiter);
 }
 
@@ -360,7 +354,6 @@ static void waiter_begin(struct waiter *waiter, struct bytes name, int64_t lease
     wait_queue_prefix(name, &waiter->prefix);
     load_describe(waiter->stream.caller.load, LOAD_OTHER, buffer_bytes(&waiter->prefix), bytes_of(NULL, 0));
     if (value.size > 0) buffer_append(&waiter->value, value.data, value.size);
-    waiter_count_memory(waiter);
     waiter->lease = (uint64_t)lease;
     if (lease != 0) {
         waiter_enqueue(waiter);
@@ -550,7 +543,6 @@ static void observe_on_request(struct etcd_stream *stream, const void *request)
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
     const ProtobufCBinaryData *name = &((const V3electionpb__LeaderRequest *)request)->name;
     wait_queue_prefix(proto_bytes(*name), &observation->prefix);
-    etcd_stream_report_memory(stream, observation->prefix.capacity);
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ});
 }
 

@@ -33,7 +33,7 @@ enum tag { TAG_READ, TAG_LEASE, TAG_YIELD };
 
 struct range_call {
     struct etcd_stream stream;
-    struct buffer request; /* the encoded request; the keys in `range` point into it */
+    struct buffer keys; /* the key and the range end of `range` */
     struct range_request range;
     struct etcd_header header;
     uint64_t lease; /* for LeaseTimeToLive: the lease whose keys are listed */
@@ -111,7 +111,6 @@ static void close_range(struct range_call *call)
 static void range_call_finish(struct range_call *call, enum grpc_status status, const char *text)
 {
     close_range(call);
-    etcd_stream_report_memory(&call->stream, 0);
     etcd_stream_finish(&call->stream, status, text);
 }
 
@@ -335,7 +334,6 @@ static void range_call_prepare(struct range_call *call)
     const struct store *store = range_call_store_of(call);
     if (store == NULL) return;
     if (call->phase == PREPARING && range_scan_prepare(&call->scan, store)) call->phase = MEASURING;
-    etcd_stream_report_memory(&call->stream, range_scan_memory_bytes(&call->scan));
     bool ready = call->phase == MEASURING && (range_call_is_stream(call) || range_call_measure(call, store));
     if (!ready) {
         etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_YIELD, .tag = TAG_YIELD});
@@ -398,15 +396,24 @@ static void range_stream_on_close(struct etcd_stream *stream)
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
     close_range(call);
-    buffer_free(&call->request);
+    buffer_free(&call->keys);
 }
 
+/* Keeps only the keys of the request. The message may be padded to any size, and a call that isn't read stays open. */
 static bool range_call_read_request(struct range_call *call, struct bytes message)
 {
-    buffer_append(&call->request, message.data, message.size);
-    enum etcd_error error = etcd_read_range(buffer_bytes(&call->request), &call->range);
-    if (error != ETCD_ERROR_NONE) etcd_stream_fail(&call->stream, error);
-    return error == ETCD_ERROR_NONE;
+    struct range_request *range = &call->range;
+    enum etcd_error error = etcd_read_range(message, range);
+    if (error != ETCD_ERROR_NONE) {
+        etcd_stream_fail(&call->stream, error);
+        return false;
+    }
+
+    buffer_append(&call->keys, range->key.data, range->key.size);
+    buffer_append(&call->keys, range->range_end.data, range->range_end.size);
+    range->key.data = call->keys.data;
+    range->range_end.data = call->keys.data + range->key.size;
+    return true;
 }
 
 /* Starts streaming a large Range response. The unary Range method has already waited for the read barrier, if one was

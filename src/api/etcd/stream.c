@@ -16,7 +16,6 @@ void etcd_stream_open(struct api *api, const struct etcd_method *method, const s
     stream->caller = *caller;
     stream->carrier = carrier;
     stream->carrier_user = carrier_user;
-    etcd_stream_report_memory(stream, 0);
     if (kind->open != NULL) kind->open(stream);
     if (api->host->is_witness && !method->for_witnesses) {
         etcd_stream_fail(stream, ETCD_ERROR_LEARNER);
@@ -88,7 +87,6 @@ void etcd_stream_message(struct etcd_stream *stream, struct bytes message)
     stream->awaits_recheck = one_request && etcd_needs_auth_recheck(stream->api, stream->method, &stream->caller);
     if (stream->awaits_recheck) {
         if (message.size > 0) buffer_append(&stream->message, message.data, message.size);
-        etcd_stream_report_memory(stream, stream->message.capacity);
         etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ});
     } else {
         struct load_step step = load_step_begin(stream->api->load);
@@ -100,7 +98,6 @@ void etcd_stream_message(struct etcd_stream *stream, struct bytes message)
 static void deliver_after_barrier(struct etcd_stream *stream)
 {
     stream->awaits_recheck = false;
-    etcd_stream_report_memory(stream, 0);
     deliver_stream_message(stream, buffer_bytes(&stream->message));
     buffer_free(&stream->message);
 }
@@ -178,9 +175,9 @@ void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes)
     stream->carrier->announce(stream->carrier_user, size_bytes);
 }
 
-void etcd_stream_report_memory(struct etcd_stream *stream, size_t bytes)
+void etcd_stream_count_watch(struct etcd_stream *stream, int64_t change_bytes)
 {
-    stream->carrier->report_memory(stream->carrier_user, stream->kind->bytes + bytes);
+    stream->carrier->count_watch(stream->carrier_user, change_bytes);
 }
 
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text)

@@ -17,13 +17,11 @@
 #define ID_NONE (-1)
 /* The cost of one delivery to a watcher, in the units of base/work.h, excluding the cost of copying the events. */
 #define DELIVERY_WORK 600u
-/* The approximate memory of a watcher in the registry, excluding its key. */
-#define WATCHER_BYTES 128u
+/* The rough size of a watch, here and in the registry, without its key. */
+#define WATCH_BYTES 256
 /* The most events in one message, in bytes. With its header, the message stays below CLIENT_MESSAGE_BYTES_MAX. Only
    fragments can carry a larger revision. */
 #define MESSAGE_EVENTS_BYTES_MAX (1000u * 1024 * 1024)
-/* A new watcher waits for memory during this many ticks. */
-#define MEMORY_WAIT_TICKS 5u
 /* If a stream has more watches, `coracle top` counts them under the prefix that they share. */
 #define ITEMIZED_WATCHES_MAX 8u
 
@@ -33,7 +31,6 @@ struct stream_watch {
     struct watcher *watcher;
     int64_t id;
     store_revision start_revision;
-    uint32_t share_bytes; /* its reservation in api->memory */
     bool fragments;       /* large responses may be split into fragments */
     bool notifies;        /* the client requested periodic progress notifications */
     bool sent_since_tick; /* the watch got events since the last periodic progress notification was due */
@@ -45,7 +42,6 @@ struct large_response {
     uint32_t sent_count;
     const struct stream_watch *watch;
     struct buffer header;
-    const struct store *store; /* the store that had the events; only for comparing, since it may be freed */
 };
 
 struct watch_stream {
@@ -67,8 +63,7 @@ struct watch_stream {
     bool is_current; /* the request being handled has already waited for a read barrier */
     /* A create request that waits for memory, or to be authorized again after a read barrier; empty if there is none. */
     struct buffer late;
-    bool late_is_due;      /* it waits for no barrier, and is retried at the next tick or `drained` event */
-    uint32_t memory_ticks; /* for how long new watchers have waited for memory in vain */
+    bool late_is_due; /* it waits for no barrier, and is retried at the next tick or `drained` event */
     struct large_response large;
 };
 
@@ -112,13 +107,20 @@ static struct stream_watch *next_watch(const struct watch_stream *stream, struct
     return link != NULL ? CONTAINER_OF(link, struct stream_watch, in_stream) : NULL;
 }
 
+static int64_t watch_rough_bytes(const struct stream_watch *watch)
+{
+    struct bytes key, range_end;
+    watcher_range(watch->watcher, &key, &range_end);
+    return WATCH_BYTES + (int64_t)(key.size + range_end.size);
+}
+
 static void watch_stream_remove(struct watch_stream *stream, struct stream_watch *watch)
 {
     hash_table_remove(&stream->watches, &watch->in_stream, hash_id(watch->id, seed_of(stream)));
     stream->notifies_count -= watch->notifies;
     if (watch->start_revision == stream->start_revision_max) stream->start_is_unsure = true;
+    etcd_stream_count_watch(&stream->stream, -watch_rough_bytes(watch));
     watch_remove(watch_stream_hub_of(stream), watch->watcher);
-    client_memory_reserve(&stream->stream.api->memory, caller_owner(&stream->stream.caller), watch->share_bytes, 0);
     mem_free(watch);
 }
 
@@ -309,31 +311,11 @@ uint64_t etcd_watch_memory_bytes(const struct api *api)
     return watch_memory_bytes(registry) + watch_watcher_count(registry) * sizeof(struct stream_watch);
 }
 
-static uint32_t share_bytes(size_t key_bytes)
-{
-    return (uint32_t)(sizeof(struct stream_watch) + WATCHER_BYTES + key_bytes);
-}
-
-bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes)
-{
-    if (client_memory_allows(&api->memory, caller_owner(caller), share_bytes(key_bytes))) return true;
-    api_count_rejection(api, caller->load, LIMIT_WATCHES);
-    return false;
-}
-
 /* Creates a watcher and sets *out. Returns NULL, or the reason if the watcher can't be created. */
 static const char *watch_stream_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request,
                                        struct stream_watch **out)
 {
     if (request->start_revision < 0) return etcd_error_text(ETCD_ERROR_COMPACTED);
-    struct api *api = stream->stream.api;
-    const struct caller *caller = &stream->stream.caller;
-    size_t key_bytes = request->key.len + request->range_end.len;
-    if (!etcd_watch_is_allowed(api, caller, key_bytes)) {
-        if (stream->watches.count == 0) etcd_stream_fail(&stream->stream, ETCD_ERROR_ELSEWHERE);
-        return etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS);
-    }
-    stream->memory_ticks = 0;
 
     struct stream_watch *watch = mem_alloc_zero(sizeof *watch);
     struct watch_options options = {
@@ -358,8 +340,7 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
         mem_free(watch);
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
-    watch->share_bytes = share_bytes(key_bytes);
-    client_memory_reserve(&api->memory, caller_owner(caller), 0, watch->share_bytes);
+    etcd_stream_count_watch(&stream->stream, watch_rough_bytes(watch));
     watch->start_revision = request->start_revision;
     watch->fragments = request->fragment;
     watch->notifies = request->progress_notify;
@@ -373,7 +354,6 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
 static void watch_stream_defer_request(struct watch_stream *stream)
 {
     buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
-    etcd_stream_report_memory(&stream->stream, stream->late.capacity);
     watch_stream_hold_or_release(stream);
 }
 
@@ -388,9 +368,8 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
         etcd_stream_submit(&stream->stream, &(struct awaited_request){.wait = API_READ});
         return;
     }
-    bool fits = client_memory_allows(&stream->stream.api->memory, caller_owner(&stream->stream.caller),
-                                     share_bytes(request->key.len + request->range_end.len));
-    if (rejected == ERR_OK && !fits && stream->memory_ticks < MEMORY_WAIT_TICKS) {
+    if (rejected == ERR_OK && client_memory_is_exceeded(&stream->stream.api->memory)) {
+        if (!stream->is_current) api_count_rejection(stream->stream.api, stream->stream.caller.load, LIMIT_WATCHES);
         watch_stream_defer_request(stream);
         stream->late_is_due = true;
         return;
@@ -488,7 +467,6 @@ static void watch_stream_retry_late(struct watch_stream *stream)
     struct buffer message = stream->late;
     stream->late = (struct buffer){0};
     stream->late_is_due = false;
-    etcd_stream_report_memory(&stream->stream, 0);
     stream->is_current = true;
     etcd_stream_message(&stream->stream, buffer_bytes(&message));
     stream->is_current = false;
@@ -575,12 +553,6 @@ static store_revision watch_events_revision(const struct watch_events *events, u
     return watch_events_at(events, index).record->mod_revision;
 }
 
-/* Returns the list's memory, without the records, divided by the number of references. */
-static size_t watch_events_share_bytes(const struct watch_events *events)
-{
-    return events->record_capacity * sizeof events->records[0] / events->refs;
-}
-
 /* Returns the end of the longest run of events from `first` on that fits into `bytes_max`. The run has at least one
    event, even if that is larger. */
 static uint32_t watch_events_part_end(const struct watch_events *events, uint32_t first, uint64_t bytes_max)
@@ -614,7 +586,7 @@ static uint64_t small_events_bytes_max(const struct api *api)
 {
     const struct client_memory *memory = &api->memory;
     return min_u64(api->host->value_bytes_max,
-                   client_memory_is_short(memory) ? client_memory_window_bytes(memory) : memory->floor_bytes / 4);
+                   client_memory_is_short(memory) ? client_memory_window_bytes(memory) : memory->minimum_bytes / 4);
 }
 
 static void large_response_free(struct large_response *large)
@@ -622,18 +594,6 @@ static void large_response_free(struct large_response *large)
     watch_events_unref(large->events);
     buffer_free(&large->header);
     *large = (struct large_response){.events = NULL};
-}
-
-/* Called once a second. Once the store has dropped the events, they count as the connection's memory. So a client that
-   doesn't read can't retain more history than its budget allows. */
-static void large_response_report_memory(struct watch_stream *stream)
-{
-    const struct large_response *large = &stream->large;
-    const struct store *store = kv_store(stream->stream.api->kv);
-    bool is_dropped =
-        store != large->store || store_compacted_revision(store) >= watch_events_revision(large->events, 0);
-    etcd_stream_report_memory(&stream->stream, stream->late.capacity + watch_events_share_bytes(large->events) +
-                                                   (is_dropped ? large->events->bytes : 0));
 }
 
 static void large_response_send_part(struct watch_stream *stream)
@@ -661,9 +621,7 @@ static void large_response_send_part(struct watch_stream *stream)
     etcd_stream_sent(&stream->stream);
 
     large->sent_count = end;
-    if (!is_last) return;
-    large_response_free(large);
-    etcd_stream_report_memory(&stream->stream, stream->late.capacity);
+    if (is_last) large_response_free(large);
 }
 
 static void large_response_begin(struct watch_stream *stream, const struct stream_watch *watch,
@@ -672,15 +630,13 @@ static void large_response_begin(struct watch_stream *stream, const struct strea
     struct large_response *large = &stream->large;
     CHECK(large->events == NULL);
     message->large->refs++;
-    *large =
-        (struct large_response){.events = message->large, .watch = watch, .store = kv_store(stream->stream.api->kv)};
+    *large = (struct large_response){.events = message->large, .watch = watch};
     if (watch->fragments) {
         buffer_set(&large->header, buffer_bytes(&message->header));
     } else {
         etcd_append_watch_response(&large->header, buffer_bytes(&message->header), watch->id, false, bytes_of(NULL, 0));
         etcd_stream_announce(&stream->stream, large->header.size + large->events->bytes);
     }
-    etcd_stream_report_memory(&stream->stream, stream->late.capacity + watch_events_share_bytes(large->events));
     watch_on_full(&stream->stream);
     large_response_send_part(stream);
 }
@@ -740,15 +696,9 @@ static void watch_on_tick(struct etcd_stream *base, time_ns now)
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct api_host *host = base->api->host;
     count_open_watches(stream);
-    if (stream->large.events != NULL) {
-        large_response_report_memory(stream);
-        return;
-    }
+    if (stream->large.events != NULL) return;
     reauthorize_watches(stream);
-    if (stream->late_is_due) {
-        stream->memory_ticks++;
-        watch_stream_retry_late(stream);
-    }
+    if (stream->late_is_due) watch_stream_retry_late(stream);
     if (now < stream->notify_at || host->watch_progress_interval == 0) return;
     if (stream->notify_at != 0 && stream->notifies_count > 0) notify_all(stream);
     /* Adds up to 10% of jitter, so that streams opened together don't all notify in the same iteration. */

@@ -20,8 +20,8 @@
  * each watcher before its client is sent to another member.
  *
  * A watcher of a short key uses less than 300 bytes, including its memory in the registry, however far it lags.
- * That memory is reserved (api/client_memory.h). If there is none, a new watcher waits for a few seconds. Then a stream
- * without watchers ends with an error that clients retry. On any other stream, only the new watcher is canceled.
+ * While clients use too much memory (api/client_memory.h), a request for a new watcher waits, and so do the requests
+ * behind it. The server then closes connections, and the request is retried at the next tick.
  */
 #ifndef CORACLE_API_ETCD_WATCH_SERVICE_H
 #define CORACLE_API_ETCD_WATCH_SERVICE_H
@@ -64,8 +64,5 @@ struct etcd_watch_message {
 
 /* Returns the estimated memory of all watchers. */
 uint64_t etcd_watch_memory_bytes(const struct api *api);
-/* Returns true if the caller's memory share allows another watcher whose key and range_end total `key_bytes`. Otherwise
-   counts a rejection. */
-bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes);
 
 #endif

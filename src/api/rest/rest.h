@@ -115,7 +115,6 @@ enum error rest_body_item(json_t *object, const char *const *names, struct rest_
 
 /* ---- writes with a condition or a TTL, which may need several proposals ---- */
 
-void rest_write_free(struct rest_write *write);                 /* `write` may be NULL */
-size_t rest_write_memory_bytes(const struct rest_write *write); /* `write` may be NULL */
+void rest_write_free(struct rest_write *write); /* `write` may be NULL */
 
 #endif

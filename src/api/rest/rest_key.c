@@ -57,11 +57,6 @@ struct rest_write {
     int64_t ttl_s;
 };
 
-size_t rest_write_memory_bytes(const struct rest_write *write)
-{
-    return write != NULL ? sizeof *write + write->value.capacity + write->why.capacity : 0;
-}
-
 void rest_write_free(struct rest_write *write)
 {
     if (write == NULL) return;

@@ -169,8 +169,6 @@ static enum error sse_validate_watch(const struct api_call *call, const struct w
     if (request->from > 0 && !request->resumes && request->from < store_compacted_revision(kv_store(api->kv))) {
         return ERR_COMPACTED;
     }
-    size_t key_bytes = request->key.size + request->range_end.size;
-    if (!etcd_watch_is_allowed(api, &call->awaited_request.caller, key_bytes)) return ERR_OVERLOADED;
     struct bytes key = buffer_bytes(&request->key);
     if (request->is_prefix) return rest_check_read_prefix(call, key);
     return permissions_check_read(kv_users(api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));

@@ -42,11 +42,6 @@ static uint64_t certificate_days(const struct api_host *host)
     return first;
 }
 
-static uint64_t saturating_excess(uint64_t value, uint64_t over)
-{
-    return value > over ? value - over : 0;
-}
-
 /* Returns the size of the data that this member's snapshots must hold. A witness has no data of its own, but stores the
    snapshots of data members. So for a witness, returns the largest size that they report. */
 static uint64_t state_bytes_of(const struct api *api)

@@ -207,10 +207,15 @@ static void write_watches(struct buffer *out, const struct api *api)
                  watch_behind_count(registry));
     metric_counter(out, "etcd_debugging_mvcc_events_total",
                    "Events sent to watchers. An event counts once for each watcher.", api->host->watch_events);
-    metric_gauge(out, "coracle_client_memory_bytes", "Memory of clients: connections, watches and buffers.",
-                 api->memory.reserved.taken + api->memory.buffer_bytes);
-    metric_gauge(out, "coracle_client_memory_budget_bytes", "Memory that the store leaves for clients.",
-                 api->memory.budget_bytes);
+    /* They are rounded, because exact sizes would show how well values compress (SECURITY.md). */
+    uint64_t budget_bytes = api->memory.measured_bytes - (uint64_t)client_memory_excess_bytes(&api->memory);
+    metric_gauge(
+        out, "coracle_client_memory_bytes",
+        "Memory in use besides the store, with clients' socket buffers, in whole MiB. Most of it is for clients.",
+        api->memory.measured_bytes / KV_COMPRESSED_UNIT_BYTES * KV_COMPRESSED_UNIT_BYTES);
+    metric_gauge(out, "coracle_client_memory_budget_bytes",
+                 "The value of coracle_client_memory_bytes above which new watches wait, and connections are closed.",
+                 budget_bytes / KV_COMPRESSED_UNIT_BYTES * KV_COMPRESSED_UNIT_BYTES);
     metric_gauge(out, "coracle_watch_bytes", "Estimated memory used by watchers, in bytes.",
                  etcd_watch_memory_bytes(api));
 }

@@ -85,7 +85,7 @@ void rejections_tick(struct rejections *rejections, time_ns now, struct logger *
         if (tally->count == 0) continue;
         struct buffer remedy = {0};
         limit_append_remedy(limit, as_etcd, &remedy);
-        logger_warn(logger, "clients were rejected or disconnected at a limit",
+        logger_warn(logger, "clients were rejected, delayed or disconnected at a limit",
                     "budget=%s count=%" PRIu64 " user=\"%s\" host=\"%s\" program=\"%s\" remedy=\"%s\"",
                     limit_name(limit), tally->count, tally->client.user, tally->client.host, tally->client.program,
                     buffer_string(&remedy));

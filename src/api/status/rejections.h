@@ -21,7 +21,7 @@ enum limit {
     LIMIT_CONNECTIONS,
     LIMIT_MEMORY, /* the memory that connections use */
     LIMIT_REQUESTS,
-    LIMIT_WATCHES,
+    LIMIT_WATCHES, /* a new watch had to wait for that memory */
     LIMIT_LEASES,
     LIMIT_LOGINS,
     LIMIT_QUOTA,
@@ -31,7 +31,7 @@ enum limit {
     LIMIT_REQUEST_SIZE,
     LIMIT_TXN_OPS,
     LIMIT_COST,    /* the keys that a request visits, and the size of its response */
-    LIMIT_STREAMS, /* the calls of one connection, and their memory */
+    LIMIT_STREAMS, /* the calls of one connection */
     LIMIT_SNAPSHOTS,
     LIMIT_HANDSHAKES,
     LIMIT_COUNT

@@ -1,11 +1,13 @@
 #include "os/net/net.h"
 
 #include <errno.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -18,7 +20,6 @@
 #define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
 #define READS_TO_END 256             /* maximum reads when draining a broken stream; enough for any socket buffer */
 #define QUEUE_KEPT_BYTES (64 * 1024) /* a send queue larger than this is freed once it is empty */
-#define TLS_STREAM_BYTES (20 * 1024) /* measured with OpenSSL 3.0 and a client certificate, and rounded up */
 
 /*
  * The states of a stream:
@@ -497,6 +498,7 @@ static void shut_down_sending(struct net_stream *stream)
         return;
     }
     stream->state = ENDED;
+    buffer_free(&stream->queue);
     stream->ended_ms = uv_now(stream->net->deadline_timer.loop);
     set_stream_deadline(stream, NET_CLOSE_DROP_MS);
     update_stream_poll(stream);
@@ -868,6 +870,20 @@ static void net_port_limit_unsent(struct net_stream *stream, uint32_t bytes)
     setsockopt(stream->connection.fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){(int)bytes}, sizeof(int));
 }
 
+static void net_port_limit_unread(struct net_stream *stream, uint32_t bytes)
+{
+    setsockopt(stream->connection.fd, SOL_SOCKET, SO_RCVBUF, &(int){(int)bytes}, sizeof(int));
+}
+
+/* Bytes in flight don't count. The peer's kernel acknowledges them within a round trip, whatever its process does. */
+static size_t net_port_kernel_bytes(const struct net_stream *stream)
+{
+    int unsent_bytes = 0, unread_bytes = 0;
+    ioctl(stream->connection.fd, SIOCOUTQNSD, &unsent_bytes);
+    if (stream->paused) ioctl(stream->connection.fd, SIOCINQ, &unread_bytes);
+    return (size_t)unsent_bytes + (size_t)unread_bytes;
+}
+
 static const struct net_operations operations = {
     .listen = net_port_listen,
     .listener_port = net_port_listener_port,
@@ -878,6 +894,8 @@ static const struct net_operations operations = {
     .write = net_port_write,
     .queued_bytes = queued_bytes,
     .limit_unsent = net_port_limit_unsent,
+    .limit_unread = net_port_limit_unread,
+    .kernel_bytes = net_port_kernel_bytes,
     .pause = net_port_pause,
     .close = net_port_close,
     .abort = net_port_abort,
@@ -909,7 +927,6 @@ struct net *os_net_secured_port(struct os_net *net, struct connection_security *
     struct os_port *port = mem_alloc(sizeof *port);
     *port = (struct os_port){.port.operations = &operations,
                              .port.secured = true,
-                             .port.stream_bytes = TLS_STREAM_BYTES,
                              .net = net,
                              .dialed = handshakes_new(net->loop, net->logger, security, HANDSHAKES_DIALED),
                              .accepted = handshakes_new(net->loop, net->logger, security, HANDSHAKES_ACCEPTED)};

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/resource.h>
@@ -76,7 +77,8 @@ struct tls_handshake {
     handshake_done *done;
     void *user;
     bool is_started;
-    uint32_t peer_ms; /* how long the peer has made us wait */
+    uint32_t peer_ms;     /* how long the peer has made us wait */
+    int64_t memory_bytes; /* what its flights have allocated and kept */
     TAILQ_ENTRY(tls_handshake) in_all, in_started, in_queue, in_source;
     uv_poll_t poll;
     enum connection_step step;
@@ -108,6 +110,14 @@ struct handshakes {
     uint64_t logged_ms; /* when a failure was last logged; 0 if never */
     size_t unlogged_count;
 };
+
+static _Atomic int64_t memory_bytes; /* of all handshakes in the process */
+
+uint64_t handshakes_memory_bytes(void)
+{
+    int64_t bytes = atomic_load_explicit(&memory_bytes, memory_order_relaxed);
+    return (uint64_t)MAX(bytes, 0);
+}
 
 static void start_handshake_jobs(struct handshakes *all);
 
@@ -245,6 +255,7 @@ static void unlink_handshake(struct tls_handshake *handshake)
     if (handshake->is_started) TAILQ_REMOVE(&all->started, handshake, in_started);
     TAILQ_REMOVE(&all->all, handshake, in_all);
     remove_from_counts(handshake);
+    atomic_fetch_sub_explicit(&memory_bytes, handshake->memory_bytes, memory_order_relaxed);
     handshake->state = CLOSED;
     uv_close((uv_handle_t *)&handshake->poll, handshake_poll_closed);
 }
@@ -364,7 +375,11 @@ static void run_handshake_job(uv_work_t *work)
     }
     for (size_t i = 0; i < job->count; i++) {
         struct tls_handshake *handshake = job->handshakes[i];
+        int64_t before_bytes = mem_thread_bytes();
         handshake->step = handshake->connection.operations->handshake(&handshake->connection);
+        int64_t kept_bytes = mem_thread_bytes() - before_bytes;
+        handshake->memory_bytes += kept_bytes;
+        atomic_fetch_add_explicit(&memory_bytes, kept_bytes, memory_order_relaxed);
     }
 }
 

@@ -58,6 +58,8 @@ struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, co
                                        handshake_done *done, void *user);
 /* Leaves HANDSHAKE_RESERVED_FDS descriptors free below the number `files_end`, from which a listener rejects. */
 void handshakes_limit_fds(struct handshakes *handshakes, int files_end);
+/* Returns the memory that the handshakes of all ports have allocated. */
+uint64_t handshakes_memory_bytes(void);
 /* Closes the connection. `done` isn't called. */
 void handshake_cancel(struct tls_handshake *handshake);
 /* Cancels all handshakes that were started with this `user` pointer. */

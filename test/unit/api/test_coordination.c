@@ -5,6 +5,7 @@
 #include "../unit.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/watch_service.h"
+#include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "base/random.h"
 #include "base/work.h"
@@ -278,10 +279,10 @@ TEST_WITH(test_a_large_value, open_fixture, close_fixture)
     campaign(first, 0xa1, value);
     assert_elected(first, "throne/a1", 0xa1);
     call_with(second, "/v3electionpb.Election/Campaign", "throne", 0xa2, value);
-    assert_true(second->kept_bytes > 1000000);
+    uint64_t with_value_bytes = mem_used_bytes() - store_memory_bytes(fixture_store(&fixture));
     settle();
     assert_waits(second);
-    assert_true(second->kept_bytes < 2000);
+    assert_true(mem_used_bytes() - store_memory_bytes(fixture_store(&fixture)) < with_value_bytes - 900000);
 }
 
 /* ---- locks ---- */

@@ -485,7 +485,7 @@ TEST_WITH(test_nothing_interrupts_a_large_revision, open_calls, close_calls)
     assert_false(first.held);
 }
 
-/* A compaction doesn't cut the response short. But what the stream then retains counts as its memory. */
+/* A compaction doesn't cut the response short. */
 TEST_WITH(test_a_large_revision_is_compacted, open_calls, close_calls)
 {
     create(&first, (struct create_options){.key = "a"});
@@ -493,16 +493,13 @@ TEST_WITH(test_a_large_revision_is_compacted, open_calls, close_calls)
     put_large_revision();
     pump();
     etcd_stream_tick(first.stream, MINUTE);
-    assert_true(first.kept_bytes < LARGE_VALUE_BYTES);
 
     put_large_revision();
     pump();
     assert_int_equal(store_compact(fixture_store(&fixture), 3), ERR_OK);
     while (store_compact_step(fixture_store(&fixture), 1000)) continue;
     etcd_stream_tick(first.stream, 2 * MINUTE);
-    assert_true(first.kept_bytes > (size_t)LARGE_KEYS * LARGE_VALUE_BYTES);
     assert_int_equal(take_in_parts(&first)->n_events, LARGE_KEYS);
-    assert_true(first.kept_bytes < LARGE_VALUE_BYTES);
 }
 
 TEST_WITH(test_a_permission_ends_within_a_large_revision, open_calls, close_calls)
@@ -609,61 +606,22 @@ TEST_WITH(test_a_backlog_names_no_revision_that_is_still_to_come, open_calls, cl
     assert_int_equal(take(&second)->header->revision, 3);
 }
 
-/* Creates watches until one has to wait. Returns how many were created. */
-static unsigned create_all(struct fake_carrier *carrier)
-{
-    for (unsigned made = 0;; made++) {
-        create(carrier, (struct create_options){.key = "a"});
-        if (carrier->held) return made;
-        assert_false(take(carrier)->canceled);
-    }
-}
-
-static void wait_in_vain(struct fake_carrier *carrier)
-{
-    for (unsigned seconds = 0; seconds < 5; seconds++) {
-        assert_string_equal(next(carrier), "nothing");
-        etcd_stream_tick(carrier->stream, seconds * TIME_NS_PER_S);
-    }
-}
-
 TEST_WITH(test_a_new_watch_waits_for_memory, open_calls, close_calls)
 {
     set_client_memory(30000);
-    assert_in_range(create_all(&first), 100, 600);
-    set_client_memory(60000);
-    etcd_stream_tick(first.stream, 0);
-    assert_false(take(&first)->canceled);
-    assert_false(first.held);
-}
-
-TEST_WITH(test_too_many, open_calls, close_calls)
-{
-    set_client_memory(30000);
-    create_all(&first);
-    wait_in_vain(&first);
-    assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
-    /* Further ones don't wait again, or a cancel request behind them would never be read. */
+    fixture.api.memory.held_bytes = 30001;
     create(&first, (struct create_options){.key = "a"});
-    assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
-    assert_false(first.finished);
+    for (unsigned seconds = 0; seconds < 60; seconds++) {
+        etcd_stream_tick(first.stream, seconds * TIME_NS_PER_S);
+        assert_string_equal(next(&first), "nothing");
+        assert_true(first.held);
+    }
+    assert_int_equal(fixture.host.rejections.totals[LIMIT_WATCHES], 1);
 
-    /* A new client has no watches to lose, and gets an error that its client retries. */
-    assert_int_equal(create_all(&second), 0);
-    wait_in_vain(&second);
-    assert_int_equal(second.status, GRPC_UNAVAILABLE);
-    assert_int_equal(fixture.host.rejections.totals[LIMIT_WATCHES], 3);
-}
-
-/* One client's watches leave capacity for those of others. */
-TEST_WITH(test_greedy_client, open_calls, close_calls)
-{
-    set_client_memory(60000);
-    first.stream->caller = (struct caller){.origin = CALLER_ORIGIN_BIT};
-    second.stream->caller = (struct caller){.origin = CALLER_ORIGIN_BIT + 1};
-    unsigned made = create_all(&first);
-    assert_in_range(made, 200, 400);
-    assert_in_range(create_all(&second), made / 8 - 1, made / 8 + 1);
+    fixture.api.memory.held_bytes = 0;
+    etcd_stream_tick(first.stream, MINUTE);
+    assert_string_equal(next(&first), "created 0");
+    assert_false(first.held);
 }
 
 TEST_WITH(test_a_duplicate_id, open_calls, close_calls)
@@ -714,4 +672,17 @@ TEST_WITH(test_a_request_that_unpacks_to_too_much_is_rejected_and_counted, open_
     fake_carrier_send(&first, &message);
     assert_string_equal(first.text, "etcdserver: request is too large");
     assert_int_equal(first.stream->api->host->rejections.totals[LIMIT_REQUEST_SIZE], 1);
+}
+
+TEST_WITH(test_the_connection_is_told_of_its_watches, open_calls, close_calls)
+{
+    create(&first, (struct create_options){.key = "a", .id = 1});
+    int64_t one_bytes = first.watch_bytes;
+    create(&first, (struct create_options){.key = "a longer key", .id = 2});
+    assert_int_equal(first.watch_bytes, 2 * one_bytes + strlen(" longer key"));
+    assert_string_equal(next(&first), "created 1");
+    assert_string_equal(next(&first), "created 2");
+
+    cancel(&first, 2);
+    assert_int_equal(first.watch_bytes, one_bytes);
 }

@@ -318,7 +318,7 @@ TEST(test_slow_and_disconnecting_clients)
     for (int kind = 0; kind < 8; kind++) {
         begin_call(RANGE, kind & 1 ? sorted : NULL); /* the call waits for a loop iteration, or for the client */
         assert_true(fixture_has_view(&fixture));
-        assert_true(carrier.kept_bytes > 0 && !carrier.finished);
+        assert_true(!carrier.finished);
         if (kind & 2) {
             fake_carrier_close(&carrier);
             continue;

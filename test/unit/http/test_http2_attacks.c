@@ -617,23 +617,21 @@ TEST(test_each_message_has_its_own_timeout)
     grpc_fixture_free(&fixture);
 }
 
-/* A client sends as many incomplete messages as it can. Memory is limited for the whole connection, and the other calls
-   fail with a status. */
+/* A client begins many large messages at once. Only one may go beyond its window, and the owner can see what the others
+   have sent. */
 TEST(test_many_incomplete_messages)
 {
     static uint8_t part[16384] = {0, 0, 0x10, 0, 0}; /* the beginning of a message of 1 MiB */
     struct grpc_fixture fixture;
     begin(&fixture);
-    size_t memory_max = 0;
     for (uint32_t i = 0; i < 1000; i++) {
         frame_append_call(&fixture.in, 2 * i + 1, "/t/Echo", NULL);
         frame_append(&fixture.in, FRAME_DATA, 0, 2 * i + 1, bytes_of(part, sizeof part));
         run_server(&fixture);
-        if (http2_memory_bytes(fixture.grpc) > memory_max) memory_max = http2_memory_bytes(fixture.grpc);
-        assert_true(fixture.grpc->buffered_bytes <= 4096 * 1024);
     }
-    assert_in_range(memory_max, 4096 * 1024, 5120 * 1024);
-    assert_true(was_sent(&fixture, "HEADERS 1001 END_STREAM :status=200 content-type=application/grpc grpc-status=8"));
+    assert_in_range(http2_granted_bytes(fixture.grpc), 1000000, 2048 * 1024);
+    assert_int_equal(http2_buffered_bytes(fixture.grpc), 1000 * sizeof part);
+    assert_in_range(http2_memory_bytes(fixture.grpc), 1000 * sizeof part, 1100 * sizeof part);
     assert_still_open(&fixture);
     grpc_fixture_free(&fixture);
 }

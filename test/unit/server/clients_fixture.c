@@ -113,6 +113,11 @@ static size_t on_queued_bytes(const struct net_stream *stream)
     return ((const struct client_socket *)stream)->queue.size;
 }
 
+static size_t on_kernel_bytes(const struct net_stream *stream)
+{
+    return ((const struct client_socket *)stream)->kernel_bytes;
+}
+
 static void on_pause(struct net_stream *stream, bool paused)
 {
     CHECK(of(stream)->open);
@@ -147,6 +152,7 @@ static const struct net_operations net_operations = {.listen = on_listen,
                                                      .attach = on_attach,
                                                      .write = on_write,
                                                      .queued_bytes = on_queued_bytes,
+                                                     .kernel_bytes = on_kernel_bytes,
                                                      .pause = on_pause,
                                                      .close = on_close,
                                                      .abort = on_abort,

@@ -28,6 +28,7 @@ struct client_socket {
     bool ended;             /* all queued bytes were sent after `closing` */
     bool reset;             /* the server aborted the connection */
     bool paused;
+    size_t kernel_bytes; /* the result of net_kernel_bytes */
 };
 
 struct clients_fixture {

@@ -1,4 +1,4 @@
-/* connection_steps.h - the fixture and the steps that test_connections.c and test_connection_limits.c share. */
+/* connection_steps.h - the fixture and the steps that the tests of connections share. */
 #ifndef CORACLE_TEST_CONNECTION_STEPS_H
 #define CORACLE_TEST_CONNECTION_STEPS_H
 
@@ -66,6 +66,15 @@ static inline void get_by_grpc(struct client_socket *socket, uint32_t stream, co
     struct buffer message = {0};
     protobuf_append_bytes(&message, 1, bytes_of_string(key));
     call(socket, stream, "/etcdserverpb.KV/Range", &message, true);
+}
+
+static inline void watch_by_grpc(struct client_socket *socket, uint32_t stream, const char *key)
+{
+    struct buffer create = {0}, message = {0};
+    protobuf_append_bytes(&create, 1, bytes_of_string(key));
+    protobuf_append_bytes(&message, 1, buffer_bytes(&create));
+    buffer_free(&create);
+    call(socket, stream, "/etcdserverpb.Watch/Watch", &message, false);
 }
 
 /* Appends the frames that the client has received, as lines (http2_frames.h) that end with a zero byte. */

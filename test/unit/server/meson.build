@@ -1,6 +1,7 @@
 server_tests = [
     'catch_up',
     'connection_limits',
+    'connection_memory',
     'connections',
     'costs',
     'failover_check',

@@ -2,18 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "api/audit/audit.h"
 #include "codec/base64.h"
 #include "connection_steps.h"
-
-static void watch_by_grpc(struct client_socket *socket, uint32_t stream, const char *key)
-{
-    struct buffer create = {0}, message = {0};
-    protobuf_append_bytes(&create, 1, bytes_of_string(key));
-    protobuf_append_bytes(&message, 1, buffer_bytes(&create));
-    buffer_free(&create);
-    call(socket, stream, "/etcdserverpb.Watch/Watch", &message, false);
-}
 
 /* ---- memory ---- */
 
@@ -282,7 +272,7 @@ TEST_WITH(test_streams_of_unauthenticated_clients, NULL, close_fixture)
     assert_int_equal(fixture.node.host.rejections.totals[LIMIT_CONNECTIONS], 100 + 2 - 32);
 }
 
-/* A user's new connections evict others of the same user, even if all are busy. */
+/* A user's surplus connections stay guests, and displace each other. */
 TEST_WITH(test_a_greedy_user, NULL, close_fixture)
 {
     open_fixture_with_users(64 * MIB, 32);
@@ -322,112 +312,6 @@ TEST_WITH(test_large_requests_of_unauthenticated_clients, NULL, close_fixture)
     assert_in_range(fixture.node.host.rejections.totals[LIMIT_MEMORY], 80, 100);
 }
 
-/* ---- what calls retain ---- */
-
-static char long_text[15001];
-
-static void append_pending_login(struct buffer *frames, uint32_t stream, struct buffer *text)
-{
-    buffer_append_format(text, "/v1/data/%s", long_text);
-    frame_append_request(frames, stream, "GET", buffer_string(text), "authorization: token", true);
-}
-
-static void append_stream_with_token(struct buffer *frames, uint32_t stream, struct buffer *text)
-{
-    buffer_append_format(text, "token: %s", long_text);
-    frame_append_call(frames, stream, "/etcdserverpb.Watch/Watch", buffer_string(text));
-}
-
-static void append_grpc_range(struct buffer *frames, uint32_t stream, struct buffer *text)
-{
-    protobuf_append_bytes(text, 1, bytes_of_string(long_text));
-    frame_append_call(frames, stream, "/etcdserverpb.KV/Range", NULL);
-    frame_append_message(frames, stream, buffer_bytes(text), true);
-}
-
-static void append_json_range(struct buffer *frames, uint32_t stream, struct buffer *text)
-{
-    buffer_append_format(text, "{\"key\":\"%s\"}", long_text);
-    frame_append_request(frames, stream, "POST", "/v3/kv/range", NULL, false);
-    frame_append(frames, FRAME_DATA, FLAG_END_STREAM, stream, buffer_bytes(text));
-}
-
-/* The client reads no response. What its calls keep of their requests must be part of its budget. */
-static void assert_calls_are_counted(void (*append)(struct buffer *, uint32_t, struct buffer *), bool completes)
-{
-    memset(long_text, 'x', sizeof long_text - 1);
-    clients_open(&fixture, 64 * MIB);
-    struct client_socket *socket = connect_silent();
-    size_t before = clients_memory();
-    for (uint32_t stream = 1; stream < 400; stream += 2) {
-        struct buffer frames = {0}, text = {0};
-        append(&frames, stream, &text);
-        socket_send(socket, buffer_bytes(&frames));
-        buffer_free(&frames);
-        buffer_free(&text);
-        if (completes) clients_settle(&fixture);
-        connections_iteration_end(fixture.clients);
-    }
-    assert_int_equal(fixture.request_count, completes ? 0 : 200);
-    assert_in_range(clients_memory() - before, 1, 2 * fixture.node.api.memory.buffer_bytes);
-}
-
-TEST_WITH(test_memory_of_requests_that_await_authentication, NULL, close_fixture)
-{
-    assert_calls_are_counted(append_pending_login, false);
-}
-
-TEST_WITH(test_memory_of_auth_tokens, NULL, close_fixture)
-{
-    assert_calls_are_counted(append_stream_with_token, true);
-}
-
-TEST_WITH(test_memory_of_finished_grpc_calls, NULL, close_fixture)
-{
-    assert_calls_are_counted(append_grpc_range, true);
-}
-
-TEST_WITH(test_memory_of_finished_plain_requests, NULL, close_fixture)
-{
-    assert_calls_are_counted(append_json_range, true);
-}
-
-static void discard_audit_line(struct audit_sink *sink, struct bytes fields, bool is_minor)
-{
-    (void)sink, (void)fields, (void)is_minor;
-}
-
-static size_t counted_bytes_of_100_ranges(bool is_audited)
-{
-    struct audit_sink sink = {.write = discard_audit_line};
-    struct buffer frames = {0}, text = {0};
-    clients_open(&fixture, 64 * MIB);
-    if (is_audited) fixture.node.api.audit = audit_new(&sink, fixture.node.kv, true, fixture.ports.logger);
-    struct client_socket *socket = connect_silent();
-    memset(long_text, 'x', sizeof long_text - 1);
-    for (uint32_t i = 0; i < 100; i++) {
-        buffer_clear(&frames);
-        buffer_clear(&text);
-        append_grpc_range(&frames, 2 * i + 1, &text);
-        socket_send(socket, buffer_bytes(&frames));
-        clients_settle(&fixture);
-    }
-    size_t bytes = fixture.node.api.memory.buffer_bytes;
-
-    socket_leave(socket);
-    audit_free(fixture.node.api.audit);
-    clients_close(&fixture);
-    buffer_free(&frames);
-    buffer_free(&text);
-    return bytes;
-}
-
-/* Each record has the first KiB of its key. */
-TEST(test_memory_of_audit_records)
-{
-    assert_true(counted_bytes_of_100_ranges(true) > counted_bytes_of_100_ranges(false) + (size_t)100 * 1024);
-}
-
 /* ---- crowds ---- */
 
 static void connect_watchers(uint32_t count, const char *user)
@@ -446,38 +330,6 @@ static void assert_first_are_open(uint32_t count)
     for (uint32_t i = 0; i < count; i++) assert_true(fixture.sockets[i].open);
 }
 
-TEST(clients_get_what_the_store_leaves)
-{
-    struct client_memory memory = {0};
-    const uint64_t store_mib[] = {0, 200, 750, 2000}, budget_mib[] = {768, 568, 64, 64};
-    for (size_t i = 0; i < ARRAY_COUNT(store_mib); i++) {
-        client_memory_set_limit(&memory, (struct client_memory_limit){1024 * MIB, store_mib[i] * MIB, UINT64_MAX, MIB});
-        assert_int_equal(memory.budget_bytes, budget_mib[i] * MIB);
-    }
-}
-
-/* A fleet of one user is larger than the memory. Those who came first stay, even if the limit falls. */
-TEST_WITH(test_a_fleet_that_does_not_fit, NULL, close_fixture)
-{
-    open_fixture_with_users(1024 * MIB, 10000);
-    fixture.config.memory_limit_bytes = 32 * MIB;
-    connect_watchers(800, "ann");
-    assert_first_are_open(500);
-    assert_true(fixture.node.host.rejections.totals[LIMIT_MEMORY] > 0);
-
-    fixture.config.memory_limit_bytes = 16 * MIB;
-    clients_wait(&fixture, 2);
-    assert_int_equal(fixture.node.api.memory.budget_bytes, 12 * MIB);
-    connect_user("ann"); /* is still served */
-    struct client_socket *roots = connect_user("root");
-    socket_say_text(roots, "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
-    connect_watchers(200, "ann");
-    assert_non_null(strstr(socket_take(roots), "HTTP/1.1 200"));
-    assert_true(roots->open);
-    assert_first_are_open(500);
-    connections_check_invariants(fixture.clients);
-}
-
 TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fixture)
 {
     open_fixture_with_users(4 * MIB, 10000);
@@ -494,14 +346,16 @@ TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fix
     assert_true(honest->open);
 }
 
-/* All slots can be used. Beyond that, new clients displace each other, and the fleet only for another user. */
+/* All slots can be used. Beyond that, new clients displace each other, but not those of another host. */
 TEST_WITH(test_a_fleet_that_takes_all_slots, NULL, close_fixture)
 {
     open_fixture_with_users(64 * MIB, 64);
     connect_watchers(64, "ann");
     assert_first_are_open(64);
     connect_watchers(20, "ann");
+    fixture.peer_address = "192.0.2.1:1";
     struct client_socket *roots = connect_user("root");
+    fixture.peer_address = "client";
     assert_first_are_open(60);
     connect_watchers(20, "ann");
     assert_true(roots->open);
@@ -538,7 +392,7 @@ TEST_WITH(test_a_crowd_splits_no_message_for_etcd3gw, NULL, close_fixture)
                             "Content-Length: 33\r\n\r\n{\"create_request\":{\"key\":\"aw==\"}}");
     clients_settle(&fixture);
     socket_take(socket);
-    while (!client_memory_is_short(&fixture.node.api.memory)) clients_connect(&fixture);
+    while (!client_memory_is_short(&fixture.node.api.memory)) connect_watchers(1, NULL);
 
     for (unsigned i = 0; i < 10; i++) fixture_put(&fixture.node, bytes_of_string("k"), bytes_of(value, sizeof value));
     clients_settle(&fixture);

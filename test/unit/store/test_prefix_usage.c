@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "../unit.h"
+#include "base/mem.h"
 #include "base/work.h"
 
 static void put_bytes(struct store *store, struct bytes key, size_t value_bytes)
@@ -36,11 +37,12 @@ static struct usage_scan scan_of(const char *prefix, const char *separator, uint
 /* Returns the number of steps. Checks that each is small, as is the scan's memory. */
 static unsigned finish(struct usage_scan *scan, const struct store *store)
 {
+    uint64_t before_bytes = mem_used_bytes();
     for (unsigned slices = 1;; slices++) {
         uint64_t begun = work_done();
         bool is_done = usage_scan_step(scan, store);
         assert_true(work_done() - begun < 2 * WORK_STEP_MAX);
-        assert_true(usage_scan_memory_bytes(scan) < 2 * USAGE_NAMES_BYTES_MAX);
+        assert_true(mem_used_bytes() < before_bytes + 2 * USAGE_NAMES_BYTES_MAX);
         if (is_done) return slices;
     }
 }

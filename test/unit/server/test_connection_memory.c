@@ -1,0 +1,417 @@
+/* The backstop, which closes connections while the measured memory is too much, and the turns of large requests. */
+#include "base/mem.h"
+#include "connection_steps.h"
+#include "http/grpc.h"
+
+#define KIB ((size_t)1024)
+#define GET_K "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n\r\n"
+
+/* ---- the budget ---- */
+
+static struct client_memory memory;
+
+static void set_limit(uint64_t process_mib, uint64_t store_mib)
+{
+    client_memory_set_limit(&memory, (struct client_memory_limit){process_mib * MIB, store_mib * MIB, 1ull << 40, MIB});
+}
+
+/* Returns the most that clients may use if the rough figures see all of it. */
+static uint64_t allowed_mib(void)
+{
+    struct client_memory trial = memory;
+    for (uint64_t mib = 0;; mib++) {
+        trial.measured_bytes = trial.held_bytes = (mib + 1) * MIB;
+        if (client_memory_is_exceeded(&trial)) return mib;
+    }
+}
+
+TEST(clients_get_what_the_store_leaves_and_at_least_a_minimum)
+{
+    const uint64_t store_mib[] = {0, 200, 1150, 5000}, expected_mib[] = {1200, 1000, 100, 100};
+    for (size_t i = 0; i < ARRAY_COUNT(store_mib); i++) {
+        memory = (struct client_memory){0};
+        set_limit(1600, store_mib[i]);
+        assert_int_equal(allowed_mib(), expected_mib[i]);
+    }
+}
+
+TEST(a_growing_store_takes_nothing_from_clients_but_a_lower_limit_does)
+{
+    memory = (struct client_memory){0};
+    set_limit(1600, 0);
+    memory.measured_bytes = memory.held_bytes = 800 * MIB;
+    set_limit(1600, 1000);
+    assert_int_equal(allowed_mib(), 900);
+
+    memory.measured_bytes = memory.held_bytes = 300 * MIB;
+    set_limit(1600, 1000);
+    assert_int_equal(allowed_mib(), 400);
+
+    set_limit(1500, 1000);
+    assert_int_equal(allowed_mib(), 125);
+}
+
+/* ---- a node whose memory is measured ---- */
+
+static uint64_t fixture_bytes;                     /* what the test had allocated before its clients came */
+static uint64_t foreign_bytes;                     /* memory that closing connections doesn't free */
+static uint64_t hidden_bytes[CLIENTS_SOCKETS_MAX]; /* for each open connection, memory that its rough figure misses */
+
+static uint64_t allocated_bytes(void *user)
+{
+    (void)user;
+    uint64_t bytes = mem_used_bytes() - fixture_bytes + foreign_bytes;
+    for (uint32_t i = 0; i < fixture.socket_count; i++) bytes += fixture.sockets[i].open ? hidden_bytes[i] : 0;
+    return bytes;
+}
+
+/* The budget is 24 MiB, and the minimum 2 MiB. A client whose certificate names root is a user. */
+static int open_node(void **state)
+{
+    (void)state;
+    clients_open(&fixture, 1024 * MIB);
+    fixture.config.memory_limit_bytes = 32 * MIB;
+    fixture.config.value_bytes_max = 512 * KIB;
+    fixture.config.certificates_name_users = true;
+    enable_users();
+
+    fixture_bytes = mem_used_bytes() - store_memory_bytes(fixture_store(&fixture.node));
+    foreign_bytes = 0;
+    memset(hidden_bytes, 0, sizeof hidden_bytes);
+    fixture.ports.allocated_bytes = allocated_bytes;
+    return 0;
+}
+
+static void assert_within_budget(void)
+{
+    assert_in_range(fixture.node.api.memory.measured_bytes, 0, 25 * MIB);
+    connections_check_invariants(fixture.clients);
+}
+
+static uint32_t closed_count(void)
+{
+    return (uint32_t)fixture.node.host.rejections.totals[LIMIT_MEMORY];
+}
+
+static struct client_socket *connect_user(void)
+{
+    struct client_socket *socket = clients_connect(&fixture);
+    socket->common_name = "root";
+    return socket;
+}
+
+static void assert_is_served(struct client_socket *socket)
+{
+    socket_say_text(socket, GET_K);
+    clients_settle(&fixture);
+    assert_non_null(strstr(socket_take(socket), "HTTP/1.1 404"));
+}
+
+static struct client_socket *connect_grpc_user(void)
+{
+    struct client_socket *socket = connect_silent();
+    socket->common_name = "root";
+    open_windows(socket);
+    return socket;
+}
+
+static void connect_crowd(uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        watch_by_grpc(connect_grpc_user(), 1, "k");
+        clients_settle(&fixture);
+    }
+}
+
+static uint64_t watcher_count(void)
+{
+    return watch_watcher_count(kv_watch_registry(fixture.node.kv));
+}
+
+/* Sends 500 more requests for a watch on stream 1. */
+static void leak_watches(struct client_socket *socket)
+{
+    static const uint8_t create[] = {0x0a, 0x03, 0x0a, 0x01, 'x'};
+    struct buffer frames = {0};
+    for (unsigned i = 0; i < 500; i++) frame_append_message(&frames, 1, bytes_of(create, sizeof create), false);
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    clients_settle(&fixture);
+}
+
+TEST_WITH(test_a_client_that_leaks_watches_is_closed, open_node, close_fixture)
+{
+    connect_crowd(400);
+    struct client_socket *leaker = connect_grpc_user();
+    watch_by_grpc(leaker, 1, "x");
+    while (fixture.node.host.rejections.totals[LIMIT_WATCHES] == 0) leak_watches(leaker);
+    assert_within_budget();
+
+    /* An honest watch waits, too, but only until the next sweep. */
+    uint64_t before = watcher_count();
+    connect_crowd(1);
+    assert_int_equal(watcher_count(), before);
+    clients_wait(&fixture, 1);
+    assert_true(leaker->reset);
+    assert_int_equal(closed_count(), 1);
+    assert_int_equal(watcher_count(), 401);
+}
+
+/* A leak of connections looks the same. */
+TEST_WITH(test_a_crowd_that_does_not_fit_spares_the_active_client, open_node, close_fixture)
+{
+    struct client_socket *active = connect_user();
+    for (unsigned i = 0; i < 100; i++) {
+        assert_is_served(active);
+        connect_crowd(10);
+        assert_within_budget();
+    }
+    clients_wait(&fixture, 1);
+    assert_true(active->open && !fixture.sockets[1].open);
+    assert_in_range(watcher_count(), 500, 900);
+    assert_int_equal(watcher_count() + closed_count(), 1000);
+}
+
+/* The rough figures miss the memory altogether, and rank an innocent connection first. */
+TEST_WITH(test_a_wrong_ranking_costs_only_a_connection, open_node, close_fixture)
+{
+    struct client_socket *hog = connect_grpc_user(), *large = connect_grpc_user();
+    watch_by_grpc(hog, 1, "x");
+    watch_by_grpc(large, 1, "x");
+    leak_watches(hog);
+    for (unsigned i = 0; i < 3; i++) leak_watches(large);
+    connect_crowd(100);
+
+    while (hog->open) {
+        hidden_bytes[0] += MIB;
+        assert_is_served(connect_user());
+        assert_within_budget();
+    }
+    assert_true(large->reset);
+    assert_int_equal(closed_count(), 2);
+}
+
+TEST_WITH(test_hidden_memory_is_found_below_the_minimum, open_node, close_fixture)
+{
+    struct client_socket *small = connect_user(), *hog = connect_grpc_user();
+    assert_is_served(small);
+    watch_by_grpc(hog, 1, "x");
+    leak_watches(hog);
+
+    hidden_bytes[1] = 30 * MIB;
+    assert_is_served(small);
+    assert_true(hog->reset && small->open);
+    assert_within_budget();
+}
+
+TEST_WITH(test_closing_stops_if_it_frees_nothing, open_node, close_fixture)
+{
+    connect_crowd(20);
+    foreign_bytes = 27 * MIB; /* the log may take this much more than the budget */
+    clients_wait(&fixture, 2);
+    assert_int_equal(closed_count(), 0);
+
+    foreign_bytes = 500 * MIB;
+    clients_wait(&fixture, 10);
+    connect_crowd(20);
+    clients_wait(&fixture, 10);
+    assert_int_equal(closed_count(), 1);
+    assert_int_equal(watcher_count(), 39);
+
+    /* The budget doesn't stay that high. */
+    foreign_bytes = 0;
+    clients_wait(&fixture, 1);
+    connect_crowd(900);
+    assert_within_budget();
+}
+
+TEST_WITH(test_guests_give_way_and_delay_no_watch, open_node, close_fixture)
+{
+    connect_crowd(300);
+    for (unsigned i = 0; i < 660; i++) {
+        connect_silent();
+        assert_within_budget();
+    }
+    assert_true(closed_count() > 100);
+    for (unsigned i = 0; i < 300; i++) assert_true(fixture.sockets[i].open);
+
+    connect_crowd(50);
+    assert_int_equal(watcher_count(), 350);
+    assert_int_equal(fixture.node.host.rejections.totals[LIMIT_WATCHES], 0);
+}
+
+TEST_WITH(test_probes_get_through_while_users_have_all_memory, open_node, close_fixture)
+{
+    while (closed_count() == 0) connect_crowd(1);
+    struct client_socket *probe = clients_connect(&fixture);
+    connect_crowd(50);
+    clients_wait(&fixture, 1);
+    socket_say_text(probe, "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n");
+    clients_settle(&fixture);
+    assert_non_null(strstr(socket_take(probe), "HTTP/1.1 200"));
+}
+
+/* Their unread events are in the kernel, where the allocator doesn't see them. */
+TEST_WITH(test_clients_that_do_not_read_go_before_a_larger_one, open_node, close_fixture)
+{
+    static const uint8_t value[20 * KIB];
+    struct client_socket *large = connect_grpc_user();
+    watch_by_grpc(large, 1, "x");
+    for (unsigned i = 0; i < 10; i++) leak_watches(large);
+    connect_crowd(200);
+    for (unsigned i = 1; i <= 100; i++) socket_read(&fixture.sockets[i], 0);
+    for (unsigned i = 1; i <= 100; i++) fixture.sockets[i].kernel_bytes = KIB;
+    fixture_put(&fixture.node, bytes_of_string("k"), bytes_of(value, sizeof value));
+    clients_wait(&fixture, 3);
+    assert_int_equal(closed_count(), 0);
+
+    for (unsigned i = 1; i <= 100; i++) fixture.sockets[i].kernel_bytes = 200 * KIB;
+    clients_wait(&fixture, 1);
+    assert_within_budget();
+    assert_in_range(closed_count(), 10, 60);
+    assert_true(large->open);
+    for (unsigned i = 101; i <= 200; i++) assert_true(fixture.sockets[i].open);
+}
+
+TEST_WITH(test_an_unread_range_does_not_keep_its_request, open_node, close_fixture)
+{
+    static const uint8_t padding[15000];
+    struct client_socket *socket = connect_silent();
+    socket->common_name = "root";
+    fixture_put(&fixture.node, bytes_of_string("k"), bytes_of_string("v"));
+    for (uint32_t i = 0; i < 200; i++) {
+        struct buffer message = {0};
+        protobuf_append_bytes(&message, 1, bytes_of_string("k"));
+        protobuf_append_bytes(&message, 99, bytes_of(padding, sizeof padding));
+        call(socket, 2 * i + 1, "/etcdserverpb.KV/RangeStream", &message, true);
+        clients_settle(&fixture);
+    }
+    assert_true(socket->open);
+    assert_in_range(fixture.node.api.memory.measured_bytes, 1, 200 * sizeof padding / 2);
+}
+
+/* ---- large requests take turns ---- */
+
+enum { UPLOADER_COUNT = 10, TURN_COUNT = 4, PART_COUNT = 30 };
+static const uint8_t part[16000];
+
+static void begin_http1_upload(struct client_socket *socket, const char *length_header)
+{
+    struct buffer head = {0};
+    buffer_append_format(&head, "PUT /v1/data/large HTTP/1.1\r\nHost: h\r\n%s", length_header);
+    socket_send(socket, buffer_bytes(&head));
+    buffer_free(&head);
+    clients_settle(&fixture);
+}
+
+static uint32_t paused_count(void)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < fixture.socket_count; i++) count += fixture.sockets[i].open && fixture.sockets[i].paused;
+    return count;
+}
+
+#define LENGTH_HEADER "Content-Length: 480000\r\nExpect: 100-continue\r\n\r\n"
+
+TEST_WITH(test_http1_uploads_take_turns, open_node, close_fixture)
+{
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(connect_user(), LENGTH_HEADER);
+    assert_int_equal(paused_count(), UPLOADER_COUNT - TURN_COUNT);
+    assert_string_equal(socket_take(&fixture.sockets[TURN_COUNT]), "");
+    assert_is_served(connect_user());
+
+    /* Together they take longer than one request may. The wait doesn't count. */
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
+        struct client_socket *socket = &fixture.sockets[i];
+        assert_non_null(strstr(socket_take(socket), "100 Continue"));
+        for (unsigned j = 0; j < PART_COUNT; j++) socket_send(socket, bytes_of(part, sizeof part));
+        assert_int_equal(paused_count(), saturating_excess(UPLOADER_COUNT - TURN_COUNT, i));
+        clients_settle(&fixture);
+        assert_non_null(strstr(socket_take(socket), "HTTP/1.1 200"));
+        clients_wait(&fixture, 2);
+        connections_check_invariants(fixture.clients);
+    }
+}
+
+TEST_WITH(test_a_stalled_upload_loses_its_turn, open_node, close_fixture)
+{
+    /* A chunked body may become as large as any, so it leaves no room for another upload. */
+    struct client_socket *stalled = connect_user(), *gone = connect_user();
+    begin_http1_upload(stalled, "Transfer-Encoding: chunked\r\n\r\n10000\r\n");
+    begin_http1_upload(gone, "Content-Length: 1000000\r\n\r\n");
+    assert_true(!stalled->paused && gone->paused);
+    socket_leave(gone);
+
+    struct client_socket *next = connect_user();
+    begin_http1_upload(next, "Content-Length: 1000000\r\n\r\n");
+    assert_true(next->paused);
+    clients_wait(&fixture, 11);
+    assert_non_null(strstr(socket_take(stalled), "HTTP/1.1 408"));
+    assert_true(next->open && !next->paused);
+}
+
+TEST_WITH(test_guests_take_no_turns_from_users, open_node, close_fixture)
+{
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(clients_connect(&fixture), LENGTH_HEADER);
+    begin_http1_upload(connect_user(), LENGTH_HEADER);
+    assert_int_equal(paused_count(), 0);
+}
+
+static bool has_received(const struct client_socket *socket, const char *line)
+{
+    struct buffer lines = {0};
+    describe(socket, &lines);
+    bool has = strstr((const char *)lines.data, line) != NULL;
+    buffer_free(&lines);
+    return has;
+}
+
+/* Sends bytes `from` up to `to` of a Put of 480 kB on stream 1. */
+static void send_put(struct client_socket *socket, size_t from, size_t to)
+{
+    static const uint8_t value[PART_COUNT * sizeof part];
+    struct buffer message = {0}, frames = {0};
+    buffer_append(&message, part, GRPC_PREFIX_BYTES);
+    protobuf_append_bytes(&message, 1, bytes_of_string("large"));
+    protobuf_append_bytes(&message, 2, bytes_of(value, sizeof value));
+    grpc_frame_prefix(message.data, (uint32_t)(message.size - GRPC_PREFIX_BYTES));
+
+    if (from == 0) frame_append_call(&frames, 1, "/etcdserverpb.KV/Put", NULL);
+    for (size_t end = min_u64(to, message.size), size; from < end; from += size) {
+        size = min_u64(sizeof part, end - from);
+        frame_append(&frames, FRAME_DATA, from + size == message.size, 1, bytes_of(message.data + from, size));
+    }
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    buffer_free(&message);
+}
+
+TEST_WITH(test_grpc_uploads_take_turns_until_their_results, open_node, close_fixture)
+{
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
+        struct client_socket *socket = connect_grpc_user();
+        socket->discards = false;
+        send_put(socket, 0, sizeof part);
+        clients_settle(&fixture);
+        assert_int_equal(has_received(socket, "WINDOW_UPDATE 1"), i < TURN_COUNT);
+    }
+
+    /* A small request on a waiting connection is served. */
+    struct client_socket *last = &fixture.sockets[UPLOADER_COUNT - 1];
+    get_by_grpc(last, 3, "k");
+    clients_settle(&fixture);
+    assert_true(has_received(last, "HEADERS 3 END_STREAM grpc-status=0"));
+
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
+        send_put(&fixture.sockets[i], sizeof part, SIZE_MAX);
+        connections_flush(fixture.clients);
+        bool has_next = i + TURN_COUNT < UPLOADER_COUNT;
+        if (has_next) assert_false(has_received(&fixture.sockets[i + TURN_COUNT], "WINDOW_UPDATE 1"));
+
+        clients_settle(&fixture);
+        assert_true(has_received(&fixture.sockets[i], "HEADERS 1 END_STREAM grpc-status=0"));
+        if (has_next) assert_true(has_received(&fixture.sockets[i + TURN_COUNT], "WINDOW_UPDATE 1"));
+        clients_wait(&fixture, 2);
+        connections_check_invariants(fixture.clients);
+    }
+}

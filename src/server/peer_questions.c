@@ -6,7 +6,6 @@
 static void remove_question(struct peer_questions *questions, uint32_t index)
 {
     struct peer_question *question = &questions->items[index];
-    buffer_free(&question->text);
     buffer_free(&question->responses);
     questions->count--;
     memmove(question, question + 1, (questions->count - index) * sizeof *question);
@@ -14,18 +13,17 @@ static void remove_question(struct peer_questions *questions, uint32_t index)
 
 void peer_questions_free(struct peer_questions *questions)
 {
-    while (questions->count > 0) remove_question(questions, 0);
+    while (questions->count > 0) remove_question(questions, questions->count - 1);
+    mem_free(questions->items);
 }
 
-enum error peer_questions_add(struct peer_questions *questions, uint64_t number, struct bytes text, time_ns now)
+void peer_questions_add(struct peer_questions *questions, uint64_t number, struct bytes text, time_ns now)
 {
     CHECK(text.size <= PEER_QUESTION_BYTES_MAX);
-    if (questions->count == PEER_QUESTIONS_MAX) return ERR_OVERLOADED;
-
-    struct peer_question *question = &questions->items[questions->count++];
-    *question = (struct peer_question){.number = number, .deadline = now + PEER_QUESTIONS_TIMEOUT};
-    buffer_set(&question->text, text);
-    return ERR_OK;
+    struct peer_question question = {.number = number};
+    question.awaited_count = questions->send(questions->user, number, text, question.awaited);
+    question.deadline = question.awaited_count > 0 ? now + PEER_QUESTIONS_TIMEOUT : now;
+    MEM_APPEND(questions->items, questions->count, questions->capacity, question);
 }
 
 void peer_questions_receive(struct peer_questions *questions, uint64_t number, member_id from, struct bytes response)
@@ -56,15 +54,7 @@ bool peer_questions_poll(struct peer_questions *questions, time_ns now, struct k
 {
     for (uint32_t i = 0; i < questions->count; i++) {
         struct peer_question *question = &questions->items[i];
-        if (!question->is_sent && !timer_is_running(questions->pause, now)) {
-            question->is_sent = true;
-            question->awaited_count =
-                questions->send(questions->user, question->number, buffer_bytes(&question->text), question->awaited);
-            timer_set(&questions->pause, now + PEER_QUESTIONS_INTERVAL);
-        }
-
-        bool is_complete = question->is_sent && question->awaited_count == 0;
-        if (!is_complete && now < question->deadline) continue;
+        if (question->awaited_count > 0 && now < question->deadline) continue;
         *out = result_of_question(question);
         remove_question(questions, i);
         return true;
@@ -74,7 +64,7 @@ bool peer_questions_poll(struct peer_questions *questions, time_ns now, struct k
 
 time_ns peer_questions_deadline(const struct peer_questions *questions)
 {
-    if (questions->count == 0) return TIME_NS_NEVER;
-    time_ns timeout = questions->items[0].deadline;
-    return questions->items[questions->count - 1].is_sent ? timeout : time_earlier(timeout, questions->pause.at);
+    time_ns deadline = TIME_NS_NEVER;
+    for (uint32_t i = 0; i < questions->count; i++) deadline = time_earlier(deadline, questions->items[i].deadline);
+    return deadline;
 }

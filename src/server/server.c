@@ -184,8 +184,10 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     if (request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD) {
         return send_to_passwords(server, number, request);
     }
-    if (request->wait == API_ASK_PEERS)
-        return peer_questions_add(&server->questions, number, request->key, now_of(server));
+    if (request->wait == API_ASK_PEERS) {
+        peer_questions_add(&server->questions, number, request->key, now_of(server));
+        return ERR_OK;
+    }
     enum error unavailable = replog_unavailable_error(server->api.replog);
     if (unavailable != ERR_OK) {
         if (request->command != NULL) entry_unref(request->command);

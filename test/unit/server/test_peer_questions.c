@@ -24,7 +24,7 @@ TEST(a_question_ends_with_the_first_response_of_each_member_that_was_asked)
     unsigned sent_count = 0;
     struct peer_questions questions = {.send = ask_two_and_three, .user = &sent_count};
     struct kv_result result;
-    assert_int_equal(peer_questions_add(&questions, 7, bytes_of_string("who?"), 0), ERR_OK);
+    peer_questions_add(&questions, 7, bytes_of_string("who?"), 0);
     assert_false(peer_questions_poll(&questions, 0, &result));
 
     peer_questions_receive(&questions, 7, 3, bytes_of_string("three"));
@@ -41,30 +41,28 @@ TEST(a_question_ends_with_the_first_response_of_each_member_that_was_asked)
     assert_int_equal(sent_count, 1);
     assert_int_equal(peer_questions_deadline(&questions), TIME_NS_NEVER);
     kv_outcome_free(result.outcome);
+    peer_questions_free(&questions);
 }
 
-TEST(questions_are_limited_and_paced_but_wait_for_a_frozen_member_together)
+TEST(any_number_of_questions_wait_for_a_frozen_member_together)
 {
     unsigned sent_count = 0;
     struct peer_questions questions = {.send = ask_two_and_three, .user = &sent_count};
     struct kv_result result;
-    for (unsigned i = 0; i <= PEER_QUESTIONS_MAX; i++) {
-        enum error expected = i < PEER_QUESTIONS_MAX ? ERR_OK : ERR_OVERLOADED;
-        assert_int_equal(peer_questions_add(&questions, i, bytes_of_string("who?"), 0), expected);
-    }
-    for (unsigned i = 0; i < PEER_QUESTIONS_MAX; i++) {
-        assert_int_equal(peer_questions_deadline(&questions), i * PEER_QUESTIONS_INTERVAL);
-        assert_false(peer_questions_poll(&questions, i * PEER_QUESTIONS_INTERVAL, &result));
+    for (unsigned i = 0; i < 100; i++) {
+        peer_questions_add(&questions, i, bytes_of_string("who?"), 0);
+        assert_false(peer_questions_poll(&questions, 0, &result));
         assert_int_equal(sent_count, i + 1);
         peer_questions_receive(&questions, i, 2, bytes_of_string("two"));
     }
 
     assert_int_equal(peer_questions_deadline(&questions), PEER_QUESTIONS_TIMEOUT);
-    for (unsigned i = 0; i < PEER_QUESTIONS_MAX; i++) {
+    for (unsigned i = 0; i < 100; i++) {
         assert_true(peer_questions_poll(&questions, PEER_QUESTIONS_TIMEOUT, &result));
         assert_int_equal(result.error, ERR_OK);
         assert_true(has_response(&result, 2, "two"));
         assert_false(has_response(&result, 3, ""));
         kv_outcome_free(result.outcome);
     }
+    peer_questions_free(&questions);
 }

@@ -49,7 +49,7 @@ static const char *advice_of(enum error error)
         [ERR_BAD_HTTP_VERSION] = "; use HTTP/1.0 or HTTP/1.1",
         [ERR_UNSUPPORTED] = "; the only supported transfer coding is chunked",
         [ERR_NOT_READY] = "; see the node's log for details",
-        [ERR_OVERLOADED] = "; retry shortly, or try another node",
+        [ERR_OVERLOADED] = ": requests that wait for the cluster have filled their part of this node's memory",
         [ERR_NO_LEADER] = "; retry shortly, or try another node",
         [ERR_SHUTTING_DOWN] = "; try another node",
         [ERR_TIMEOUT] = "; read the key to check whether the write was applied",
@@ -93,7 +93,8 @@ enum api_wait api_fail_uncounted(const struct api_call *call, enum error error, 
     struct buffer text = {0};
     if (why != NULL && why->size > 0) return write_error_response(call, error, NULL, why);
     buffer_append_string(&text, error_text(error));
-    buffer_append_string(&text, advice_of(error));
+    bool is_login = error == ERR_OVERLOADED && call->awaited_request.caller.problem == error;
+    buffer_append_string(&text, is_login ? ": too many passwords are waiting to be checked" : advice_of(error));
     return write_error_response(call, error, NULL, &text);
 }
 

@@ -129,9 +129,9 @@ struct api_snapshot_chunk {
     uint32_t omitted_quota_count; /* prefix quotas that the format can't hold */
 };
 struct api_snapshots {
-    /* `open` starts a download of the applied state, or fails with ERR_OVERLOADED if there are too many. `next` does a
-       step of work. Its errors are final, and those of kv_backup_error. */
-    enum error (*open)(void *host, struct api_snapshot_kind kind, struct snapshot_download **out);
+    /* `open` starts a download of the applied state. `next` does a step of work. Its errors are final, and those of
+       kv_backup_error. */
+    struct snapshot_download *(*open)(void *host, struct api_snapshot_kind kind);
     enum error (*next)(struct snapshot_download *download, struct api_snapshot_chunk *out);
     void (*close)(struct snapshot_download *download);
 };
@@ -286,7 +286,7 @@ bool api_response_fits(const struct api *api, const struct txn_response *respons
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change);
 /* Finds a member's response in the result of API_ASK_PEERS; `out` borrows from the result. Returns false if the member
    wasn't asked, or didn't respond in time (server/peer_questions.h). The result's error is ERR_OK even then. It is
-   ERR_OVERLOADED if too many calls ask at once, and ERR_WITNESS on a witness. */
+   ERR_WITNESS on a witness. */
 bool api_peer_response(const struct kv_result *result, member_id member, struct bytes *out);
 /* Builds the text of such a result's outcome. */
 void api_append_peer_response(struct buffer *responses, member_id member, struct bytes response);

@@ -33,6 +33,7 @@ struct client_memory {
     uint64_t measured_bytes;
     uint64_t held_bytes;
     uint64_t buffered_bytes; /* the part of held_bytes that is requests and responses */
+    uint64_t backup_bytes;   /* allocated memory that counts as the store's (server/snapshot_download.h) */
 
     /* These follow from the limit. */
     uint64_t process_bytes;

@@ -35,7 +35,7 @@
 
 static uint64_t store_bytes_of(const struct api *api)
 {
-    return api_has_store(api) ? store_memory_bytes(kv_store(api->kv)) : 0;
+    return api_has_store(api) ? store_memory_bytes(kv_store(api->kv)) + api->memory.backup_bytes : 0;
 }
 
 /* Updates the measured memory, and returns the excess. */

@@ -11,6 +11,8 @@
 
 struct snapshot_download {
     struct snapshot_downloads *downloads;
+    LIST_ENTRY(snapshot_download) in_all;
+    int64_t memory_bytes; /* what its steps have allocated and kept */
     enum { DOWNLOAD_READING, DOWNLOAD_CONVERTING, DOWNLOAD_COMPLETE } phase;
     struct kv_backup *backup;
     struct etcd_db_writer *etcd_db; /* NULL if the native format is sent */
@@ -25,18 +27,23 @@ static void download_on_record(void *user, const struct store_record *record)
     etcd_db_writer_add_record(user, record);
 }
 
-static enum error download_open(void *host, struct api_snapshot_kind kind, struct snapshot_download **out)
+static void update_backup_bytes(struct snapshot_downloads *downloads)
+{
+    int64_t largest_bytes = 0;
+    const struct snapshot_download *download;
+    LIST_FOREACH (download, &downloads->all, in_all) largest_bytes = MAX(largest_bytes, download->memory_bytes);
+    downloads->api->memory.backup_bytes = (uint64_t)largest_bytes;
+}
+
+static struct snapshot_download *download_open(void *host, struct api_snapshot_kind kind)
 {
     struct snapshot_downloads *downloads = host;
     const struct api *api = downloads->api;
-    if (downloads->count == SNAPSHOT_DOWNLOADS_MAX) return ERR_OVERLOADED;
-    if (!kind.own_format && downloads->etcd_count == SNAPSHOT_ETCD_DOWNLOADS_MAX) return ERR_OVERLOADED;
-    downloads->count++;
-    downloads->etcd_count += !kind.own_format;
-
-    struct snapshot_download *download = *out = mem_alloc(sizeof *download);
+    struct snapshot_download *download = mem_alloc(sizeof *download);
     *download = (struct snapshot_download){
         .downloads = downloads, .size_bytes = kv_snapshot_estimate_bytes(api->kv), .sha = digest_new_sha256()};
+    LIST_INSERT_HEAD(&downloads->all, download, in_all);
+
     struct kv_backup_options options = {.has_users = kind.has_users};
     while (options.snapshot_id == 0) api->entropy(api->user, &options.snapshot_id, sizeof options.snapshot_id);
     if (!kind.own_format) {
@@ -50,7 +57,7 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, struc
         logger_warn(downloads->logger, "a client is saving a snapshot in etcd's format, which omits prefix quotas",
                     "quotas=%" PRIu32 " remedy=\"%s\"", quota_count, "`coracle backup` keeps them");
     }
-    return ERR_OK;
+    return download;
 }
 
 static void download_step_native(struct snapshot_download *download)
@@ -92,7 +99,10 @@ static enum error download_next(struct snapshot_download *download, struct api_s
         digest_get(download->sha, digest, sizeof digest);
         buffer_append(&download->data, digest, sizeof digest);
     } else if (download->etcd_db != NULL) {
+        int64_t before_bytes = mem_thread_bytes();
         error = download_step_etcd(download);
+        download->memory_bytes += mem_thread_bytes() - before_bytes;
+        update_backup_bytes(download->downloads);
     } else {
         download_step_native(download);
     }
@@ -109,8 +119,8 @@ static enum error download_next(struct snapshot_download *download, struct api_s
 
 static void download_close(struct snapshot_download *download)
 {
-    download->downloads->count--;
-    download->downloads->etcd_count -= download->etcd_db != NULL;
+    LIST_REMOVE(download, in_all);
+    update_backup_bytes(download->downloads);
     etcd_db_writer_free(download->etcd_db);
     kv_backup_close(download->backup);
     buffer_free(&download->data);

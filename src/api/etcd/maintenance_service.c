@@ -397,9 +397,8 @@ static enum error snapshot_begin_download(struct snapshot_call *call, enum error
     if (!api_has_store(api)) return ERR_NOT_READY;
 
     call->kind.has_users = may_see_users(&call->stream);
-    error = api->snapshots->open(api->snapshots_host, call->kind, &call->download);
-    if (error == ERR_OVERLOADED) api_count_rejection(api, call->stream.caller.load, LIMIT_SNAPSHOTS);
-    return error;
+    call->download = api->snapshots->open(api->snapshots_host, call->kind);
+    return ERR_OK;
 }
 
 static void snapshot_fail_download(struct snapshot_call *call, enum error error)

@@ -5,7 +5,9 @@
 /* A client's lead is limited, so that another one soon replaces it once it has stopped. */
 #define VOTES_MAX 100u
 
-#define SPREAD_CLIENTS "add memory, spread the clients over more members, or, if it is set, raise "
+#define SPREAD_CLIENTS                                                                                                 \
+    "fix the client if it leaks or doesn't read; otherwise add memory, spread the clients over more members, or, if "  \
+    "it is set, raise "
 
 static const struct {
     const char *name;
@@ -31,7 +33,8 @@ static const struct {
     [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops", "", ""},
     [LIMIT_COST] = {"cost", "read or change fewer keys in one request", "", ""},
     [LIMIT_STREAMS] = {"streams", "use more connections or, if it is set, raise --max-concurrent-streams", "", ""},
-    [LIMIT_SNAPSHOTS] = {"snapshots", "download fewer snapshots at once, and read them faster", "", ""},
+    [LIMIT_SNAPSHOTS] = {"snapshots", "read the snapshot faster, or add memory for the history that it holds back", "",
+                         ""},
     [LIMIT_HANDSHAKES] = {"handshakes", "keep connections open, and block hosts that don't finish their TLS handshakes",
                           "", ""},
 };

@@ -21,16 +21,13 @@ struct snapshot_download {
 static struct fixture fixture;
 static struct fake_carrier carrier;
 static struct snapshot_download host;
-static enum error open_error;
 
-static enum error open_download(void *user, struct api_snapshot_kind kind, struct snapshot_download **out)
+static struct snapshot_download *open_download(void *user, struct api_snapshot_kind kind)
 {
     assert_false(kind.own_format);
     struct snapshot_download *copy = user;
     *copy = (struct snapshot_download){0};
-    if (open_error != ERR_OK) return open_error;
-    *out = copy;
-    return ERR_OK;
+    return copy;
 }
 
 static void close_download(struct snapshot_download *copy)
@@ -75,7 +72,6 @@ static void begin(void)
     fixture_open(&fixture);
     fixture.api.snapshots = &snapshots;
     fixture.api.snapshots_host = &host;
-    open_error = ERR_OK;
     fake_carrier_open(&carrier, &fixture.api, METHOD);
     fake_carrier_send(&carrier, &(struct buffer){.data = NULL});
     assert_int_equal(carrier.request_count, 1);
@@ -176,12 +172,6 @@ TEST(test_failures)
     begin();
     fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
     assert_string_equal(carrier.text, "etcdserver: no leader");
-    end();
-
-    begin();
-    open_error = ERR_OVERLOADED;
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
-    assert_int_equal(carrier.status, GRPC_RESOURCE_EXHAUSTED);
     end();
 
     begin();

@@ -50,13 +50,19 @@
 static struct clients_fixture fixture;
 
 /* There is no snapshot. test_snapshot_download.c checks the steps of a download. */
-static enum error open_snapshot(void *host, struct api_snapshot_kind kind, struct snapshot_download **out)
+static struct snapshot_download *open_snapshot(void *host, struct api_snapshot_kind kind)
 {
-    (void)host, (void)kind, (void)out;
+    (void)host, (void)kind;
+    return NULL;
+}
+
+static enum error fail_snapshot(struct snapshot_download *download, struct api_snapshot_chunk *out)
+{
+    (void)download, (void)out;
     return ERR_NOT_READY;
 }
 
-static const struct api_snapshots snapshots = {.open = open_snapshot};
+static const struct api_snapshots snapshots = {.open = open_snapshot, .next = fail_snapshot};
 
 /* ---- the store ---- */
 

@@ -6,6 +6,7 @@
 #include "../api/fixture.h"
 #include "../unit.h"
 #include "base/digest.h"
+#include "base/mem.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/kv_internal.h"
 #include "kv/kv_snapshot.h"
@@ -46,9 +47,9 @@ static void begin(void)
     rewrite_keys('a');
 }
 
-static enum error open_download(bool own_format, struct snapshot_download **out)
+static struct snapshot_download *open_download(bool own_format)
 {
-    return functions->open(&downloads, (struct api_snapshot_kind){.own_format = own_format, .has_users = true}, out);
+    return functions->open(&downloads, (struct api_snapshot_kind){.own_format = own_format, .has_users = true});
 }
 
 struct content {
@@ -95,8 +96,7 @@ TEST(test_writes_and_compactions_between_the_steps_do_not_show)
     for (int own_format = 0; own_format <= 1; own_format++) {
         begin();
         for (uint64_t id = 1; id <= LEASE_COUNT; id++) store_lease_grant(fixture_store(&fixture), id, 60);
-        struct snapshot_download *download;
-        assert_int_equal(open_download(own_format, &download), ERR_OK);
+        struct snapshot_download *download = open_download(own_format);
         struct buffer file = {0};
         struct api_snapshot_chunk chunk = {0};
         for (unsigned step = 0; !chunk.is_digest; step++) {
@@ -122,9 +122,8 @@ TEST(test_a_stalled_download_ends_only_when_memory_runs_out)
 {
     begin();
     fixture.kv->memory.measured.limit_bytes = 3 * store_memory_bytes(fixture_store(&fixture));
-    struct snapshot_download *download;
     struct api_snapshot_chunk chunk;
-    assert_int_equal(open_download(false, &download), ERR_OK);
+    struct snapshot_download *download = open_download(false);
     rewrite_keys('b');
     assert_int_equal(functions->next(download, &chunk), ERR_OK);
 
@@ -139,9 +138,8 @@ TEST(test_a_stalled_download_ends_only_when_memory_runs_out)
 TEST(test_the_store_is_released_during_a_download)
 {
     begin();
-    struct snapshot_download *download;
     struct api_snapshot_chunk chunk;
-    assert_int_equal(open_download(false, &download), ERR_OK);
+    struct snapshot_download *download = open_download(false);
     assert_int_equal(functions->next(download, &chunk), ERR_OK);
     lessor_stop(fixture.kv);
     while (!kv_machine.restore.release(fixture.kv)) continue;
@@ -150,18 +148,20 @@ TEST(test_the_store_is_released_during_a_download)
     fixture_close(&fixture);
 }
 
-TEST(test_limits)
+TEST(test_any_number_may_run_and_the_largest_counts_as_the_store)
 {
     begin();
-    struct snapshot_download *open[SNAPSHOT_DOWNLOADS_MAX], *more;
-    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) {
-        bool own_format = i >= SNAPSHOT_ETCD_DOWNLOADS_MAX;
-        if (own_format) assert_int_equal(open_download(false, &more), ERR_OVERLOADED);
-        assert_int_equal(open_download(own_format, &open[i]), ERR_OK);
+    struct snapshot_download *running[20];
+    struct api_snapshot_chunk chunk;
+    uint64_t before_bytes = mem_used_bytes();
+    for (size_t i = 0; i < ARRAY_COUNT(running); i++) {
+        running[i] = open_download(false);
+        assert_int_equal(functions->next(running[i], &chunk), ERR_OK);
     }
-    assert_int_equal(open_download(true, &more), ERR_OVERLOADED);
-    functions->close(open[0]);
-    assert_int_equal(open_download(false, &open[0]), ERR_OK);
-    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) functions->close(open[i]);
+    uint64_t each_bytes = (mem_used_bytes() - before_bytes) / ARRAY_COUNT(running);
+    assert_in_range(fixture.api.memory.backup_bytes, each_bytes / 4, each_bytes);
+
+    for (size_t i = 0; i < ARRAY_COUNT(running); i++) functions->close(running[i]);
+    assert_int_equal(fixture.api.memory.backup_bytes, 0);
     fixture_close(&fixture);
 }

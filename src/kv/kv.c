@@ -129,7 +129,7 @@ struct kv_status kv_status(const struct kv *kv)
         .memory_limit_bytes = kv->memory.measured.limit_bytes,
         .memory_used_bytes = kv->memory.used_bytes,
         .memory_overflow_bytes = kv->memory.measured.overflow_bytes,
-        .memory_is_full = kv->time->memory.level == MEMORY_FULL,
+        .memory_is_full = kv->time->memory.level >= MEMORY_FULL,
     };
 }
 

@@ -110,16 +110,37 @@ static store_revision archived_revision(const struct kv *kv)
     return (store_revision)revision;
 }
 
-static void policy_log_level(struct kv *kv, bool is_full)
+/* Returns true if the live data puts this member at `level`, which begins at `percent` of the limit. */
+static bool policy_live_data_reaches(const struct kv *kv, enum memory_level level, unsigned percent)
+{
+    const struct store *store = kv->store;
+    uint64_t percent_bytes = kv->memory.measured.limit_bytes / 100;
+    uint64_t old_bytes = unfreed_bytes(store) + store_history_bytes(store);
+    if (kv->time->memory.level < level) return least_bytes_without(store, old_bytes) >= percent * percent_bytes;
+    return probable_bytes_without(store, old_bytes) >= (percent - MEMORY_HYSTERESIS_PERCENT) * percent_bytes;
+}
+
+static enum memory_level policy_level(const struct kv *kv, uint64_t used_bytes)
+{
+    if (policy_live_data_reaches(kv, MEMORY_EXCEEDED, MEMORY_EXCEEDED_PERCENT)) return MEMORY_EXCEEDED;
+    if (policy_live_data_reaches(kv, MEMORY_FULL, MEMORY_FULL_PERCENT)) return MEMORY_FULL;
+    return used_bytes >= TIGHT_PERCENT * (kv->memory.measured.limit_bytes / 100) ? MEMORY_TIGHT : MEMORY_OK;
+}
+
+static void policy_log_level(struct kv *kv, enum memory_level old, enum memory_level new)
 {
     uint64_t limit_bytes = kv->memory.measured.limit_bytes;
-    if (is_full) {
+    if (old < MEMORY_FULL && new >= MEMORY_FULL) {
         logger_warn(kv->logger, "this member's memory is full",
                     "limit_bytes=%" PRIu64 " full_percent=%u remedy=\"delete keys, or give it more memory\"",
                     limit_bytes, MEMORY_FULL_PERCENT);
-    } else {
-        logger_info(kv->logger, "this member has free memory again", "limit_bytes=%" PRIu64, limit_bytes);
     }
+    if (old < MEMORY_EXCEEDED && new == MEMORY_EXCEEDED) {
+        logger_error(kv->logger, "the data exceeds this member's memory limit, so it rejects updates too",
+                     "limit_bytes=%" PRIu64 " remedy=\"delete keys, or give it more memory\"", limit_bytes);
+    }
+    if (old >= MEMORY_FULL && new < MEMORY_FULL)
+        logger_info(kv->logger, "this member has free memory again", "limit_bytes=%" PRIu64, limit_bytes);
 }
 
 static void policy_warn_of_hold(struct kv *kv)
@@ -147,17 +168,12 @@ struct replog_memory memory_policy_check(void *machine)
     uint64_t used_bytes = probable_bytes_without(store, unfreed_bytes(store) - kept_tombstone_bytes(kv));
     policy->used_bytes = used_bytes / MIB * MIB;
 
-    uint64_t old_bytes = unfreed_bytes(store) + store_history_bytes(store);
-    bool was_full = kv->time->memory.level == MEMORY_FULL;
-    bool is_full = was_full ? probable_bytes_without(store, old_bytes) >= MEMORY_RESUME_PERCENT * percent_bytes
-                            : least_bytes_without(store, old_bytes) >= MEMORY_FULL_PERCENT * percent_bytes;
-    if (is_full != was_full) policy_log_level(kv, is_full);
-
-    struct replog_memory state = {.level = MEMORY_OK, .overflows = policy->measured.overflow_bytes > 0};
+    struct replog_memory state = {.level = policy_level(kv, used_bytes),
+                                  .overflows = policy->measured.overflow_bytes > 0};
+    policy_log_level(kv, kv->time->memory.level, state.level);
     if (percent_bytes > 0) state.retained_percent = policy_retained_bytes(kv) / percent_bytes;
     if (state.retained_percent >= RETAINED_PERCENT_HOLDS_ALL) policy_warn_of_hold(kv);
-    if (used_bytes < TIGHT_PERCENT * percent_bytes) return state;
-    state.level = is_full ? MEMORY_FULL : MEMORY_TIGHT;
+    if (state.level == MEMORY_OK) return state;
     /* The request is a revision, so it does no harm if it reaches the leader late or twice. */
     store_revision archived = archived_revision(kv), wanted = policy_revision_for(kv, TIGHT_PERCENT);
     store_revision forced = policy_revision_for(kv, UNARCHIVED_PERCENT);
@@ -185,20 +201,21 @@ static bool txn_has_only_small_updates(const struct store *store, const struct t
     return true;
 }
 
-static bool command_passes_when_full(const struct kv *kv, const struct command *command)
+static bool command_passes_at(const struct kv *kv, const struct command *command, enum memory_level level)
 {
+    if (level < MEMORY_FULL) return true;
     struct caller caller = {.user = command->user, .quiet = true};
     if (kv->users->enabled && permissions_check_admin(kv->users, &caller) == ERR_OK) return true;
 
     struct txn_op op;
     struct txn txn;
-    return command_as_txn(command, &op, &txn) && txn_has_only_small_updates(kv->store, &txn);
+    return level == MEMORY_FULL && command_as_txn(command, &op, &txn) && txn_has_only_small_updates(kv->store, &txn);
 }
 
 enum error memory_policy_check_command(const struct kv *kv, const struct command *command)
 {
-    if (!command_may_grow(command) || replog_cluster_memory(kv->replog).level != MEMORY_FULL) return ERR_OK;
-    if (command_passes_when_full(kv, command)) return ERR_OK;
+    if (!command_may_grow(command) || command_passes_at(kv, command, replog_cluster_memory(kv->replog).level))
+        return ERR_OK;
     PROBE(MEMORY_REJECTED);
     return ERR_NO_MEMORY;
 }

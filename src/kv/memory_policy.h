@@ -10,9 +10,13 @@
  *                                     registered archive still lacks is spared.
  *     75 %           without history  MEMORY_FULL: growth is rejected, until the store is below 72 %.
  *     100 %          with history     The history that an archive lacks is compacted too, down to 95 %.
+ *     100 %          without history  MEMORY_EXCEEDED: all puts are rejected, until the store is below 97 %.
  *
  * Growth means new keys, new leases, and updates that add more than MEMORY_UPDATE_BYTES_MAX to a value. Smaller ones pass,
- * because Kubernetes updates an object in order to delete it. So do root's commands, while authentication is enabled.
+ * because Kubernetes updates an object in order to delete it. But they add up, and a value that is replaced with one of
+ * the same size may compress less. Without MEMORY_EXCEEDED, such updates would overflow until the disk is full.
+ *
+ * Deletes and compactions pass at each level. So do root's commands, while authentication is enabled.
  *
  * Sizes and limits differ between members, so nothing here affects the result of a command. Each member reports its level
  * and the compaction that it wants. The leader acts on its own, and on those of the voters that it needs for a quorum
@@ -24,7 +28,10 @@
 #include "kv/kv.h"
 
 #define MEMORY_FULL_PERCENT 75u
-#define MEMORY_RESUME_PERCENT 72u
+#define MEMORY_EXCEEDED_PERCENT 100u
+/* A level ends this far below its threshold, so that it doesn't come and go with each write. */
+#define MEMORY_HYSTERESIS_PERCENT 3u
+#define MEMORY_RESUME_PERCENT (MEMORY_FULL_PERCENT - MEMORY_HYSTERESIS_PERCENT)
 #define MEMORY_UPDATE_BYTES_MAX 1024u
 
 /* Returns this member's state, for replog_machine.check_memory. Also returns freed memory to the system. */

@@ -108,11 +108,15 @@ class MemoryTest(memory_limits.TestCase):
             self.assertLess(self.fullness(node), 0.1)
             self.assertIn("only because it compresses", self.run_command(node, "doctor").stdout)
             self.assertEqual(node.metrics()["coracle_memory_overflow_bytes"], 0)
-            for key in keys:
-                self.assertEqual(client.request("PUT", f"/v1/data/a/{key}", os.urandom(len(plain))).status, 200)
+            statuses = [client.request("PUT", f"/v1/data/a/{key}", os.urandom(len(plain))).status for key in keys]
+            self.assertEqual(set(statuses), {200, 507})
+            self.assertGreater(statuses.index(507) * len(plain), LIMIT * 9 / 10, "updates pass while memory is only full")
             self.assertEqual(client.request("PUT", "/v1/data/new", b"").status, 507)
         e2e.wait_until(lambda: "new data overflows to the disk" in node.log(), "the log says so")
         self.assertEqual(list(node.data.rglob("*overflow*")), [])
+        self.assertIn("the data exceeds this member's memory limit", node.log())
+        self.assertEqual(self.run_command(node, "del", "a/", "--prefix").returncode, 0)
+        e2e.wait_until_writable(node)
 
     def test_random_history_beside_compressed_data_is_not_compacted_too_far(self):
         (node,) = self.started([LIMIT]).nodes

@@ -96,6 +96,11 @@ class OverflowTest(memory_limits.TestCase):
         self.assertRegex(e2e.coracle("doctor", f"--endpoints={node.endpoint()}").stdout, r"overflow(s|ed)\s+to\s+the\s+disk")
         self.assertEqual(self.retried(node, "PUT", "/v1/data/new", b"").status, 507)
 
+        # Only root may still update keys.
+        for method, body in (("user/add", {"name": "root", "password": "sesame"}), ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
+            self.assertEqual(self.retried(node, "POST", f"/v3/auth/{method}", body).status, 200)
+        for one in cluster.nodes:
+            one.user = "root:sesame"
         updated = set()
 
         def update():
@@ -114,6 +119,7 @@ class OverflowTest(memory_limits.TestCase):
 
         began = time.monotonic()
         self.delete(node, shape)
+        self.assertEqual(self.retried(node, "POST", "/v3/auth/disable", {}).status, 200)
         e2e.wait_until(lambda: self.retried(node, "PUT", "/v1/data/new", b"").status == 200, "a new key is accepted", 600)
         self.compact(node, node.cluster()["revision"])
         for one in cluster.nodes:
@@ -151,7 +157,7 @@ class OverflowTest(memory_limits.TestCase):
                 batch, version = len(versions[shape]) if grows else chance.randrange(len(versions[shape])), chance.randrange(1 << 20)
                 numbers = range(batch * shape.batch_count, (batch + 1) * shape.batch_count)
                 response = self.retried(node, "POST", "/v3/kv/txn", puts(shape, numbers, version))
-                if grows and b"memory is full" in response.body:
+                if b"memory is full" in response.body:
                     counts["rejections"] += 1
                     return
                 self.assertEqual(response.status, 200, response.body)

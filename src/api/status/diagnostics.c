@@ -332,8 +332,8 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
             symptom_add(out, &full, state, used_mib, "The memory of %s is full", member_label(state));
         uint64_t limit_mib = report->memory_limit_bytes >> 20;
         WHY(diagnostic,
-            "%s uses %" PRIu64 " of %" PRIu64 " MiB, and is full from 75 %%. New keys are rejected unless a majority "
-            "has free memory. Delete keys until less than %" PRIu64 " MiB remain, or raise the limit of its container, "
+            "%s uses %" PRIu64 " of %" PRIu64 " MiB, and is full from 75 %%. Unless a majority has free memory, new "
+            "keys are rejected, and from 100 %% updates too. Delete keys until less than %" PRIu64 " MiB remain, or raise the limit of its container, "
             "and --memory-limit-bytes if that is set, to at least %" PRIu64 " MiB.",
             member_label(state), used_mib, limit_mib, limit_mib * MEMORY_RESUME_PERCENT / 100,
             (used_mib + 1) * 100 / MEMORY_RESUME_PERCENT + 1);

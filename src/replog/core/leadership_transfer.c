@@ -107,7 +107,7 @@ void leadership_suspend_priority(struct replog *replog)
 static uint8_t space_handicaps(bool is_disk_full, enum memory_level memory)
 {
     return (uint8_t)(is_disk_full * HANDICAP_FULL_DISK | (memory >= MEMORY_TIGHT) * HANDICAP_TIGHT_MEMORY |
-                     (memory == MEMORY_FULL) * HANDICAP_FULL_MEMORY);
+                     (memory >= MEMORY_FULL) * HANDICAP_FULL_MEMORY);
 }
 
 uint8_t leadership_own_handicaps(const struct replog *replog)
@@ -149,7 +149,7 @@ void leadership_receive(struct replog *replog, const struct peer_message *messag
     peer_view->is_full = message->disk_full;
     peer_view->memory_budget = message->budget;
     peer_view->memory =
-        (struct replog_memory){.level = (enum memory_level)MIN(message->memory_level, (uint32_t)MEMORY_FULL),
+        (struct replog_memory){.level = (enum memory_level)MIN(message->memory_level, (uint32_t)MEMORY_EXCEEDED),
                                .compact_to = message->compact_to};
     peer_view->priority = message->priority;
 }
@@ -394,7 +394,7 @@ void leadership_check(struct replog *replog, struct replog_effects *effects)
     if (!status.may_serve || status.is_transferring || replog->move_request != 0) return;
     if (timer_is_running(replog->transfer_backoff, replog->current.now)) return;
     if ((replog->current.disk_full || has_slow_disk(replog, &status)) && leadership_leave_disk(replog, effects)) return;
-    if (replog->current.memory.level == MEMORY_FULL && leadership_leave_memory(replog, effects)) return;
+    if (replog->current.memory.level >= MEMORY_FULL && leadership_leave_memory(replog, effects)) return;
 
     /* Once the reason to leave is gone, an old failure must not let a worse member go first. */
     if (replog->health.own.verdict.cause != HEALTH_OK) return;

@@ -246,6 +246,25 @@ TEST(test_an_overflow_neither_compacts_nor_rejects)
     requests_end(harness);
 }
 
+/* Each update is small enough for a full cluster. The followers are the ones whose memory is too small. */
+TEST(test_small_updates_stop_at_the_whole_limit)
+{
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, SMALL, SMALL});
+    unsigned count = fill(harness, 1, VALUE_BYTES, 100), updates = 0;
+    while (put(harness, 2, updates % count, VALUE_BYTES + (updates / count + 1) * MEMORY_UPDATE_BYTES_MAX) == ERR_OK)
+        assert_true(++updates < 5 * count);
+    assert_in_range(percent_used(harness, 2), 100, 104);
+    for (member_id id = 1; id <= 3; id++) assert_int_equal(put(harness, id, 0, 1), ERR_NO_MEMORY);
+    assert_true(harness->members[2].kv_status.memory_is_full);
+
+    /* A delete needs no root. Afterward the cluster is merely full. */
+    assert_int_equal(delete_below(harness, 10), ERR_OK);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(put(harness, 1, 10, VALUE_BYTES), ERR_OK);
+    assert_int_equal(put(harness, 1, count, 1), ERR_NO_MEMORY);
+    requests_end(harness);
+}
+
 /* The limit falls to a quarter of the data, and rises again. */
 TEST(test_the_limit_may_change)
 {
@@ -253,6 +272,11 @@ TEST(test_the_limit_may_change)
     assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
     assert_int_equal(kv_capacity_bytes(harness->members[1].kv, 0), SMALL / 4 * 3);
     hosts[1].measurement.limit_bytes = SMALL / 8;
+    harness_run(harness, 2 * TIME_NS_PER_S);
+    assert_int_equal(put(harness, 1, 50, 1), ERR_NO_MEMORY);
+    assert_int_equal(put(harness, 1, 0, VALUE_BYTES), ERR_NO_MEMORY);
+
+    hosts[1].measurement.limit_bytes = SMALL / 5 * 3;
     harness_run(harness, 2 * TIME_NS_PER_S);
     assert_int_equal(put(harness, 1, 50, 1), ERR_NO_MEMORY);
     for (unsigned i = 0; i < 50; i++) assert_int_equal(put(harness, 1, i, VALUE_BYTES), ERR_OK);

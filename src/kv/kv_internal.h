@@ -251,6 +251,7 @@ void kv_expire_views(struct kv *kv);
 /* ---- kv_proposal.c ---- */
 
 struct replog_cost kv_worst_case(void *machine, const struct entry *entry, uint64_t unapplied_bytes);
+enum error kv_check_on_full_disk(void *machine, const struct entry *entry);
 enum error kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects);
 
 /* ---- apply_command.c ---- */

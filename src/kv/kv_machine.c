@@ -53,13 +53,6 @@ void kv_free(struct kv *kv)
 
 /* ---- callbacks ---- */
 
-static bool kv_may_grow(void *machine, const struct entry *entry)
-{
-    struct kv *kv = machine;
-    struct command command;
-    return command_decode(entry, &kv->command_arena, &command) == ERR_OK && command_may_grow(&command);
-}
-
 static void kv_on_response(void *machine, const struct replog_response *response)
 {
     struct kv *kv = machine;
@@ -221,7 +214,7 @@ const struct replog_machine kv_machine = {
     .commands = {.decode = kv_decode,
                  .decoded_bytes = sizeof(struct command),
                  .before_append = kv_before_append,
-                 .may_grow = kv_may_grow,
+                 .check_on_full_disk = kv_check_on_full_disk,
                  .cost = apply_command_cost,
                  .worst_case = kv_worst_case,
                  .prefetch = apply_prefetch,

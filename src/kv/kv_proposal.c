@@ -74,6 +74,67 @@ struct replog_cost kv_worst_case(void *machine, const struct entry *entry, uint6
     return cost;
 }
 
+/* A delete's entry may be this much larger than what it deletes. That covers a few compares beside a small key. */
+#define DELETE_OVERHEAD_BYTES_MAX 4096u
+
+struct deletion {
+    const struct store *store;
+    uint64_t bytes; /* of the keys and values */
+};
+
+static void deletion_add(void *user, const struct txn_op *op)
+{
+    struct deletion *deletion = user;
+    struct range_span span = range_span_of(op->delete.key, op->delete.range_end);
+    const struct store_record *record;
+    if (span.one) {
+        if (store_get(deletion->store, span.first, 0, &record) == ERR_OK)
+            deletion->bytes += store_payload_bytes(record);
+    } else if (!range_span_is_empty(&span)) {
+        deletion->bytes += store_totals(deletion->store, span.first, span.end).bytes;
+    }
+}
+
+/* Returns true if the transaction, which has no puts, would now delete about as much as its entry takes, or more. */
+static bool txn_frees_space(const struct store *store, const struct txn *txn, const struct entry *entry)
+{
+    struct deletion deletion = {.store = store};
+    txn_visit_writes(store, txn, deletion_add, &deletion);
+    return deletion.bytes > 0 && deletion.bytes + DELETE_OVERHEAD_BYTES_MAX >= entry->record_bytes;
+}
+
+/*
+ * The log's last space is the only way out of a full disk. Once it is gone, not even the delete that would help can be
+ * stored. So a command that can be repeated forever must not use it: a loop of deletes that find no key, or an
+ * archiver that reports every 30 seconds for a weekend.
+ *
+ * What passes either uses something up (keys, leases, history), or comes from the leader or an operator.
+ */
+enum error kv_check_on_full_disk(void *machine, const struct entry *entry)
+{
+    struct kv *kv = machine;
+    struct command command;
+    if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return ERR_OK; /* kv_before_append rejects it */
+    if (command_may_grow(&command)) return ERR_NO_SPACE;
+
+    struct txn_op op;
+    struct txn txn;
+    bool passes = true;
+    if (command_as_txn(&command, &op, &txn)) {
+        passes = txn_frees_space(kv->store, &txn, entry);
+    } else if (command.kind == COMMAND_LEASE_REVOKE) {
+        passes = store_lease_find(kv->store, command.revoke) != NULL;
+    } else if (command.kind == COMMAND_BACKUP_EVENT) {
+        passes = command.backup_event.kind == BACKUP_EVENT_BACKUP_MADE || backup_event_forgets(&command.backup_event);
+    } else if (command.kind == COMMAND_COMPACT) {
+        /* Applying it would have the same result, even if this member is behind: a compaction is never undone. */
+        store_revision compacted = store_compacted_revision(kv->store);
+        if (compacted > 0 && command.compact <= compacted) return ERR_COMPACTED;
+        passes = command.compact > 0 && command.compact <= store_current_revision(kv->store);
+    }
+    return passes ? ERR_OK : ERR_NO_SPACE;
+}
+
 enum error kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects)
 {
     struct kv *kv = machine;

@@ -236,22 +236,33 @@ class FullDiskTest(e2e.TestCase):
         self.assertEqual(call(node, "lease/revoke", ID=1).status, 200)
         self.assertEqual(call(node, "maintenance/alarm", action="DEACTIVATE", memberID=1, alarm="NOSPACE").status, 200)
 
-    def test_reads_survive_deletes_that_use_up_every_reserve(self):
+    def test_useless_deletes_leave_the_way_out(self):
         cluster = self.start(60)
         node = cluster.nodes[0]
         for number in range(30):  # too much for the ballast
             self.assertEqual(put(node, f"key-{number:03}").status, 200)
         self.disks[0].fill()
-        self.put_until_rejected(cluster, 30)
+        count = self.put_until_rejected(cluster, 30)
 
-        def delete():  # of nothing, with a long key
-            return call(node, "kv/deleterange", key=b64(base64.b64encode(os.urandom(12_000)).decode()))
+        for _ in range(300):  # more than the segment and the ballast hold
+            self.assertTrue(is_rejected(call(node, "kv/deleterange", key=b64(os.urandom(25_000).hex()))))
+        self.delete_and_compact(node, count - 1)
+        self.assert_recovers(cluster, 1)
+
+    def test_reads_survive_deletes_that_use_up_every_reserve(self):
+        cluster = self.start(60)
+        node = cluster.nodes[0]
+        keys = [b64(os.urandom(20_000).hex()) for _ in range(400)]  # a delete takes as much log as the key took
+        for key in keys:
+            self.assertEqual(call(node, "kv/put", key=key).status, 200)
+        self.disks[0].fill()
+        self.put_until_rejected(cluster)
 
         count = 0
-        while not is_rejected(response := delete()):
+        while not is_rejected(response := call(node, "kv/deleterange", key=keys[count])):
             self.assertEqual(response.status, 200)
             count += 1
-        self.assertGreater(count * 16_000, 4 * MIB, "the deletes got more than one segment")
+        self.assertGreater(count * 40_000, 4 * MIB, "the deletes got more than one segment")
         self.restart(cluster)
         (self.disks[0].path / "filler").unlink()
         e2e.wait_until(lambda: put(node, "afterward").status == 200, "puts pass again")

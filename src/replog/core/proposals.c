@@ -106,20 +106,21 @@ static bool quorum_needs_full_disk(const struct replog *replog)
     return configuration_is_quorum(members, active) && !configuration_is_quorum(members, with_space);
 }
 
-/* Returns true if this member leads, and must reject the entry because of full disks. */
-static bool proposal_lacks_space(const struct replog *replog, const struct entry *entry)
+/* Returns an error, usually ERR_NO_SPACE, if this member leads, and must reject the entry because of full disks. */
+static enum error proposal_check_space(const struct replog *replog, const struct entry *entry)
 {
-    if (!quorum_needs_full_disk(replog) || raft_status(replog->raft).role != RAFT_LEADER) return false;
-    if (replog->current.disk_exhausted || proposals_blocked_by_disk(replog)) return true;
-    if (entry_type_of(entry) != ENTRY_COMMAND) return false;
+    if (!quorum_needs_full_disk(replog) || raft_status(replog->raft).role != RAFT_LEADER) return ERR_OK;
+    if (replog->current.disk_exhausted || proposals_blocked_by_disk(replog)) return ERR_NO_SPACE;
+    if (entry_type_of(entry) != ENTRY_COMMAND) return ERR_OK;
     const struct replog_command_callbacks *commands = &replog->functions->commands;
-    return commands->may_grow == NULL || commands->may_grow(replog->machine, entry);
+    return commands->check_on_full_disk != NULL ? commands->check_on_full_disk(replog->machine, entry) : ERR_NO_SPACE;
 }
 
 /*
  * Appends an entry to the local log, and takes ownership of it. Local, forwarded and internal commands all pass through
  * here. The entry is validated first, because Raft would commit an invalid one like any other. Errors: ERR_BAD_REQUEST
- * if it is invalid, ERR_NO_SPACE, and those of commands.before_append, RAFT_PROPOSE and member_change_prepare.
+ * if it is invalid, and those of proposal_check_space, commands.before_append,
+ * RAFT_PROPOSE and member_change_prepare.
  */
 static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
                                   struct replog_effects *effects)
@@ -128,9 +129,10 @@ static enum error proposal_append(struct replog *replog, struct entry *entry, ui
         entry_unref(entry);
         return ERR_NO_LEADER;
     }
-    if (proposal_lacks_space(replog, entry)) {
+    enum error space_error = proposal_check_space(replog, entry);
+    if (space_error != ERR_OK) {
         entry_unref(entry);
-        return ERR_NO_SPACE;
+        return space_error;
     }
     if (entry_type_of(entry) == ENTRY_MEMBERSHIP) {
         struct entry *request = entry;

@@ -83,7 +83,7 @@ struct replog_current {
     struct log_position last_write;
     member_id leader;     /* 0 if unknown */
     bool diverged;        /* this member's state differs from the other members', so it serves no requests */
-    bool disk_full;       /* as the leader, this member rejects commands that may grow the state */
+    bool disk_full;       /* as the leader, this member rejects commands that free no space */
     bool disk_exhausted;  /* it rejects all commands: the log has only space for elections */
     bool unavailable;     /* the host must reject its clients' requests, with replog_unavailable_error */
     bool sheds;           /* this member is slow, so the host should send away the clients that have other endpoints */
@@ -198,9 +198,9 @@ struct replog_command_callbacks {
        ERR_BAD_REQUEST means that no member could decode it. If the callback proposes commands of its own, they are
        appended before `entry`. */
     enum error (*before_append)(void *machine, const struct entry *entry, struct replog_effects *effects);
-    /* Returns false if the command can't grow the state, so that it may pass although disks are full. If this callback
-       is NULL, every command may grow it. */
-    bool (*may_grow)(void *machine, const struct entry *entry);
+    /* Called on the leader while disks are full. Returns ERR_OK if the command may use the space that the log keeps as a
+       way out (host/disk_reserve.h). An error rejects the command. If this callback is NULL, all get ERR_NO_SPACE. */
+    enum error (*check_on_full_disk)(void *machine, const struct entry *entry);
     /* Announces the entries that will be applied next, in order, so that the memory they need can be prefetched. */
     void (*prefetch)(const void *machine, const struct entry *const *entries, unsigned count);
     /* Decodes a committed entry into `command`. That buffer has decoded_bytes bytes, belongs to the replicated log, and

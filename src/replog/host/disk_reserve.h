@@ -5,7 +5,8 @@
  * beside the files that it replaces. Three reserves provide for that:
  *
  * 1. The rest of the current WAL segment, which is preallocated. Once the disk is full, the leader appends only commands
- *    that don't grow the state. The last part is kept for elections, so that reads continue whatever is deleted.
+ *    that the state machine needs as a way out (check_on_full_disk). The last part is kept for elections, so that reads
+ *    continue whatever is deleted.
  * 2. Free space for the next snapshot. The disk already counts as full if that snapshot wouldn't fit. So a member that
  *    fills its disk by itself needs to shrink only a little, and not to nothing.
  * 3. A ballast file in the snapshot directory, in case another process takes all free space. It is emptied only

@@ -2,6 +2,7 @@ kv_tests = [
     'alarms',
     'command',
     'content_scrub',
+    'full_disk',
     'lease_leaders',
     'lease_queue',
     'leases',

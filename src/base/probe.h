@@ -78,8 +78,8 @@
     X(ATTACKER_WAS_DIALED, "a member dialed an address that the attacker had taken over")                              \
     X(ATTACKER_MET_STALE_MEMBER, "the attacker held an address while a member with an outdated policy ran")            \
     X(DUPLICATE_DROPPED, "a duplicate command was applied only once")                                                  \
-    X(HISTORY_COMPACTED, "the leader proposed compaction because the history was over its budget")                     \
-    X(MEMORY_COMPACTED, "the leader proposed compaction because memory was short")                                     \
+    X(HISTORY_COMPACTED, "history was compacted early because it was over its budget")                                 \
+    X(MEMORY_COMPACTED, "history was compacted early because memory was short")                                        \
     X(MEMORY_REJECTED, "a write was rejected because memory was full")                                                 \
     X(MEMORY_TRANSFER, "a leader with full memory transferred leadership")                                             \
     X(CONTENTS_SCRUBBED, "a scrub of the store's contents completed in several steps")                                 \

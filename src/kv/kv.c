@@ -123,6 +123,7 @@ struct kv_status kv_status(const struct kv *kv)
     return (struct kv_status){
         .history_bytes_budget = replog_machine_number(kv->replog),
         .early_compactions = kv->retention.early_count,
+        .early_bound = kv->retention.early_bound,
         .prefix_quota_rejections = kv->prefix_quota_rejections,
         .leases_expired = kv->lessor.expired,
         .leases_renewed = kv->lessor.renewed,

@@ -203,9 +203,13 @@ bool kv_is_compacting(const struct kv *kv);
 #define KV_NEW_LEASE_ID_MIN (1ull << 62)
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count);
 
+/* What sets a member's limit for history (retention.h). The numbers are sent to peers. */
+enum history_bound { HISTORY_BOUND_UNKNOWN, HISTORY_BOUND_SETTINGS, HISTORY_BOUND_MEMORY, HISTORY_BOUND_DISK };
+
 struct kv_status {
     uint64_t history_bytes_budget;
-    uint64_t early_compactions;              /* compactions forced by the budget or by memory, counted on the leader */
+    uint64_t early_compactions;              /* compactions that this member's limit for history has forced */
+    enum history_bound early_bound;          /* the cause of the last one */
     uint64_t prefix_quota_rejections;        /* commands that this process has applied and rejected */
     uint64_t leases_expired, leases_renewed; /* counted on the leader */
     /* The member's memory limit, the size of its store (memory_policy.h), and what has overflowed to the disk. The sizes

@@ -115,8 +115,13 @@ struct kv_retention {
     uint64_t left_bytes;         /* the history that the last compaction left; 0 if none was applied since the start */
     raft_index compaction_index; /* log index of the last compaction that this member proposed */
     raft_index budget_index;     /* log index of the last history budget that this member proposed */
-    uint64_t early_count;        /* compactions that the history budget forced before the retention period was over */
-    struct timer log_pause;      /* early compactions aren't logged again while it runs */
+    store_revision wanted;       /* the compaction that this member asks the leader for; 0 if none */
+
+    /* A compaction is early if this member's limit forces it before the retention period is over. */
+    store_revision early_revision; /* of the one that this member waits for; 0 if none */
+    enum history_bound early_bound;
+    uint64_t early_count;
+    struct timer log_pause; /* early compactions aren't logged again while it runs */
 };
 
 /* The state of log_clock.c. A zeroed struct is the initial state. */

@@ -8,17 +8,8 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-/* The table in memory_policy.h. */
-#define TIGHT_PERCENT 65u
-#define UNARCHIVED_PERCENT 100u
-#define COMPACTION_PERCENT 5u
-
 #define MEASURE_INTERVAL TIME_NS_PER_S
 #define HOLD_WARNING_INTERVAL (30 * TIME_NS_PER_S)
-
-/* An early compaction leaves 1/HISTORY_SHARE_KEPT of the store as history. Otherwise a store that is full of live keys
-   would be compacted after every change. */
-#define HISTORY_SHARE_KEPT 128u
 
 /* Memory is returned to the system each time 1/RELEASE_SHARE of the store is freed, within these bounds. The upper
    bound keeps each call short. */
@@ -64,12 +55,15 @@ static uint64_t unfreed_bytes(const struct store *store)
     return store_logical_bytes(store) - store_used_bytes(store);
 }
 
-/* The tombstones of the compacted revision itself stay until the next compaction (store_compact). Returns their size, or
-   0 while other compacted versions are still to be freed. */
-static uint64_t kept_tombstone_bytes(const struct kv *kv)
+uint64_t memory_policy_kept_tombstone_bytes(const struct kv *kv)
 {
     if (kv->compaction_pending || kv->compaction_held || store_pins_compacted(kv->store)) return 0;
     return unfreed_bytes(kv->store);
+}
+
+uint64_t memory_policy_store_bytes(const struct kv *kv)
+{
+    return least_bytes_without(kv->store, unfreed_bytes(kv->store) - memory_policy_kept_tombstone_bytes(kv));
 }
 
 /* See replog_memory.retained_percent. Views and backups wait for clients, so they don't count, and expire instead. */
@@ -78,36 +72,6 @@ static uint64_t policy_retained_bytes(struct kv *kv)
     bool will_free = kv->writes_snapshot || kv->compaction_held || kv->compaction_pending;
     if (!will_free) kv->memory.settled_store_bytes = store_memory_bytes(kv->store);
     return min_u64(least_bytes_without(kv->store, kv->memory.settled_store_bytes), unfreed_bytes(kv->store));
-}
-
-/* Returns the revision to compact if the store is above `percent` of the limit, or else 0. */
-static store_revision policy_revision_for(const struct kv *kv, unsigned percent)
-{
-    const struct store *store = kv->store;
-    uint64_t percent_bytes = kv->memory.measured.limit_bytes / 100, tombstone_bytes = kept_tombstone_bytes(kv);
-    uint64_t used_bytes = least_bytes_without(store, unfreed_bytes(store) - tombstone_bytes);
-    uint64_t history_bytes = store_history_bytes(store) + tombstone_bytes;
-    uint64_t floor_bytes = store_memory_bytes(store) / HISTORY_SHARE_KEPT;
-    if (used_bytes < percent * percent_bytes || history_bytes <= 2 * floor_bytes) return 0;
-
-    uint64_t excess_bytes =
-        MIN(used_bytes - (percent - COMPACTION_PERCENT) * percent_bytes, history_bytes - floor_bytes);
-    store_revision revision = store_revision_within_budget(store, history_bytes - excess_bytes);
-    return MAX(revision, store_compacted_revision(store) + 1);
-}
-
-/* Returns the newest revision that all archives have. */
-static store_revision archived_revision(const struct kv *kv)
-{
-    const struct backup_registry *registry = kv_backups(kv);
-    uint64_t revision = (uint64_t)store_current_revision(kv->store);
-    for (uint32_t i = 0; i < registry->count; i++) {
-        /* An archive that has lost its place needs a new base backup anyway. */
-        const struct archive_record *archive = &registry->records[i];
-        bool can_continue = archive->safe_revision + 1 >= (uint64_t)store_compacted_revision(kv->store);
-        if (archive->state == ARCHIVE_SAFE && can_continue) revision = MIN(revision, archive->safe_revision);
-    }
-    return (store_revision)revision;
 }
 
 /* Returns true if the live data puts this member at `level`, which begins at `percent` of the limit. */
@@ -124,7 +88,7 @@ static enum memory_level policy_level(const struct kv *kv, uint64_t used_bytes)
 {
     if (policy_live_data_reaches(kv, MEMORY_EXCEEDED, MEMORY_EXCEEDED_PERCENT)) return MEMORY_EXCEEDED;
     if (policy_live_data_reaches(kv, MEMORY_FULL, MEMORY_FULL_PERCENT)) return MEMORY_FULL;
-    return used_bytes >= TIGHT_PERCENT * (kv->memory.measured.limit_bytes / 100) ? MEMORY_TIGHT : MEMORY_OK;
+    return used_bytes >= MEMORY_TIGHT_PERCENT * (kv->memory.measured.limit_bytes / 100) ? MEMORY_TIGHT : MEMORY_OK;
 }
 
 static void policy_log_level(struct kv *kv, enum memory_level old, enum memory_level new)
@@ -156,7 +120,8 @@ struct replog_memory memory_policy_check(void *machine)
 {
     struct kv *kv = machine;
     struct memory_policy *policy = &kv->memory;
-    if (kv->config.memory.measure == NULL) return (struct replog_memory){.level = MEMORY_OK};
+    struct replog_memory state = {.level = MEMORY_OK, .compact_to = (uint64_t)kv->retention.wanted};
+    if (kv->config.memory.measure == NULL) return state;
     if (!timer_is_running(policy->measure_pause, kv->time->now)) {
         policy->measured = kv->config.memory.measure(kv->config.memory.user);
         timer_set(&policy->measure_pause, kv->time->now + MEASURE_INTERVAL);
@@ -165,19 +130,14 @@ struct replog_memory memory_policy_check(void *machine)
 
     const struct store *store = kv->store;
     uint64_t percent_bytes = policy->measured.limit_bytes / 100;
-    uint64_t used_bytes = probable_bytes_without(store, unfreed_bytes(store) - kept_tombstone_bytes(kv));
+    uint64_t used_bytes = probable_bytes_without(store, unfreed_bytes(store) - memory_policy_kept_tombstone_bytes(kv));
     policy->used_bytes = used_bytes / MIB * MIB;
 
-    struct replog_memory state = {.level = policy_level(kv, used_bytes),
-                                  .overflows = policy->measured.overflow_bytes > 0};
+    state.level = policy_level(kv, used_bytes);
+    state.overflows = policy->measured.overflow_bytes > 0;
     policy_log_level(kv, kv->time->memory.level, state.level);
     if (percent_bytes > 0) state.retained_percent = policy_retained_bytes(kv) / percent_bytes;
     if (state.retained_percent >= RETAINED_PERCENT_HOLDS_ALL) policy_warn_of_hold(kv);
-    if (state.level == MEMORY_OK) return state;
-    /* The request is a revision, so it does no harm if it reaches the leader late or twice. */
-    store_revision archived = archived_revision(kv), wanted = policy_revision_for(kv, TIGHT_PERCENT);
-    store_revision forced = policy_revision_for(kv, UNARCHIVED_PERCENT);
-    state.compact_to = (uint64_t)MIN(MAX(MIN(wanted, archived), forced), store_current_revision(kv->store));
     return state;
 }
 

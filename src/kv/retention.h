@@ -1,19 +1,33 @@
 /*
  * retention.h - automatic compaction: how long history is kept.
  *
- * A client may compact any revision. In addition, the leader proposes to compact:
+ * A client may compact any revision. In addition, the cluster compacts by itself, so that history never stops writes.
  *
- * - revisions older than `history_age`, if that is set, once in that time and at least every hour, as etcd does;
- * - all but the last `history_revisions` revisions, every RETENTION_REVISIONS_INTERVAL, if that is set;
- * - if neither is set, up to half of the history, but nothing younger than RETENTION_AGE_DEFAULT. That happens once the
- *   history is large, and has doubled since the last compaction. It is rare on purpose: each compaction makes some
- *   clients with quiet watches, such as APISIX, reload everything;
- * - the oldest revisions, regardless of age, if the history exceeds its budget, or if memory is short (memory_policy.h).
- *   If the rules above would have kept them, the leader logs a warning and counts an early compaction.
+ * THE RETENTION PERIOD is what should be kept: `history_age`, or the last `history_revisions` revisions, or else
+ * RETENTION_AGE_DEFAULT. If it is configured, the leader compacts what is older at the same intervals as etcd.
+ *
+ * THE LIMIT is the most history that a member can hold. It is the smallest of:
+ *
+ *     memory     what the live data leaves of MEMORY_TIGHT_PERCENT of the member's memory (memory_policy.h)
+ *     disk       half of what the live data leaves of replog_current.disk_state_bytes_max. The other half is for the
+ *                WAL, or else the member would write one snapshot after another.
+ *     settings   the history budget, and what the live data leaves of the quota (quota.h)
+ *
+ * Each member derives its own limit, and asks the leader for the compaction that it needs. The leader follows every
+ * voter (replog_cluster_memory). There are two rules:
+ *
+ * 1. Above the limit, the oldest history is dropped, however young it is. If that cuts into the retention period, the
+ *    member logs a warning and counts an early compaction. History that a registered archive still lacks is spared
+ *    until it takes all of the memory, or the other half of the disk too.
+ * 2. Without a configured period, up to half of the history is dropped once it is large, but nothing within the period.
+ *    That is rare on purpose: each compaction makes some clients with quiet watches, such as APISIX, reload everything.
+ *
+ * For example, a member with little live data has 8 GiB of memory and a disk of 1 GiB. Its limit is about 200 MiB. A slow
+ * writer's history is halved at 50 MiB. One that writes 1 MiB/s finds the last three minutes.
  *
  * The history budget is replicated state: the minimum of the members' configured budgets. Members report theirs in
  * their acknowledgments. Once all have done so, the leader proposes a COMMAND_HISTORY_BUDGET whenever the minimum
- * changes. The quota may limit the history further (quota.h).
+ * changes.
  *
  * Each member measures ages itself, by sampling the current revision on its monotonic clock, so the samples survive a
  * leader change. A member that was lagging or has just started underestimates ages, and thus keeps history longer. The
@@ -27,10 +41,10 @@
 /* How long history is kept by default. Clients are guaranteed ten minutes, but the default is 12: a watcher might wait
    up to 11 minutes for a progress notification, and must be able to resume from the revision of the previous one. */
 #define RETENTION_AGE_DEFAULT (720 * TIME_NS_PER_S)
-/* The history is large at this share of the leader's memory, within these bounds. */
-#define RETENTION_MEMORY_SHARE 8u
-#define RETENTION_LARGE_BYTES_MIN (64ull * 1024 * 1024)
-#define RETENTION_LARGE_BYTES_MAX (512ull * 1024 * 1024)
+/* History is large at this share of the limit. The rest is headroom for a burst of writes. */
+#define RETENTION_LARGE_SHARE 4u
+/* It is also large at this size, however much would fit, because each snapshot and each restart has to copy it. */
+#define RETENTION_LARGE_BYTES (512ull * 1024 * 1024)
 #define RETENTION_AGE_INTERVAL_MAX (3600 * TIME_NS_PER_S)
 /* How often revision-based compaction runs. etcd uses the same interval. */
 #define RETENTION_REVISIONS_INTERVAL (300 * TIME_NS_PER_S)

@@ -174,7 +174,7 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_HISTORY] = {
         "history_bytes", "history-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, MIB, 1024 * GIB, NULL,
         "Maximum uncompressed size of the history, which counts toward the quota. The smallest value among the "
-        "members applies to the whole cluster. History is also compacted when memory is short."},
+        "members applies to the whole cluster. History is also compacted when memory or disk space is short."},
     [SETTING_COMPRESSION] = {
         "compression", "compression", NULL, NULL, SETTING_IS_CHOICE, "lz4", 0, 0, "lz4|off",
         "How this node compresses large values in memory and on disk. Clients see no difference, and the "

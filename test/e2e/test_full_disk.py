@@ -99,7 +99,8 @@ class FullDiskTest(e2e.TestCase):
     def delete_and_compact(self, node, count):
         deleted = call(node, "kv/deleterange", key=b64("key-"), range_end=b64(f"key-{count:03}"))
         self.assertEqual(deleted.status, 200, deleted.body)
-        self.assertEqual(call(node, "kv/compaction", revision=deleted.json()["header"]["revision"]).status, 200)
+        compacted = call(node, "kv/compaction", revision=deleted.json()["header"]["revision"])
+        self.assertTrue(compacted.status == 200 or b"has been compacted" in compacted.body, compacted.body)  # by the members
         self.assertEqual(call(node, "maintenance/defragment").status, 200)
 
     def assert_recovers(self, cluster, kept_count):
@@ -215,14 +216,25 @@ class FullDiskTest(e2e.TestCase):
         self.delete_and_compact(cluster.nodes[0], count)
         self.assert_recovers(cluster, 0)
 
+    def test_history_never_fills_the_small_disk_of_a_follower(self):
+        """Nobody compacts, and the disk is smaller than the usual log."""
+        cluster = self.start(400, 400, 50)
+        large, _, small = cluster.nodes
+        if cluster.wait_for_leader() is small:
+            self.assertEqual(e2e.coracle("move-leader", large.name, f"--endpoints={small.endpoint()}").returncode, 0)
+        for _ in range(140):
+            self.assertEqual(put(large, "key").status, 200)
+        cluster.wait_until_equal()
+        self.assertLess(small.metrics()["coracle_store_history_bytes"], 12 * MIB)
+        self.assertIn("compacting history early because disk space is short", small.log())
+        self.assertRegex(e2e.coracle("doctor", f"--endpoints={large.endpoint()}").stdout, r"disk\s+can't\s+hold\s+more\s+history")
+
     def test_updates_never_fill_a_disk_that_is_smaller_than_the_usual_log(self):
         cluster = self.start(40)
         node = cluster.nodes[0]
         for _ in range(200):
-            response = put(node, "key")
-            if is_rejected(response):  # a snapshot is still being written
-                response = e2e.wait_until(lambda: (again := put(node, "key")).status == 200 and again, "the put passes")
-            self.assertEqual(call(node, "kv/compaction", revision=response.json()["header"]["revision"]).status, 200)
+            if is_rejected(put(node, "key")):  # a snapshot is still being written
+                e2e.wait_until(lambda: put(node, "key").status == 200, "the put passes")
 
     def test_leases_and_alarms_end_on_a_full_disk(self):
         cluster = self.start(60)

@@ -165,6 +165,7 @@ static struct member_report build_own_report(const struct api *api)
         .unguarded_ports = (host->encryption[API_CLIENT_PORT].is_unguarded ? 1u : 0u) |
                            (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,
+        .early_bound = status.early_bound,
         .memory_limit_bytes = status.memory_limit_bytes,
         .memory_used_bytes = status.memory_used_bytes,
         .memory_overflow_bytes = status.memory_overflow_bytes,

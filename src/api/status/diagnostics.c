@@ -333,7 +333,8 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
         uint64_t limit_mib = report->memory_limit_bytes >> 20;
         WHY(diagnostic,
             "%s uses %" PRIu64 " of %" PRIu64 " MiB, and is full from 75 %%. Unless a majority has free memory, new "
-            "keys are rejected, and from 100 %% updates too. Delete keys until less than %" PRIu64 " MiB remain, or raise the limit of its container, "
+            "keys are rejected, and from 100 %% updates too. Delete keys until less than %" PRIu64
+            " MiB remain, or raise the limit of its container, "
             "and --memory-limit-bytes if that is set, to at least %" PRIu64 " MiB.",
             member_label(state), used_mib, limit_mib, limit_mib * MEMORY_RESUME_PERCENT / 100,
             (used_mib + 1) * 100 / MEMORY_RESUME_PERCENT + 1);
@@ -378,6 +379,20 @@ static void check_memory_fit(const struct member_state *state, struct diagnostic
     }
 }
 
+static const char *advice_for_history(uint64_t bound)
+{
+    switch (bound) {
+    case HISTORY_BOUND_SETTINGS:
+        return "The history exceeded its configured size. To keep more, raise --history-bytes or --quota-bytes.";
+    case HISTORY_BOUND_MEMORY:
+        return "The member's memory can't hold more history. To keep more, give it more memory.";
+    case HISTORY_BOUND_DISK:
+        return "The member's disk can't hold more history. To keep more, enlarge it, or remove other files.";
+    default: /* another release */
+        return "The member's log says why.";
+    }
+}
+
 static void check_store_limits(const struct member_state *state, struct diagnostics *out)
 {
     static const struct symptom quota = {DIAGNOSTIC_WARNING, "", " have used most of their quota", .unit = "%"};
@@ -396,8 +411,8 @@ static void check_store_limits(const struct member_state *state, struct diagnost
         diagnostic = symptom_add(out, &compacted, state, report->early_compactions,
                                  "%s has compacted the history early %" PRIu64 " time%s", member_label(state),
                                  report->early_compactions, plural_suffix(report->early_compactions));
-        WHY(diagnostic, "Memory was short, or the history exceeded its budget. Clients that read old revisions may "
-                        "find them compacted. Give the nodes more memory or a larger --history-bytes.");
+        WHY(diagnostic, "Writes aren't affected, but clients that read old revisions may find them compacted. %s",
+            advice_for_history(report->early_bound));
     }
 }
 

@@ -25,6 +25,7 @@
     FIELD(certificate_days)                                                                                            \
     FIELD(exposed_ports)                                                                                               \
     FIELD(early_compactions)                                                                                           \
+    FIELD(early_bound)                                                                                                 \
     FIELD(is_recovering)                                                                                               \
     FIELD(is_disk_full)                                                                                                \
     FIELD(durable_index)                                                                                               \

@@ -52,8 +52,8 @@ struct member_report {
     uint64_t exposed_ports; /* ports reachable without TLS: bit 0 for clients, bit 1 for peers */
     /* Ports reachable without a client certificate or the cluster secret; same bits as exposed_ports. */
     uint64_t unguarded_ports;
-    /* Compactions since startup that were forced by the history's budget, or by a lack of memory. */
-    uint64_t early_compactions;
+    /* Compactions since startup that the member's limit for history has forced, and the enum history_bound of the last. */
+    uint64_t early_compactions, early_bound;
     uint64_t durable_index; /* the last log index that is on disk */
     uint64_t is_recovering; /* the member may have lost data, and doesn't count toward a quorum */
     uint64_t is_disk_full;

@@ -179,8 +179,7 @@ static void write_limits(struct buffer *out, const struct kv_status *status)
                  "Memory budget for the history in bytes: the smallest of all members' budgets. Part of the quota.",
                  status->history_bytes_budget);
     metric_counter(out, "coracle_history_early_compactions_total",
-                   "Compactions that this member proposed early, as the leader, because of the history's budget or for "
-                   "lack of memory.",
+                   "Compactions that came early because this member's memory, disk or settings allow no more history.",
                    status->early_compactions);
     metric_counter(out, "etcd_debugging_lease_renewed_total", "Leases that this member renewed as the leader.",
                    status->leases_renewed);

@@ -188,19 +188,16 @@ struct replog_memory replog_cluster_memory(const struct replog *replog)
         const struct replog_memory *report = &replog->peer_views[i].memory;
         if (report->level <= highest.level && report->compact_to <= highest.compact_to) continue;
         if (!peer_is_data_voter(replog, replog->peer_views[i].id)) continue;
+        highest.compact_to = MAX(highest.compact_to, report->compact_to);
 
-        /* The report counts unless the members that report less form a quorum. */
-        member_set lower_level = configuration_set_of(members, replog->config.raft.self), lower_position = lower_level;
+        /* The level counts unless the members that report a lower one form a quorum. */
+        member_set lower = configuration_set_of(members, replog->config.raft.self);
         for (uint32_t j = 0; j < replog->peer_view_count; j++) {
             const struct peer_view *other = &replog->peer_views[j];
-            if (!peer_is_data_voter(replog, other->id)) continue;
-            if (other->memory.level < report->level) lower_level |= configuration_set_of(members, other->id);
-            if (other->memory.compact_to < report->compact_to)
-                lower_position |= configuration_set_of(members, other->id);
+            if (peer_is_data_voter(replog, other->id) && other->memory.level < report->level)
+                lower |= configuration_set_of(members, other->id);
         }
-        if (!configuration_is_quorum(members, lower_level)) highest.level = MAX(highest.level, report->level);
-        if (!configuration_is_quorum(members, lower_position))
-            highest.compact_to = MAX(highest.compact_to, report->compact_to);
+        if (!configuration_is_quorum(members, lower)) highest.level = MAX(highest.level, report->level);
     }
     return highest;
 }

@@ -348,6 +348,7 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
     case REPLOG_DISK_FULL:
         replog->current.disk_full = event->full;
         replog->current.disk_exhausted = event->exhausted;
+        replog->current.disk_state_bytes_max = event->state_bytes_max;
         break;
     case REPLOG_STOP:
         replog_on_stop(replog, effects);

@@ -81,10 +81,12 @@ struct replog_current {
     raft_term applied_term;
     /* The last applied command that isn't maintenance (replog_entry), or else the last entry of the loaded snapshot. */
     struct log_position last_write;
-    member_id leader;     /* 0 if unknown */
-    bool diverged;        /* this member's state differs from the other members', so it serves no requests */
-    bool disk_full;       /* as the leader, this member rejects commands that free no space */
-    bool disk_exhausted;  /* it rejects all commands: the log has only space for elections */
+    member_id leader;    /* 0 if unknown */
+    bool diverged;       /* this member's state differs from the other members', so it serves no requests */
+    bool disk_full;      /* as the leader, this member rejects commands that free no space */
+    bool disk_exhausted; /* it rejects all commands: the log has only space for elections */
+    /* The largest snapshot.estimate with which the disk wouldn't be tight (host/disk_reserve.h); 0 if unknown. */
+    uint64_t disk_state_bytes_max;
     bool unavailable;     /* the host must reject its clients' requests, with replog_unavailable_error */
     bool sheds;           /* this member is slow, so the host should send away the clients that have other endpoints */
     time_ns pause;        /* for how long this process has recently been paused at a time (health.h) */
@@ -349,7 +351,7 @@ enum replog_event_type {
     /* Appends `members` without a leader, as RAFT_FORCE_MEMBERS does. `apply` sees replog_entry.is_recovery, and
        `wall_clock` as replog_entry.recovered_at. */
     REPLOG_FORCE_MEMBERS,
-    REPLOG_DISK_FULL, /* Reports `full` and `exhausted`; see replog_current.disk_full. */
+    REPLOG_DISK_FULL, /* Reports `full`, `exhausted` and `state_bytes_max`; see replog_current.disk_full. */
     /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
        a command's outcome is unknown. */
     REPLOG_STOP,
@@ -381,6 +383,7 @@ struct replog_event {
         } restart;
         struct {
             bool full, exhausted;
+            uint64_t state_bytes_max;
         };
     };
 };
@@ -506,8 +509,13 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
 /* Each member reports its memory budget (replog_config.memory_budget) to the leader in its acknowledgments. Returns the
    smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
 uint64_t replog_min_memory_budget(const struct replog *replog);
-/* Leader only. Returns the highest `level` and `compact_to` of this member, and of the voters without which it has no
-   quorum. Only data members that respond count toward that quorum, so a witness never replaces a copy of the data. */
+/*
+ * Leader only. Returns the highest `level` of this member, and of the voters without which it has no quorum. Only data
+ * members that respond count toward that quorum, so a witness never replaces a copy of the data.
+ *
+ * `compact_to` is the highest of all voters that respond. If a minority didn't count, history would fill its disk, and
+ * the next failure of another member would stop all writes.
+ */
 struct replog_memory replog_cluster_memory(const struct replog *replog);
 /* See raft_status. */
 struct raft_status replog_consensus(const struct replog *replog);

@@ -111,6 +111,23 @@ static bool wal_has_smaller_disk(const struct disk_reserve *reserve)
     return reserve->log_free_bytes + reserve->config->segment_bytes < reserve->snapshot_free_bytes;
 }
 
+/* Solves disk_reserve_needed_bytes for the size of the snapshot, when the disk has only the last one and one segment. */
+static void update_state_bytes_max(struct disk_reserve *reserve)
+{
+    uint64_t segment_bytes = reserve->config->segment_bytes;
+    uint64_t capacity_bytes = snapshot_space_bytes(reserve) + snapshot_store_current(reserve->snapshots)->size_bytes;
+    bool has_larger_disk = reserve->log_free_bytes > reserve->snapshot_free_bytes + segment_bytes;
+    if (!wal_has_smaller_disk(reserve) && !has_larger_disk) capacity_bytes += wal_bytes(reserve->wal);
+    capacity_bytes -= MIN(capacity_bytes, (MARGIN_SEGMENTS + 1) * segment_bytes);
+    uint64_t bytes = MAX(capacity_bytes / (2 * MARGIN_DIVISOR + 1) * MARGIN_DIVISOR, 1);
+
+    /* Files that are about to go are missing from that sum. They must not make the state machine discard history. */
+    bool is_too_low =
+        wal_has_obsolete_files(reserve->wal) || wal_segment_count(reserve->wal) < reserve->segment_count ||
+        snapshot_store_is_replacing(reserve->snapshots) || snapshot_store_has_superseded(reserve->snapshots);
+    reserve->state_bytes_max = is_too_low ? MAX(reserve->state_bytes_max, bytes) : bytes;
+}
+
 static void measure_if_due(struct disk_reserve *reserve, const struct replog *replog, time_ns now)
 {
     uint32_t segment_count = wal_segment_count(reserve->wal);
@@ -147,6 +164,7 @@ bool disk_reserve_step(struct disk_reserve *reserve, const struct replog *replog
     }
 
     reserve->state = RESERVE_IDLE;
+    update_state_bytes_max(reserve);
     reserve->is_tight = wal_is_full(reserve->wal) ||
                         snapshot_space_bytes(reserve) < disk_reserve_needed_bytes(reserve->config, replog) ||
                         reserve->log_free_bytes < MARGIN_SEGMENTS * reserve->config->segment_bytes;

@@ -19,6 +19,9 @@
  * whenever that frees space. For example, with 1 GB of data and the default segments, the disk is tight below 1.3 GB of
  * free space, and full below 1 GB. Deleting a tenth and compacting the history then lets a snapshot of 0.9 GB through.
  *
+ * The state machine learns how large its state may get before the disk is tight, so that it can discard history in time.
+ * That is about 4/9 of the space that is free or holds this member's files: two snapshots, and the WAL's margin.
+ *
  * Free space is measured when the WAL or the snapshot changes, and every WAL_SPACE_RETRY while the disk is tight. If it
  * is unknown, only the WAL decides that the disk is full. The ballast has no content, and may be missing.
  */
@@ -41,13 +44,14 @@ struct disk_reserve {
 
     bool is_tight;
     bool lacks_snapshot_space;
-    struct timer measure;   /* until the next measurement, while the disk is tight */
-    uint32_t segment_count; /* of the WAL, at the last measurement */
-    uint64_t unused_steps;  /* wal_unused_bytes in units of DISK_BALLAST_STEP_BYTES, as last seen */
-    uint64_t epoch;         /* of the current snapshot, likewise */
-    struct timer backoff;   /* no snapshot is created while it runs, because the last one failed */
-    uint32_t failed_count;  /* snapshots that failed in a row */
-    uint64_t ballast_bytes; /* the results of the last job */
+    uint64_t state_bytes_max; /* see replog_current.disk_state_bytes_max */
+    struct timer measure;     /* until the next measurement, while the disk is tight */
+    uint32_t segment_count;   /* of the WAL, at the last measurement */
+    uint64_t unused_steps;    /* wal_unused_bytes in units of DISK_BALLAST_STEP_BYTES, as last seen */
+    uint64_t epoch;           /* of the current snapshot, likewise */
+    struct timer backoff;     /* no snapshot is created while it runs, because the last one failed */
+    uint32_t failed_count;    /* snapshots that failed in a row */
+    uint64_t ballast_bytes;   /* the results of the last job */
     uint64_t log_free_bytes, snapshot_free_bytes;
 
     /* The job adjusts the ballast, and then measures. The writer thread owns it while it runs. */

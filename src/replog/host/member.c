@@ -47,13 +47,16 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t uncompre
     if (member->install_waits) member_continue_install(member);
 }
 
-/* Tells the replicated log if the disk has become full, or has free space again. */
+/* Tells the replicated log if the disk has become full, has free space again, or can hold another amount. */
 static void member_report_space(struct member *member)
 {
     if (member->replog == NULL) return;
     const struct replog_current *current = replog_current(member->replog);
     bool full = disk_reserve_is_full(&member->reserve), exhausted = disk_reserve_is_exhausted(&member->reserve);
-    if (full == current->disk_full && exhausted == current->disk_exhausted) return;
+    uint64_t state_bytes_max = member->reserve.state_bytes_max;
+    if (full == current->disk_full && exhausted == current->disk_exhausted &&
+        state_bytes_max == current->disk_state_bytes_max)
+        return;
 
     struct logger *logger = member->ports.logger;
     if (full && !current->disk_full) {
@@ -61,11 +64,14 @@ static void member_report_space(struct member *member)
         logger_error(logger, "the disk is full; this member cannot accept writes as leader until space is freed",
                      "path=%s remedy=\"delete keys and compact the history, or enlarge the disk\"",
                      wal_is_full(member->wal) ? member->config->log_directory : member->config->snapshot_directory);
-    } else if (!full) {
+    } else if (!full && current->disk_full) {
         PROBE(DISK_SPACE_RECOVERED);
         logger_info(logger, "the disk has free space again", "path=%s", member->config->log_directory);
     }
-    member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL, .full = full, .exhausted = exhausted});
+    member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL,
+                                               .full = full,
+                                               .exhausted = exhausted,
+                                               .state_bytes_max = state_bytes_max});
 }
 
 static void member_on_log_full(void *user, bool full)

@@ -168,6 +168,18 @@ TEST(test_one_problem_each)
     }
 }
 
+TEST(test_an_early_compaction_names_the_resource)
+{
+    static const char *const words[] = {"log says why", "--history-bytes", "more memory", "disk can't hold"};
+    for (enum history_bound bound = 0; bound < ARRAY_COUNT(words); bound++) {
+        struct scene *scene = scene_new(1);
+        scene->reports[0].early_compactions = 1;
+        scene->reports[0].early_bound = bound;
+        diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+        assert_non_null(strstr(scene->diagnostics.items[0].why, words[bound]));
+    }
+}
+
 TEST(test_limits)
 {
     struct scene *scene = scene_new(1);
@@ -482,6 +494,7 @@ TEST(test_reports)
     report.serves_as_learner = report.requires_auth = report.is_unavailable = report.lost_leadership = report.sheds = 1;
     report.slow_cause = report.slow_hold = report.audit_level = report.exposed_ports = report.unguarded_ports = 127;
     report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
+    report.early_bound = 127;
     report.missing_links = (1u << MEMBERS_MAX) - 1;
     report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;
     for (int role = 0; role < REPORTED_ROLE_COUNT; role++)

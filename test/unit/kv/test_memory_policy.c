@@ -130,13 +130,14 @@ TEST(test_full_and_back)
 
 TEST(test_history_gives_way_first)
 {
-    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, SMALL, SMALL});
+    struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, SMALL, LARGE});
     for (unsigned i = 0; i < 300; i++) {
         assert_int_equal(put(harness, 1, i % 10, VALUE_BYTES), ERR_OK);
         if (i == 60) assert_int_equal(store_compacted_revision(store_of(harness, 1)), 0);
         if (i > 65) assert_in_range(percent_used(harness, 2), 57, 68);
     }
-    assert_in_range(harness->members[1].kv_status.early_compactions, 20, 120);
+    assert_in_range(harness->members[2].kv_status.early_compactions, 20, 120);
+    assert_int_equal(harness->members[2].kv_status.early_bound, HISTORY_BOUND_MEMORY);
     requests_end(harness);
 }
 
@@ -151,7 +152,7 @@ TEST(test_tombstones_are_freed)
     requests_end(harness);
 }
 
-TEST(test_a_minority_limits_nobody)
+TEST(test_a_minority_blocks_no_write)
 {
     for (uint32_t learners = 0; learners <= 1; learners++) {
         struct harness_options options = {.count = 3, .learners = learners};
@@ -207,14 +208,14 @@ TEST(test_history_that_an_archive_lacks_goes_last)
 
     report_archive(harness, 90);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
-    assert_in_range(percent_used(harness, 1), 58, 65);
+    assert_in_range(percent_used(harness, 1), 57, 65);
 
     /* An archiver that stays away can't hold the history forever. */
     for (unsigned i = 0; i < 150; i++) {
         assert_int_equal(put(harness, 1, i % 10, VALUE_BYTES), ERR_OK);
         assert_in_range(percent_used(harness, 1), 55, 102);
     }
-    assert_in_range(percent_used(harness, 1), 58, 67);
+    assert_in_range(percent_used(harness, 1), 57, 67);
     requests_end(harness);
 }
 

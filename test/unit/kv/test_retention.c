@@ -127,12 +127,12 @@ TEST(test_a_rejected_compaction_is_repeated)
 /* Without a configured rule, little history is kept at any age, and much history is halved whenever it has doubled. */
 TEST(test_by_itself)
 {
-    enum { VALUE_BYTES = 1000000 };
+    enum { VALUE_BYTES = 10000, LIMIT = 256 * VALUE_BYTES };
     struct harness_options options = {
-        .count = 1, .seed = 44, .value_bytes = VALUE_BYTES, .history_bytes_budget = 4 * RETENTION_LARGE_BYTES_MIN};
+        .count = 1, .seed = 44, .value_bytes = VALUE_BYTES, .history_bytes_budget = LIMIT};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
-    uint32_t enough = RETENTION_LARGE_BYTES_MIN / VALUE_BYTES + 2;
+    uint32_t enough = LIMIT / RETENTION_LARGE_SHARE / VALUE_BYTES + 2;
     for (uint32_t i = 0; i < enough - 4; i++) put(harness, 1);
     store_revision old = current(harness);
     harness_run(harness, 2 * RETENTION_AGE_DEFAULT);
@@ -230,5 +230,49 @@ TEST(test_history_is_compacted_to_make_space)
     }
     assert_false(alarms_any(kv_alarms(harness->members[leader].kv), ALARM_NO_SPACE));
     assert_true(store_history_bytes(store_of(harness, leader)) > QUOTA / 3);
+    requests_end(harness);
+}
+
+static void set_disk(struct harness *harness, member_id id, uint64_t state_bytes_max)
+{
+    harness_step(harness, id, &(struct replog_event){.type = REPLOG_DISK_FULL, .state_bytes_max = state_bytes_max});
+}
+
+/* One follower has the small disk, and all of the history is seconds old. */
+TEST(test_the_smallest_disk_limits_the_history)
+{
+    enum { VALUE_BYTES = 100000, DISK = 60 * VALUE_BYTES };
+    struct harness *harness =
+        harness_new(&(struct harness_options){.count = 3, .seed = 49, .value_bytes = VALUE_BYTES});
+    member_id leader = harness_elect(harness), small = harness_follower(harness);
+    set_disk(harness, leader, 100 * DISK);
+    set_disk(harness, small, DISK);
+    for (int i = 0; i < 60; i++) {
+        put(harness, 1);
+        harness_run(harness, HARNESS_HEARTBEAT);
+        if (i > 30)
+            assert_in_range(store_history_bytes(store_of(harness, small)), DISK * 2 / 5, DISK / 2 + VALUE_BYTES);
+    }
+    assert_in_range(harness->members[small].kv_status.early_compactions, 5, 10);
+    assert_int_equal(harness->members[small].kv_status.early_bound, HISTORY_BOUND_DISK);
+    assert_int_equal(harness->members[leader].kv_status.early_compactions, 0);
+
+    /* Once the history is old enough, reaching the limit halves it. */
+    set_disk(harness, small, DISK + 4 * VALUE_BYTES);
+    harness_run(harness, RETENTION_AGE_DEFAULT + 30 * TIME_NS_PER_S);
+    for (store_revision before = compacted(harness); compacted(harness) == before;) {
+        put(harness, 1);
+        harness_run(harness, HARNESS_HEARTBEAT);
+    }
+    assert_in_range(store_history_bytes(store_of(harness, small)), DISK / 5, DISK * 3 / 10);
+    requests_end(harness);
+}
+
+TEST(test_a_disk_without_space_leaves_a_small_history_alone)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 1, .seed = 50, .value_bytes = 1000});
+    set_disk(harness, harness_elect(harness), 1);
+    for (int i = 0; i < 50; i++) put(harness, 1);
+    assert_int_equal(compacted(harness), 0);
     requests_end(harness);
 }

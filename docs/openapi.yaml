@@ -438,7 +438,7 @@ paths:
                         node_id: {type: string}
                         responded: {type: boolean}
                         seconds: {type: integer, description: Less if the member has restarted}
-                        busy: {type: number, description: The estimated part of one core that it spent on clients}
+                        busy: {type: number, description: 'The CPU time of its process, as a part of one core. It can exceed 1'}
                   total: {$ref: '#/components/schemas/Load'}
                   clients:
                     type: array
@@ -971,7 +971,7 @@ components:
       description: Totals over `seconds`
       required: [share, estimated, watches, requests, bytes_received, bytes_sent, keys_visited, keys_returned, events, leases, errors]
       properties:
-        share: {type: number, minimum: 0, maximum: 1, description: 'The part of all work, by a model of the costs'}
+        share: {type: number, minimum: 0, maximum: 1, description: 'The part of the CPU time of all members. The work of requests is estimated; passwords and handshakes are measured'}
         estimated: {type: boolean, description: The counts are lower bounds}
         watches: {type: integer, description: The average number of open watches}
         requests: {type: integer}

@@ -41,8 +41,6 @@
 /* The cost of parsing JSON into a jansson tree and freeing the tree: per input byte, and per JSON value. */
 #define WORK_JSON_PARSE_BYTE 25u
 #define WORK_JSON_PARSE_VALUE 400u
-/* Checking a forged signature, with the slowest algorithm of JSON Web Tokens. */
-#define WORK_BAD_SIGNATURE 1000000u
 
 /* The budget of one step of time-sliced work: about a tenth of a loop iteration's budget. */
 #define WORK_STEP_MAX 1000000u

@@ -36,7 +36,7 @@ function chart({ timeline, clients }, period, colors) {
     return svg("rect", { ...shape, class: color }, svg("title", {}, `${name}: ${percent(busy)} at ${timeOf(i)}`));
   };
   const bars = total.flatMap((all, i) => {
-    const stack = [bar(i, 0, all, "others", "all clients")];
+    const stack = [bar(i, 0, all, "others", "CPU time of the members")];
     let base = 0;
     for (const { id, busy } of timeline.clients) {
       stack.push(bar(i, base, busy[i], colors.get(id), names.get(id)));
@@ -46,10 +46,10 @@ function chart({ timeline, clients }, period, colors) {
   });
 
   const labels = (kind, texts) => h("div", { class: kind }, texts.map((text) => h("span", {}, text)));
-  const legend = [...colors, [null, "others"]].map(([id, color]) => [h("i", { class: `swatch ${color}` }), names.get(id) ?? "others"]);
+  const legend = [...colors, [null, "others"]].map(([id, color]) => [h("i", { class: `swatch ${color}` }), names.get(id) ?? "other clients and work"]);
   const picture = { viewBox: `0 0 ${slots} 1`, preserveAspectRatio: "none", role: "img", "aria-label": `Load by client; the peak is ${percent(peak)}` };
   return [
-    h("h2", {}, "Estimated work, in percent of one core"),
+    h("h2", {}, "CPU time, in percent of one core"),
     h("div", { class: "frame chart small" },
       labels("scale", [top, top / 2, 0].map(percent)),
       svg("svg", picture, ...bars),
@@ -125,7 +125,7 @@ export async function show(page, address, signal) {
   function draw(load) {
     const busy = load.members.filter((member) => member.responded).map((member) => `${member.node_id} ${share(member.busy)}`);
     const missing = load.members.filter((member) => !member.responded).map((member) => member.node_id);
-    about.textContent = `${rate(load.total.requests / Math.max(load.seconds, 1))} requests/s over ${duration(load.seconds)} · busy: ${busy.join(", ")}`;
+    about.textContent = `${rate(load.total.requests / Math.max(load.seconds, 1))} requests/s over ${duration(load.seconds)} · busy: ${busy.join(", ")}; ${share(load.total.share)} of that is counted for clients`;
     problem.textContent = missing.length > 0 ? `No response, so not counted: ${missing.join(", ")}` : "";
     if (!getSelection().isCollapsed && content.contains(getSelection().anchorNode)) return; // the user is copying a name
 

@@ -357,10 +357,7 @@ struct os_usage os_usage(void)
     struct os_usage usage = {.open_files = count_open_files(), .machine = host_boot_hash()};
     usage.threads_left = min_u64(os_threads_left_at(MEMBERSHIP, CGROUPS), threads_left_to_user());
     read_process_memory(&usage);
-    struct timespec cpu;
-    if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0) {
-        usage.cpu_time = (time_ns)cpu.tv_sec * TIME_NS_PER_S + cpu.tv_nsec;
-    }
+    usage.cpu_time = os_process_cpu_time();
     return usage;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/thread.h"
 
 #define FREE_WAIT_MS 500
 #define FREE_STEP_MS 5
@@ -50,6 +51,11 @@ static time_ns os_loop_precise_now(struct loop *port)
 {
     (void)port;
     return (time_ns)uv_hrtime();
+}
+static time_ns loop_port_cpu_time(struct loop *port)
+{
+    (void)port;
+    return os_process_cpu_time();
 }
 static time_ns loop_port_wall_clock(struct loop *port)
 {
@@ -122,6 +128,7 @@ static const struct loop_operations operations = {
     .now = loop_port_now,
     .precise_now = os_loop_precise_now,
     .wall_clock = loop_port_wall_clock,
+    .cpu_time = loop_port_cpu_time,
     .set_timer = loop_port_set_timer,
     .attach = loop_port_attach,
     .stop = loop_port_stop,

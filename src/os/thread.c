@@ -11,6 +11,7 @@
 #include <stdint.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -115,4 +116,21 @@ bool os_thread_start_pool(uv_loop_t *loop)
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
     atomic_store(&started, true);
     return true;
+}
+
+static time_ns read_cpu_clock(clockid_t clock)
+{
+    struct timespec time = {0};
+    clock_gettime(clock, &time);
+    return (time_ns)time.tv_sec * TIME_NS_PER_S + time.tv_nsec;
+}
+
+time_ns os_thread_cpu_time(void)
+{
+    return read_cpu_clock(CLOCK_THREAD_CPUTIME_ID);
+}
+
+time_ns os_process_cpu_time(void)
+{
+    return read_cpu_clock(CLOCK_PROCESS_CPUTIME_ID);
 }

@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <uv.h>
 
+#include "base/types.h"
+
 /* For errors and log messages if a thread can't be started. */
 #define OS_THREAD_START_FAILED                                                                                         \
     "cannot create a thread; raise TasksMax= of the systemd service, the container's pids limit, or ulimit -u"
@@ -25,5 +27,9 @@ bool os_thread_start(const char *name, void *(*run)(void *user), void *user, pth
  * false.
  */
 bool os_thread_start_pool(uv_loop_t *loop);
+
+/* Return the user and system time of the calling thread, and of all threads together. */
+time_ns os_thread_cpu_time(void);
+time_ns os_process_cpu_time(void);
 
 #endif

@@ -28,6 +28,9 @@ struct keys {
 /*
  * Signs and verifies JWTs with keys from files, so that other services can verify or issue auth tokens. Implemented by
  * os/crypto/jwt_signature.c (OpenSSL). Without a signer, the cluster signs auth tokens with its replicated secret.
+ *
+ * A signature takes from microseconds to milliseconds, by algorithm and key, and anybody can send forged tokens. So both
+ * operations add the CPU time that they measure to the caller's work (base/work.h).
  */
 
 struct signer {
@@ -66,8 +69,8 @@ struct passwords {
 
 /* Called once per request, on the core thread (the one that runs the event loop). `hash` is the newly computed hash or,
    for a verification, the hash that was submitted. Errors: ERR_BAD_PASSWORD if the password doesn't match; ERR_INTERNAL
-   if the hash format is unknown. */
-typedef void (*passwords_done)(void *user, uint64_t number, enum error error, const char *hash);
+   if the hash format is unknown. `cpu_time` is what the request took on its thread. */
+typedef void (*passwords_done)(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time);
 
 /* Hashes the password if `hash` is empty, and otherwise verifies it against `hash`. The hash "*" matches no password,
    but verifying against it takes as long as computing a new hash. */

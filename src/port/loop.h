@@ -28,6 +28,9 @@ struct loop_operations {
     time_ns (*precise_now)(struct loop *loop);
     /* Returns the wall-clock time since the Unix epoch. It may jump, so never use it to measure durations. */
     time_ns (*wall_clock)(struct loop *loop);
+    /* Returns the CPU time that all threads of the process have used. It takes a system call. NULL if it is unknown, as
+       in the simulator. */
+    time_ns (*cpu_time)(struct loop *loop);
     /* Sets the deadline of the handler's single timer, replacing the previous one. TIME_NS_NEVER clears the timer. */
     void (*set_timer)(struct loop *loop, time_ns deadline);
     void (*attach)(struct loop *loop, const struct loop_handler *handler, void *user);
@@ -48,6 +51,10 @@ static inline time_ns loop_precise_now(struct loop *loop)
 static inline time_ns loop_wall_clock(struct loop *loop)
 {
     return loop->operations->wall_clock(loop);
+}
+static inline time_ns loop_cpu_time(struct loop *loop)
+{
+    return loop->operations->cpu_time != NULL ? loop->operations->cpu_time(loop) : 0;
 }
 static inline void loop_set_timer(struct loop *loop, time_ns deadline)
 {

@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "base/types.h"
 
 #define NET_EXPORTER_BYTES 32u
 #define NET_IP_TEXT_BYTES 80u
@@ -71,6 +72,8 @@ struct net_listener_handler {
     /* The callee owns `stream`, and must attach or close it before returning. `peer` is the remote address as text, and
        is valid until the callback returns. */
     void (*accepted)(void *user, struct net_stream *stream, const char *peer);
+    /* A TLS handshake has failed after it took this much CPU time. The callee must not stop listening. May be NULL. */
+    void (*handshake_failed)(void *user, const char *peer, time_ns cpu_time);
     /*
      * The number of file descriptors that this listener must leave free for other uses. At most half of the process's
      * descriptor limit is reserved. While only reserved descriptors are left, new connections are reset without calling
@@ -125,6 +128,8 @@ struct net_operations {
     /* Implements net_certificate_covers_host. If this pointer is NULL, a certificate counts as valid for every host. It
        is NULL in the simulator, and for connections from clients. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
+    /* See net_handshake_cpu_time. NULL if the implementation has no TLS. */
+    time_ns (*handshake_cpu_time)(const struct net_stream *stream);
     /* See net_exporter. NULL if the implementation has no TLS exporter. */
     bool (*exporter)(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES]);
 };
@@ -211,6 +216,11 @@ static inline const char *net_common_name(struct net *net, const struct net_stre
 static inline bool net_certificate_covers_host(struct net *net, const struct net_stream *stream, const char *host)
 {
     return net->operations->covers == NULL || net->operations->covers(net, stream, host);
+}
+/* Returns the CPU time that the TLS handshake of an accepted stream took, or 0 if it had none. */
+static inline time_ns net_handshake_cpu_time(struct net *net, const struct net_stream *stream)
+{
+    return net->operations->handshake_cpu_time != NULL ? net->operations->handshake_cpu_time(stream) : 0;
 }
 /* Writes the stream's tls-exporter channel binding (RFC 9266): a value that both sides share and that is unique to the
    connection. A proxy that terminates TLS has a different value on each side. Call it after `accepted` or `connected`.

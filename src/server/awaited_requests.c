@@ -30,6 +30,14 @@ struct recheck {
     struct awaited_request request;
 };
 
+/* A password that is being hashed for a client that has left. Without this record, a client that gives up and retries
+   would cause load without showing in `coracle top`. */
+struct abandoned_hash {
+    LIST_ENTRY(abandoned_hash) in_requests;
+    uint64_t number;
+    struct load_client *client;
+};
+
 void awaited_requests_init(struct awaited_requests *requests, struct api *api, awaited_requests_handler submit,
                            void *user)
 {
@@ -64,14 +72,33 @@ static uint64_t allocate_request_number(struct awaited_requests *requests, struc
     return slot->generation << SLOT_BITS | number;
 }
 
+static void cancel_hash(struct awaited_requests *requests, struct pending *pending)
+{
+    if (requests->passwords != NULL && passwords_cancel(requests->passwords, pending->number)) {
+        api_count_rejection(requests->api, pending->load, LIMIT_LOGINS);
+        if (pending->hashed_for != NULL) load_client_unref(pending->hashed_for);
+    } else if (pending->hashed_for != NULL) {
+        struct abandoned_hash *hash = mem_alloc(sizeof *hash);
+        *hash = (struct abandoned_hash){.number = pending->number, .client = pending->hashed_for};
+        LIST_INSERT_HEAD(&requests->abandoned_hashes, hash, in_requests);
+    }
+    pending->hashed_for = NULL;
+}
+
+static void free_abandoned_hash(struct abandoned_hash *hash)
+{
+    LIST_REMOVE(hash, in_requests);
+    load_client_unref(hash->client);
+    mem_free(hash);
+}
+
 void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending)
 {
     if (pending->number == 0) return;
     uint32_t number = (uint32_t)(pending->number & SLOT_MASK);
     struct request_slot *slot = &requests->slots[number];
     CHECK(slot->pending == pending);
-    if (pending->is_password && requests->passwords != NULL && passwords_cancel(requests->passwords, pending->number))
-        api_count_rejection(requests->api, pending->load, LIMIT_LOGINS);
+    if (pending->is_password) cancel_hash(requests, pending);
     slot->pending = NULL;
     slot->next_free = requests->first_free;
     requests->first_free = number;
@@ -190,13 +217,13 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
 }
 
 /* Counts what an accepted request costs outside its call. */
-static void count_submitted(const struct awaited_requests *requests, const struct pending *pending,
+static void count_submitted(const struct awaited_requests *requests, struct pending *pending,
                             const struct awaited_request *request)
 {
     struct load_call *load = pending->load;
     if (load == NULL || request->wait == API_YIELD) return;
     if (pending->is_password) {
-        load_count(load, LOAD_WORK, LOAD_PASSWORD_WORK);
+        pending->hashed_for = load_client_ref(load->client);
         return;
     }
     if (request->wait == API_PROPOSE) load_count(load, LOAD_WORK, LOAD_WRITE_WORK + request->work * WORK_KEY_VISIT);
@@ -267,6 +294,23 @@ static void deliver_pending_result(struct awaited_requests *requests, struct pen
     scheduler_charge(&requests->scheduler, flow, begun);
 }
 
+void awaited_requests_count_hash(struct awaited_requests *requests, uint64_t number, time_ns cpu_time)
+{
+    struct pending *pending = find_pending_request(requests, number);
+    if (pending != NULL && pending->hashed_for != NULL) {
+        load_count_cpu(requests->api->load, pending->hashed_for, LOAD_PASSWORD, cpu_time);
+        load_client_unref(pending->hashed_for);
+        pending->hashed_for = NULL;
+        return;
+    }
+
+    struct abandoned_hash *hash = LIST_FIRST(&requests->abandoned_hashes);
+    while (hash != NULL && hash->number != number) hash = LIST_NEXT(hash, in_requests);
+    if (hash == NULL) return;
+    load_count_cpu(requests->api->load, hash->client, LOAD_PASSWORD, cpu_time);
+    free_abandoned_hash(hash);
+}
+
 void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result)
 {
     if (result->request & RECHECK_BIT && !finish_recheck(requests, result)) return;
@@ -298,6 +342,7 @@ void awaited_requests_free(struct awaited_requests *requests)
         struct awaited_request request = end_recheck(requests, TAILQ_FIRST(&requests->rechecks));
         if (request.command != NULL) entry_unref(request.command);
     }
+    while (!LIST_EMPTY(&requests->abandoned_hashes)) free_abandoned_hash(LIST_FIRST(&requests->abandoned_hashes));
     shares_free(&requests->recheck_shares);
     mem_free(requests->slots);
     requests->slots = NULL;

@@ -37,6 +37,7 @@ struct pending {
     struct load_call *load; /* of the call; may be NULL */
     bool needs_store;       /* the call may read the store once it has the result */
     bool is_password;
+    struct load_client *hashed_for; /* a reference, from submitting a password until its CPU time is counted */
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
 };
@@ -54,6 +55,7 @@ struct awaited_requests {
     TAILQ_HEAD(, recheck) rechecks; /* requests that wait to be authorized again, in the order of their read barriers */
     struct shares recheck_shares;   /* the memory of `rechecks`, accounted per client */
     struct scheduler scheduler;
+    LIST_HEAD(, abandoned_hash) abandoned_hashes; /* canceled too late to leave the queue of `passwords` */
 };
 
 void awaited_requests_init(struct awaited_requests *requests, struct api *api, awaited_requests_handler submit,
@@ -67,6 +69,8 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
                              const struct awaited_request *request);
 /* Discards the future result of the request in flight, if any. The request itself might still take effect. */
 void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending);
+/* Counts the CPU time of a password for its client, even if that has left. Call it before delivering the result. */
+void awaited_requests_count_hash(struct awaited_requests *requests, uint64_t number, time_ns cpu_time);
 /* Delivers the result of a submitted request, unless it was canceled. May take ownership of result->outcome. */
 void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result);
 /* Prefetches into the CPU cache the first key that each of these reads will return (store_prefetch). Pass the results

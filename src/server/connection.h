@@ -124,6 +124,7 @@ struct client_connection {
     bool is_trusted_proxy;              /* each request may name another client */
     char *address;                      /* the remote address */
     struct load_client *identity;       /* who sent the last request; before the first, only the host is known */
+    time_ns handshake_cpu_time;         /* not yet counted, because no request has said who the client is */
     uint64_t sender_hash;               /* of that request's user agent and forwarded address; 0 before the first */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
     uint8_t first_bytes;
@@ -371,6 +372,12 @@ void connections_count_staying(struct connections *clients, time_ns now);
 /* ---- connection_load.c ---- */
 /* Sets the identity of a new connection. */
 void connection_identify_host(struct client_connection *client);
+/* Drops the identity of a connection that is freed. */
+void connection_forget_identity(struct client_connection *client);
+/* For net_listener_handler.handshake_failed. `user` is the struct client_listener. */
+void connections_count_failed_handshake(void *user, const char *address, time_ns cpu_time);
+/* Closes the periods of the load that have ended. */
+void connections_advance_load(struct connections *clients, time_ns now);
 /* Returns a reference to the sender of a request with these headers. Its user is that of the previous request. */
 struct load_client *connection_identify_program(struct client_connection *client,
                                                 const struct forwarded_client *forwarded,

@@ -573,8 +573,10 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     struct credentials credentials = credentials_of(token);
     credentials.connection_password = &client->flow.password;
     struct awaited_request request = {.wait = API_DONE};
+    struct load_step step = load_step_begin(client->clients->api->load);
     call->identifying = !authenticator_identify(client->clients->authenticator, &credentials,
                                                 connection_common_name(client), result, &call->caller, &request);
+    load_step_end(&call->load, step);
     if (call->identifying) {
         request.caller.origin = connection_origin(client, &call->forwarded);
         request.caller.load = &call->load;

@@ -15,6 +15,34 @@ static struct bytes host_of_address(const char *address)
 void connection_identify_host(struct client_connection *client)
 {
     client->identity = load_client_new(host_of_address(client->address), bytes_of(NULL, 0));
+    client->handshake_cpu_time = net_handshake_cpu_time(client->clients->ports->net, client->stream);
+}
+
+/* A handshake counts for the sender of the connection's first request, or for the host if there was none. */
+static void count_handshake(struct client_connection *client, struct load_client *identity)
+{
+    load_count_cpu(client->clients->api->load, identity, LOAD_HANDSHAKE, client->handshake_cpu_time);
+    client->handshake_cpu_time = 0;
+}
+
+void connection_forget_identity(struct client_connection *client)
+{
+    count_handshake(client, client->identity);
+    load_client_unref(client->identity);
+}
+
+void connections_count_failed_handshake(void *user, const char *address, time_ns cpu_time)
+{
+    const struct client_listener *listener = user;
+    struct load_client *host = load_client_new(host_of_address(address), bytes_of(NULL, 0));
+    load_count_cpu(listener->clients->api->load, host, LOAD_HANDSHAKE, cpu_time);
+    load_client_unref(host);
+}
+
+void connections_advance_load(struct connections *clients, time_ns now)
+{
+    struct load *load = clients->api->load;
+    if (load_is_due(load, now)) load_advance(load, now, loop_cpu_time(clients->ports->loop));
 }
 
 struct load_client *connection_identify_program(struct client_connection *client,
@@ -38,9 +66,8 @@ struct load_client *connection_identify_program(struct client_connection *client
     return load_client_ref(client->identity);
 }
 
-void connection_identify_user(struct client_connection *client, struct load_call *call, uint64_t user_id)
+static void change_user(struct client_connection *client, struct load_call *call, uint64_t user_id)
 {
-    if (call->client->user_id == user_id) return;
     const struct user *user = user_id != 0 ? users_find_id(kv_users(client->clients->api->kv), user_id) : NULL;
     struct load_client *identity =
         load_client_with_user(call->client, user_id, user != NULL ? buffer_bytes(&user->name) : bytes_of(NULL, 0));
@@ -50,6 +77,12 @@ void connection_identify_user(struct client_connection *client, struct load_call
     }
     load_client_unref(call->client);
     call->client = identity;
+}
+
+void connection_identify_user(struct client_connection *client, struct load_call *call, uint64_t user_id)
+{
+    if (call->client->user_id != user_id) change_user(client, call, user_id);
+    if (client->handshake_cpu_time > 0) count_handshake(client, call->client);
 }
 
 static double milliseconds_of(uint64_t duration_ns)

@@ -63,7 +63,7 @@ static void free_connection(struct client_connection *client)
     if (clients->unswept == client) clients->unswept = LIST_NEXT(client, in_all);
     LIST_REMOVE(client, in_all);
     connection_release(client);
-    load_client_unref(client->identity);
+    connection_forget_identity(client);
     mem_free(client->address);
     mem_free(client);
 }
@@ -285,8 +285,10 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
 
 /* ---- listeners ---- */
 
-static const struct net_listener_handler listener_handler = {
-    .accepted = connections_on_accepted, .reserved_fds = OTHER_FILES_COUNT, .drains_backlog = true};
+static const struct net_listener_handler listener_handler = {.accepted = connections_on_accepted,
+                                                             .handshake_failed = connections_count_failed_handshake,
+                                                             .reserved_fds = OTHER_FILES_COUNT,
+                                                             .drains_backlog = true};
 
 enum error connections_start(struct connections *clients)
 {
@@ -460,6 +462,11 @@ void connections_flush(struct connections *clients)
 
 /* ---- functions for the server ---- */
 
+void connections_count_hash(struct connections *clients, uint64_t number, time_ns cpu_time)
+{
+    awaited_requests_count_hash(&clients->awaited_requests, number, cpu_time);
+}
+
 void connections_deliver_results(struct connections *clients, const struct kv_results *results)
 {
     for (uint32_t i = 0; i < results->count; i++) {
@@ -492,7 +499,7 @@ uint64_t connections_iteration_work(const struct connections *clients)
 
 bool connections_iteration_end(struct connections *clients)
 {
-    load_advance(clients->api->load, loop_now(clients->ports->loop));
+    connections_advance_load(clients, loop_now(clients->ports->loop));
     clients->iteration++;
     clients->event_send_count = clients->freed_stream_count = 0;
     clients->flush_left = FLUSH_WORK_MAX;
@@ -628,7 +635,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
 
 void connections_tick(struct connections *clients, time_ns now)
 {
-    load_advance(clients->api->load, now);
+    connections_advance_load(clients, now);
     connections_continue_failover_checks(clients, now);
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);

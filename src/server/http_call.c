@@ -45,8 +45,10 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     struct forwarded_client forwarded = connection_forwarded_client(client, request->headers, request->header_count);
     uint64_t origin = connection_origin(client, &forwarded);
     struct awaited_request awaited_request = {.wait = API_DONE, .caller = {.origin = origin, .load = &call->load}};
+    struct load_step step = load_step_begin(clients->api->load);
     bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client),
                                                 &client->flow, result, caller, &awaited_request);
+    load_step_end(&call->load, step);
     if (!is_known) {
         connection_identify_user(client, &call->load, 0);
         call->functions->hold(call, request);
@@ -65,7 +67,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         audit_begin_http(clients->api->audit, &from, request, caller);
     }
     struct buffer *out = call->functions->out(call);
-    struct load_step step = load_step_begin(clients->api->load);
+    step = load_step_begin(clients->api->load);
     enum api_wait wait = host_check_allows(client, request) ? api_begin(clients->api, &call->api, request, out)
                                                             : api_reject_host(clients->api, &call->api, request, out);
     load_step_end(&call->load, step);

@@ -123,10 +123,8 @@ bool jwt_issue(struct signer *signer, struct bytes user, uint64_t revision, uint
 
 bool jwt_verify(struct signer *signer, struct bytes token, struct jwt *out)
 {
-    if (!jwt_read(token, signer->algorithm, out)) return false;
-    bool is_valid = signer_verify(signer, out->signed_part, buffer_bytes(&out->signature));
-    if (!is_valid) work_add(WORK_BAD_SIGNATURE); /* with HPACK, anyone can repeat the token for one byte */
-    return is_valid;
+    return jwt_read(token, signer->algorithm, out) &&
+           signer_verify(signer, out->signed_part, buffer_bytes(&out->signature));
 }
 
 bool jwt_is_valid_at(uint64_t not_before_s, uint64_t expires_s, uint64_t now_s)

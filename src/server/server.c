@@ -127,9 +127,11 @@ static time_ns deadline_of(const struct server *server, time_ns wanted)
     return too_late || wanted == TIME_NS_NEVER ? 0 : wanted;
 }
 
-static void deliver_password_result(void *user, uint64_t number, enum error error, const char *hash)
+static void deliver_password_result(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
     struct server *server = user;
+    connections_count_hash(server->clients, number, cpu_time);
+
     struct kv_result result = {.request = number, .error = error};
     struct kv_outcome *outcome = result.outcome = mem_alloc_zero(sizeof *outcome);
     size_t size = strlen(hash);
@@ -139,11 +141,11 @@ static void deliver_password_result(void *user, uint64_t number, enum error erro
     kv_outcome_free(result.outcome);
 }
 
-static void server_on_password(void *user, uint64_t number, enum error error, const char *hash)
+static void server_on_password(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
     struct server *server = user;
     if (error == ERR_BAD_PASSWORD) server->host.logins_rejected++;
-    deliver_password_result(server, number, error, hash);
+    deliver_password_result(server, number, error, hash, cpu_time);
 }
 
 static enum error send_to_passwords(struct server *server, uint64_t number, const struct awaited_request *request)
@@ -253,10 +255,11 @@ static void pause_enabling_auth(struct server *server, enum error error)
     timer_set(&server->root_retry, now_of(server) + ROOT_RETRY_PAUSE);
 }
 
-static void on_root_password(void *user, uint64_t number, enum error error, const char *hash)
+static void on_root_password(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
     struct server *server = user;
     (void)number;
+    (void)cpu_time;
     if (server->root_state == ROOT_CHECKING) {
         server->root_state = ROOT_CHECKED;
         if (error != ERR_BAD_PASSWORD) return;
@@ -281,7 +284,7 @@ static void submit_root_password(struct server *server, struct bytes hash)
                                              .user = server};
     server->root_state = hash.size == 0 ? ROOT_HASHING : ROOT_CHECKING;
     enum error error = passwords_submit(server->ports.passwords, &request);
-    if (error != ERR_OK) on_root_password(server, 0, error, "");
+    if (error != ERR_OK) on_root_password(server, 0, error, "", 0);
 }
 
 static void propose_enabling_auth(struct server *server)

@@ -3,6 +3,7 @@
 import base64
 import json
 import socket
+import ssl
 import urllib.request
 
 import cluster as e2e
@@ -21,7 +22,8 @@ def below(prefix):
 
 class LoadTest(test_cli.CommandLine):
     def load(self, query="since=900", user=None):
-        with e2e.Client("127.0.0.1", self.nodes.nodes[0].api_port, user=user) as client:
+        node = self.nodes.nodes[0]
+        with e2e.Client("127.0.0.1", node.api_port, tls=node.tls, user=user or node.user) as client:
             response = client.request("GET", f"/v1/load?{query}")
         self.assertEqual(response.status, 200, response.body)
         return response.json()
@@ -111,6 +113,39 @@ class LoadTest(test_cli.CommandLine):
             self.assertEqual(load["requests"][0]["request"], request)
             self.assertEqual(load["prefixes"][0]["prefix"], "/tenants/b/")
             self.assertEqual((load["clients"][0]["program"], load["clients"][0]["mostly"]), ("", request))
+
+    def test_passwords_handshakes_and_signatures_count_for_their_clients(self):
+        certificates = self.make_certificates()
+        key = certificates / "token.key"
+        e2e.run("openssl", "genrsa", "-out", key, "2048")
+        files = {"cert-file": certificates / "node-1.crt", "key-file": certificates / "node-1.key", "auth-token": f"jwt,priv-key={key},sign-method=RS256"}
+        self.nodes = self.cluster(1, {"bcrypt-cost": 11, **{name: str(value) for name, value in files.items()}})
+        (node,) = self.nodes.nodes
+        node.tls = self.context(certificates / "ca.crt")
+        self.nodes.start().wait_until_writable()
+        root = {"name": "root", "password": "sesame"}
+        for method, body in (("user/add", root), ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
+            self.assertEqual(node.request("POST", f"/v3/auth/{method}", body).status, 200)
+        node.user = "root:sesame"
+        self.assertEqual(node.request("POST", "/v3/auth/authenticate", root).status, 200)  # now the password is cached
+
+        def connect(host):
+            return socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S, (host, 0))
+
+        node.request("GET", "/v1/data/x", headers={"User-Agent": "reader"})
+        with node.client() as client:
+            for _ in range(40):
+                client.request("POST", "/v3/auth/authenticate", root, {"User-Agent": "signed"})
+        node.request("POST", "/v3/auth/authenticate", {**root, "password": "old"}, {"User-Agent": "wrong"})
+        with self.assertRaises(ssl.SSLError):  # it doesn't know the CA
+            ssl.create_default_context().wrap_socket(connect("127.0.0.2"), server_hostname=node.api_host)
+        node.tls.wrap_socket(connect("127.0.0.3"), server_hostname=node.api_host).close()
+
+        self.counted("clients", host="127.0.0.2", mostly="TLS handshakes", requests=0)
+        self.counted("clients", host="127.0.0.3", mostly="TLS handshakes", requests=0)
+        self.counted("clients", program="wrong", mostly="password hashing", requests=1)
+        self.counted("requests", "since=900&client=reader", request="TLS handshakes")
+        self.counted("clients", program="signed", mostly="Auth/Authenticate", requests=40)
 
     def test_users_behind_a_proxy_and_only_root_sees_them(self):
         password = self.directory() / "password"

@@ -38,7 +38,7 @@ class TopTest(test_cli.CommandLine):
         self.begin(1)
         cause_load(self.nodes.nodes[0])
         summary, *tables = self.run_ok("top", "--since=15m").split("\n\n")
-        self.assertRegex(summary, r"^Last \d+ s: .* out\nBusy: node-1 \d+%$")
+        self.assertRegex(summary, r"^Last \d+ s: .* out\nBusy: node-1 \d+%; \d+% of that is counted for clients$")
         self.assertEqual([table.splitlines()[0].split()[-1] for table in tables], ["MOSTLY", "PREFIX", "REQUEST", "REQUEST"])
         self.assertRegex(tables[0].splitlines()[1], "127.0.0.1 reports/1 +list of shop/orders/")
 

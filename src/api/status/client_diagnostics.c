@@ -21,6 +21,11 @@ static const char *advice_for_shape(uint32_t shape)
                "store.";
     case LOAD_WATCH:
         return "It mostly watches. It should keep its watches open, and watch only the keys that it needs.";
+    case LOAD_PASSWORD:
+        return "It mostly has passwords checked. Its password may be wrong; otherwise it should log in once, and keep "
+               "the auth token.";
+    case LOAD_HANDSHAKE:
+        return "It mostly opens TLS connections. It should keep them open, or be given a certificate that is accepted.";
     default:
         return "The command shows what it does.";
     }

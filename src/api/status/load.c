@@ -13,7 +13,7 @@
 #define REQUEST_WORK 6000u
 #define EVENT_WORK 1000u
 
-/* A member is busy if the model gives it this part of a core. A client dominates it after this many short periods. */
+/* A member is busy if it uses this part of a core. A client dominates it after this many short periods. */
 #define BUSY_PERCENT 10u
 #define DOMINANT_PERIODS_MIN 2u
 
@@ -31,6 +31,7 @@ struct periods {
 struct load {
     time_ns clock_offset; /* turns the monotonic time into Unix time */
     uint64_t start_s;
+    time_ns cpu_time; /* of the process, when the open period began; 0 if unknown */
     struct periods recent, older;
     struct load_step counted;      /* by all steps so far */
     struct load_slow_request slow; /* the result of load_call_end */
@@ -116,14 +117,14 @@ static const struct load_row *find_majority(const struct load_summary *summary, 
             if (row->counts[LOAD_WORK] > heaviest->counts[LOAD_WORK]) heaviest = row;
         }
         bool is_crowd = first->client.user_id == 0 && first->client.host[0] == '*';
-        if (*work > summary->totals[LOAD_WORK] / 2 && !is_crowd) return heaviest;
+        if (*work > load_summary_all_work(summary) / 2 && !is_crowd) return heaviest;
     }
     return NULL;
 }
 
 static void update_dominant(struct load *load, const struct load_summary *summary)
 {
-    uint64_t total = summary->totals[LOAD_WORK], work = 0;
+    uint64_t total = load_summary_all_work(summary), work = 0;
     bool is_busy = total >= SHORT_PERIOD_S * TIME_NS_PER_S / 100 * BUSY_PERCENT;
     const struct load_row *row = is_busy ? find_majority(summary, &work) : NULL;
     if (row == NULL || !is_same_tenant(&row->client, &load->dominant.client)) load->dominant_periods = 0;
@@ -151,11 +152,18 @@ static void evict_cached_row(struct load *load, size_t slot)
     load->cache_tags[slot] = 0;
 }
 
-void load_advance(struct load *load, time_ns now)
+bool load_is_due(const struct load *load, time_ns now)
 {
-    uint64_t second = unix_second(load, now);
-    if (second / SHORT_PERIOD_S <= load->recent.period) return;
+    return unix_second(load, now) / SHORT_PERIOD_S > load->recent.period;
+}
 
+void load_advance(struct load *load, time_ns now, time_ns cpu_time)
+{
+    if (!load_is_due(load, now)) return;
+    if (load->cpu_time > 0) load->recent.open->cpu_ns = (uint64_t)(cpu_time - load->cpu_time);
+    load->cpu_time = cpu_time;
+
+    uint64_t second = unix_second(load, now);
     for (size_t slot = 0; slot < CACHE_ROWS; slot++) evict_cached_row(load, slot);
     update_dominant(load, load->recent.open);
     load_summary_merge(load->older.open, load->recent.open, "");
@@ -247,7 +255,8 @@ static void make_row(const struct load_call *call, struct load_row *row)
 
     struct bytes prefix = bytes_of(call->key, call->prefix_bytes);
     if (call->has_key && prefix.size == 0) prefix = bytes_of_string("(top level)");
-    const char *method = call->shape == LOAD_OTHER ? call->method : "", *package_end = strrchr(method, '.');
+    const char *method = call->shape == LOAD_OTHER || !call->has_key ? call->method : "",
+               *package_end = strrchr(method, '.');
     row->request.shape = call->shape;
     load_escape(bytes_of_string(package_end != NULL ? package_end + 1 : method), row->request.method, LOAD_NAME_BYTES);
     load_escape(prefix, row->request.prefix, LOAD_KEY_BYTES);
@@ -268,6 +277,17 @@ static void report_counts(const struct load_call *call)
     evict_cached_row(load, slot);
     make_row(call, &load->cache[slot]);
     load->cache_tags[slot] = tag;
+}
+
+void load_count_cpu(struct load *load, struct load_client *client, enum load_shape shape, time_ns cpu_time)
+{
+    if (cpu_time == 0) return;
+    report_counts(&(struct load_call){.client = client,
+                                      .load = load,
+                                      .method = shape == LOAD_PASSWORD ? "password hashing" : "TLS handshakes",
+                                      .shape = shape,
+                                      .target = shape,
+                                      .counts[LOAD_WORK] = (uint64_t)cpu_time});
 }
 
 void load_count_response(struct load_call *call, const struct txn_response *response)

@@ -8,8 +8,12 @@
  *                               ▼                  ▼
  *                          the last 10        the last 45          encoded; load_report.c merges them
  *
- * Work is in the units of base/work.h, about nanoseconds. It is a model, not a measurement. A write counts at the member
- * that received it.
+ * Work is in the units of base/work.h, about nanoseconds. For requests it is a model, since reading the CPU clock would
+ * cost as much as a small request. A write counts at the member that received it. Passwords, TLS handshakes and JWT
+ * signatures are measured, because their cost depends on settings and keys.
+ *
+ * Each period also has the process's CPU time, and shares are parts of that. So work that nobody counts, such as
+ * replication and snapshots, lowers all shares, and doesn't make a harmless client look like the cause.
  */
 #ifndef CORACLE_API_STATUS_LOAD_H
 #define CORACLE_API_STATUS_LOAD_H
@@ -24,8 +28,6 @@
 
 /* What the model adds for a write's log entry, besides its bytes and applying it. */
 #define LOAD_WRITE_WORK 6000u
-/* And for a password. Hashing it takes far longer, but on a thread that delays only other logins. */
-#define LOAD_PASSWORD_WORK 200000u
 
 struct load;
 
@@ -33,8 +35,11 @@ struct load;
 struct load *load_new(time_ns now, time_ns wall_clock);
 /* All calls must have ended. */
 void load_free(struct load *load);
-/* Closes the periods that have ended. Call it in each loop iteration. */
-void load_advance(struct load *load, time_ns now);
+/* Returns true if a period has ended, so that load_advance must be called. Ask in each loop iteration. */
+bool load_is_due(const struct load *load, time_ns now);
+/* Closes the periods that have ended. `cpu_time` is what the process has used since it started, or 0 if that is unknown.
+   The first period gets none of it, because that would include the startup. */
+void load_advance(struct load *load, time_ns now, time_ns cpu_time);
 
 /* ---- reading; only closed periods of 2 s are visible ---- */
 
@@ -52,7 +57,7 @@ void load_read_period(const struct load *load, const struct load_span *span, uin
 struct load_dominant {
     struct load_client client;
     enum load_shape shape;  /* of its heaviest request */
-    uint32_t share_percent; /* of this member's work, with the user's other hosts, or the host's other programs */
+    uint32_t share_percent; /* of this member's CPU time, with the user's other hosts, or the host's other programs */
 };
 /* Returns the client that has caused most of a busy member's work for the last seconds, or NULL. The result is borrowed
    until load_advance. `load` may be NULL. */
@@ -66,6 +71,9 @@ struct load_client *load_client_new(struct bytes host, struct bytes program);
 struct load_client *load_client_with_user(const struct load_client *client, uint64_t user_id, struct bytes user);
 struct load_client *load_client_ref(struct load_client *client);
 void load_client_unref(struct load_client *client);
+
+/* Counts CPU time that another thread has spent on the client. `shape` is LOAD_PASSWORD or LOAD_HANDSHAKE. */
+void load_count_cpu(struct load *load, struct load_client *client, enum load_shape shape, time_ns cpu_time);
 
 /* The record of one call, which the server embeds in its own. It is in use while `client` isn't NULL. */
 struct load_call {

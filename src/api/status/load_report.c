@@ -51,7 +51,7 @@ static void append_period(const struct load_summary *summary, uint64_t seconds, 
     }
 
     Coracle__LoadReport__Period period = CORACLE__LOAD_REPORT__PERIOD__INIT, *periods = &period;
-    period.work_per_s = work / seconds;
+    period.work_per_s = load_summary_all_work(summary) / seconds;
     period.n_client_ids = period.n_client_work_per_s = count;
     period.client_ids = ids;
     period.client_work_per_s = work_per_s;
@@ -128,7 +128,7 @@ static void write_counts(const struct cluster_load *load, const uint64_t *counts
         [LOAD_ERRORS] = "errors",
     };
     json_append_format(load->out, ",'share':%.4g,'estimated':%hhd,'watches':%" PRIu64,
-                       ratio(counts[LOAD_WORK], load->summary->totals[LOAD_WORK]), is_estimate,
+                       ratio(counts[LOAD_WORK], load_summary_all_work(load->summary)), is_estimate,
                        (counts[LOAD_WATCH_SECONDS] + load->seconds / 2) / MAX(load->seconds, 1));
     for (int i = LOAD_REQUESTS; i < LOAD_COUNTER_COUNT; i++)
         json_append_format(load->out, ",%s:%" PRIu64, names[i], counts[i]);
@@ -156,6 +156,8 @@ static void write_request(const struct cluster_load *load, const char *name, con
         [LOAD_DELETE_RANGE] = {"delete of a range in ", ""},
         [LOAD_TXN] = {"transaction in ", ""},
         [LOAD_WATCH] = {"watch in ", ""},
+        [LOAD_PASSWORD] = {"", ""},
+        [LOAD_HANDSHAKE] = {"", ""},
     };
     char text[2 * LOAD_NAME_BYTES + LOAD_KEY_BYTES];
     text_format(text, sizeof text, "%s%s%s%s", request->method,
@@ -331,8 +333,11 @@ static void merge_members(struct cluster_load *load, const struct load_report *r
         bool has_responded = report != NULL && load_summary_decode(proto_bytes(report->summary), i, summary);
         json_append_format(load->out, ",{'node_id':%s,'responded':%hhd", reports[i].node_id, has_responded);
         if (has_responded) {
+            /* Release 0.7 reports no CPU time. */
+            uint64_t busy_ns = summary->cpu_ns > 0 ? summary->cpu_ns : summary->totals[LOAD_WORK];
             json_append_format(load->out, ",'seconds':%u,'busy':%.3g", report->seconds,
-                               MIN(1, ratio(summary->totals[LOAD_WORK], (uint64_t)report->seconds * TIME_NS_PER_S)));
+                               ratio(busy_ns, (uint64_t)report->seconds * TIME_NS_PER_S));
+            summary->cpu_ns = load_summary_all_work(summary);
             load_summary_merge(load->summary, summary, "");
             load->seconds = MAX(load->seconds, report->seconds);
             load->reports[load->report_count++] = report;

@@ -236,6 +236,7 @@ const struct load_row *load_table_heaviest(const struct load_table *table, const
 void load_summary_clear(struct load_summary *summary)
 {
     memset(summary->totals, 0, sizeof summary->totals);
+    summary->cpu_ns = 0;
     summary->slowest_count = 0;
     for (enum load_grouping by = 0; by < LOAD_GROUPING_COUNT; by++) load_table_clear(&summary->tables[by], by);
 }
@@ -258,6 +259,7 @@ void load_summary_add_slow(struct load_summary *summary, const struct load_slow_
 void load_summary_merge(struct load_summary *summary, const struct load_summary *other, const char *client)
 {
     load_add_counts(summary->totals, other->totals);
+    summary->cpu_ns += other->cpu_ns;
     for (uint32_t i = 0; i < other->slowest_count; i++) {
         if (load_client_matches(&other->slowest[i].row.client, client))
             load_summary_add_slow(summary, &other->slowest[i]);
@@ -333,6 +335,7 @@ void load_summary_encode(const struct load_summary *summary, struct buffer *out)
     Coracle__LoadSummary message = CORACLE__LOAD_SUMMARY__INIT;
     message.n_totals = LOAD_COUNTER_COUNT;
     message.totals = (uint64_t *)summary->totals;
+    message.cpu_ns = summary->cpu_ns;
     message.n_lossy_counts = LOAD_GROUPING_COUNT;
     message.lossy_counts = lossy_counts;
     protobuf_pack(&message.base, out);
@@ -378,6 +381,7 @@ bool load_summary_decode(struct bytes encoded, uint32_t source, struct load_summ
     if (is_valid) {
         const Coracle__LoadSummary *message = (const Coracle__LoadSummary *)unpacked;
         for (size_t i = 0; i < message->n_totals && i < LOAD_COUNTER_COUNT; i++) out->totals[i] = message->totals[i];
+        out->cpu_ns = message->cpu_ns;
         for (size_t i = 0; i < message->n_lossy_counts && i < LOAD_GROUPING_COUNT; i++)
             out->tables[i].lossy_count = message->lossy_counts[i];
         for (size_t i = 0; i < message->n_rows; i++) decode_row(message->rows[i], source, out);

@@ -44,6 +44,9 @@ enum load_shape {
     LOAD_DELETE_RANGE,
     LOAD_TXN,
     LOAD_WATCH,
+    /* These two are measured CPU time, and no requests. They have a method too, which release 0.7 shows. */
+    LOAD_PASSWORD,
+    LOAD_HANDSHAKE,
     LOAD_SHAPE_COUNT
 };
 
@@ -76,7 +79,7 @@ enum load_grouping { LOAD_BY_CLIENT, LOAD_BY_REQUEST, LOAD_BY_BOTH, LOAD_GROUPIN
 struct load_request {
     uint64_t id; /* a hash of the other fields */
     enum load_shape shape;
-    char method[LOAD_NAME_BYTES]; /* "" unless the shape is LOAD_OTHER */
+    char method[LOAD_NAME_BYTES]; /* "" for the shapes that have a key */
     char prefix[LOAD_KEY_BYTES];  /* "" if the request has no key */
 };
 
@@ -108,6 +111,7 @@ struct load_slow_request {
 /* It takes 230 kB, of which only the rows in use are touched. Initialize it with load_summary_clear. */
 struct load_summary {
     uint64_t totals[LOAD_COUNTER_COUNT];
+    uint64_t cpu_ns; /* of the entire process; 0 if it isn't known */
     uint32_t slowest_count;
     struct load_slow_request slowest[LOAD_SLOWEST_MAX]; /* the slowest first */
     struct load_table tables[LOAD_GROUPING_COUNT];
@@ -135,6 +139,12 @@ bool load_table_is_lossy(const struct load_table *table);
 bool load_row_is_estimate(const struct load_table *table, const struct load_row *row);
 /* Returns the client's row with the most work, or NULL if it has none. */
 const struct load_row *load_table_heaviest(const struct load_table *table, const struct load_client *client);
+
+/* Returns what a row's share is a part of: the CPU time, or the counted work if that is more. */
+static inline uint64_t load_summary_all_work(const struct load_summary *summary)
+{
+    return summary->cpu_ns > summary->totals[LOAD_WORK] ? summary->cpu_ns : summary->totals[LOAD_WORK];
+}
 
 void load_summary_clear(struct load_summary *summary);
 /* Adds the row to the totals, and to each table. */

@@ -184,6 +184,8 @@ int top_append_summary(const json_t *load, int64_t until_s, int columns, struct 
             buffer_append_format(&missing, "%s %s", missing.size == 0 ? "No response, so not counted:" : ",", name);
         }
     }
+    if (line.size > 0)
+        buffer_append_format(&line, "; %.0f%% of that is counted for clients", 100 * top_number(total, "share"));
     top_end_line(&line, columns, "", out);
     if (missing.size == 0) return 2;
     top_end_line(&missing, columns, "", out);

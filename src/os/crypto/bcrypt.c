@@ -36,6 +36,7 @@ struct password_job {
     void *user;
     uint64_t number;
     enum error error;
+    time_ns cpu_time;
     bool compares; /* compares the password with `hash`; if false, makes a new hash */
     char hash[PASSWORD_HASH_BYTES];
     bool has_nul;                        /* which no password may contain */
@@ -174,7 +175,9 @@ static void run_password_job(struct os_passwords *passwords, struct password_job
     if (!job->has_nul && memcmp(slot, digest, DIGEST_BYTES) == 0) return;
 
     pthread_mutex_unlock(&passwords->mutex);
+    time_ns began = os_thread_cpu_time();
     job->error = run_bcrypt(job, passwords->cost);
+    job->cpu_time = os_thread_cpu_time() - began;
     pthread_mutex_lock(&passwords->mutex);
     count_hash(passwords, job);
     if (job->compares && job->error == ERR_OK) memcpy(slot, digest, DIGEST_BYTES);
@@ -209,7 +212,7 @@ static void passwords_finished(uv_async_t *async)
     os_loop_note_event(passwords->loop);
     for (struct password_job *job; (job = TAILQ_FIRST(&finished)) != NULL;) {
         TAILQ_REMOVE(&finished, job, in_queue);
-        job->done(job->user, job->number, job->error, job->hash);
+        job->done(job->user, job->number, job->error, job->hash, job->cpu_time);
         wipe_and_free_job(job);
     }
 }

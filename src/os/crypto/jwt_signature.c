@@ -12,7 +12,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/work.h"
 #include "os/file.h"
+#include "os/thread.h"
 
 #define KEY_FILE_BYTES_MAX (64u * 1024)
 
@@ -161,7 +163,7 @@ static void jwt_hmac(const struct os_signer *signer, struct bytes text, uint8_t 
     CHECK(HMAC(digest, signer->secret.data, (int)signer->secret.size, text.data, text.size, out, size) != NULL);
 }
 
-static bool signer_port_sign(struct signer *port, struct bytes text, struct buffer *signature)
+static bool make_signature(struct signer *port, struct bytes text, struct buffer *signature)
 {
     struct os_signer *signer = CONTAINER_OF(port, struct os_signer, port);
     const struct algorithm *algorithm = signer->algorithm;
@@ -190,7 +192,7 @@ static bool signer_port_sign(struct signer *port, struct bytes text, struct buff
     return good;
 }
 
-static bool signer_port_verify(struct signer *port, struct bytes text, struct bytes signature)
+static bool check_signature(struct signer *port, struct bytes text, struct bytes signature)
 {
     struct os_signer *signer = CONTAINER_OF(port, struct os_signer, port);
     const struct algorithm *algorithm = signer->algorithm;
@@ -214,6 +216,22 @@ static bool signer_port_verify(struct signer *port, struct bytes text, struct by
     EVP_MD_CTX_free(context);
     buffer_free(&der);
     ERR_clear_error();
+    return good;
+}
+
+static bool signer_port_sign(struct signer *port, struct bytes text, struct buffer *signature)
+{
+    time_ns began = os_thread_cpu_time();
+    bool good = make_signature(port, text, signature);
+    work_add((uint64_t)(os_thread_cpu_time() - began));
+    return good;
+}
+
+static bool signer_port_verify(struct signer *port, struct bytes text, struct bytes signature)
+{
+    time_ns began = os_thread_cpu_time();
+    bool good = check_signature(port, text, signature);
+    work_add((uint64_t)(os_thread_cpu_time() - began));
     return good;
 }
 

@@ -58,6 +58,7 @@ struct net_stream {
     LIST_ENTRY(net_stream) in_net; /* in net->streams, until GONE */
 
     struct os_connection connection;
+    time_ns handshake_cpu_time;
     enum stream_state state;
     int watched;      /* events that libuv watches for us */
     bool poll_exists; /* `poll` is in use: from uv_poll_init until its close callback */
@@ -773,6 +774,11 @@ static void net_port_attach(struct net_stream *stream, const struct net_stream_h
     update_stream_poll(stream);
 }
 
+static time_ns net_port_handshake_cpu_time(const struct net_stream *stream)
+{
+    return stream->handshake_cpu_time;
+}
+
 static const char *net_port_common_name(const struct net_stream *stream)
 {
     return stream->connection.fd >= 0 ? stream->connection.operations->common_name(&stream->connection) : NULL;
@@ -800,9 +806,11 @@ static void net_port_pause(struct net_stream *stream, bool paused)
 
 /* Creates a stream for the connection, and passes it to the `accepted` callback. That callback may close and free the
    listener. */
-static void accept_connection(struct net_listener *listener, struct os_connection connection, const char *peer)
+static void accept_connection(struct net_listener *listener, struct os_connection connection, const char *peer,
+                              time_ns handshake_cpu_time)
 {
     struct net_stream *stream = net_stream_new(listener->port, OPEN);
+    stream->handshake_cpu_time = handshake_cpu_time;
     if (!adopt_connection(stream, connection)) {
         stream_teardown(stream);
         free_stream_if_unused(stream);
@@ -814,7 +822,12 @@ static void accept_connection(struct net_listener *listener, struct os_connectio
 
 static void accepted_handshake_done(void *user, const struct handshake_outcome *outcome)
 {
-    if (outcome->step == CONNECTION_READY) accept_connection(user, outcome->connection, outcome->peer);
+    struct net_listener *listener = user;
+    if (outcome->step == CONNECTION_READY) {
+        accept_connection(listener, outcome->connection, outcome->peer, outcome->cpu_time);
+    } else if (listener->handler->handshake_failed != NULL && outcome->cpu_time > 0) {
+        listener->handler->handshake_failed(listener->user, outcome->peer, outcome->cpu_time);
+    }
 }
 
 static void socket_accepted(void *user, int fd, const char *peer)
@@ -824,7 +837,7 @@ static void socket_accepted(void *user, int fd, const char *peer)
         connection_reset_when_closed(fd);
         close(fd);
     } else if (listener->port->accepted == NULL) {
-        accept_connection(listener, connection_plain(fd), peer);
+        accept_connection(listener, connection_plain(fd), peer, 0);
     } else {
         handshakes_begin(listener->port->accepted, fd, NULL, peer, accepted_handshake_done, listener);
     }
@@ -901,6 +914,7 @@ static const struct net_operations operations = {
     .abort = net_port_abort,
     .common_name = net_port_common_name,
     .covers = net_port_covers,
+    .handshake_cpu_time = net_port_handshake_cpu_time,
     .exporter = net_port_exporter,
 };
 

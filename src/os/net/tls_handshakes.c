@@ -13,6 +13,7 @@
 #include "base/hash_table.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "os/thread.h"
 
 #define WORKER_NICENESS 5
 #define JOBS_MAX 2u
@@ -79,6 +80,7 @@ struct tls_handshake {
     bool is_started;
     uint32_t peer_ms;     /* how long the peer has made us wait */
     int64_t memory_bytes; /* what its flights have allocated and kept */
+    time_ns cpu_time;
     TAILQ_ENTRY(tls_handshake) in_all, in_started, in_queue, in_source;
     uv_poll_t poll;
     enum connection_step step;
@@ -290,7 +292,8 @@ static void poll_handshake(struct tls_handshake *handshake, int events)
 
 static void fail_handshake(struct tls_handshake *handshake, enum connection_step step, const char *why)
 {
-    struct handshake_outcome outcome = {.step = step, .peer = handshake->peer, .why = why};
+    struct handshake_outcome outcome = {
+        .step = step, .peer = handshake->peer, .why = why, .cpu_time = handshake->cpu_time};
     handshake_done *done = handshake->done;
     handshake->done = NULL;
     if (why != NULL) log_handshake_failure(handshake, why);
@@ -310,8 +313,9 @@ static void cut_handshake_short(struct tls_handshake *handshake, const char *why
     if (handshake->state != REJECTED) {
         all->security->closed_handshake_count += all->accepts;
         log_handshake_failure(handshake, why);
-        handshake->done(handshake->user,
-                        &(struct handshake_outcome){.step = CONNECTION_FAILED, .peer = handshake->peer, .why = why});
+        struct handshake_outcome outcome = {
+            .step = CONNECTION_FAILED, .peer = handshake->peer, .why = why, .cpu_time = handshake->cpu_time};
+        handshake->done(handshake->user, &outcome);
     }
     close_handshake(handshake);
 }
@@ -375,18 +379,23 @@ static void run_handshake_job(uv_work_t *work)
     }
     for (size_t i = 0; i < job->count; i++) {
         struct tls_handshake *handshake = job->handshakes[i];
+        time_ns began = os_thread_cpu_time();
         int64_t before_bytes = mem_thread_bytes();
         handshake->step = handshake->connection.operations->handshake(&handshake->connection);
+
         int64_t kept_bytes = mem_thread_bytes() - before_bytes;
         handshake->memory_bytes += kept_bytes;
         atomic_fetch_add_explicit(&memory_bytes, kept_bytes, memory_order_relaxed);
+        handshake->cpu_time += os_thread_cpu_time() - began;
     }
 }
 
 static void complete_handshake(struct tls_handshake *handshake)
 {
-    struct handshake_outcome outcome = {
-        .connection = handshake->connection, .step = CONNECTION_READY, .peer = handshake->peer};
+    struct handshake_outcome outcome = {.connection = handshake->connection,
+                                        .step = CONNECTION_READY,
+                                        .peer = handshake->peer,
+                                        .cpu_time = handshake->cpu_time};
     unlink_handshake(handshake); /* stops our polling, so that the `done` callback can poll the socket */
     handshake->done(handshake->user, &outcome);
 }

@@ -39,6 +39,7 @@ struct handshake_outcome {
     enum connection_step step;       /* CONNECTION_READY, _FAILED or _WRONG_PROTOCOL */
     const char *peer; /* the address passed to handshakes_begin; valid only during the callback, as is `why` */
     const char *why;  /* the failure reason; may be NULL */
+    time_ns cpu_time; /* what the workers have spent on it */
 };
 
 /* Called on the loop when the handshake completes or fails. The handshake is invalid afterward. If handshakes_begin

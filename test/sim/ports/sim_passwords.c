@@ -24,7 +24,7 @@ static void password_job_free(struct sim_password_job *job)
 static void sim_passwords_hashed(struct sim_event *event)
 {
     struct sim_password_job *job = CONTAINER_OF(event, struct sim_password_job, event);
-    job->done(job->user, job->number, job->error, job->hash);
+    job->done(job->user, job->number, job->error, job->hash, 0);
     password_job_free(job);
 }
 

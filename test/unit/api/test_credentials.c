@@ -2,7 +2,6 @@
 #include "api/credentials.h"
 
 #include "../unit.h"
-#include "base/work.h"
 #include "codec/base64.h"
 #include "server/jwt.h"
 
@@ -135,25 +134,4 @@ TEST(an_incomplete_jwt_is_rejected)
         assert_false(jwt_read(text(texts[i]), "ES256", &jwt));
         jwt_free(&jwt);
     }
-}
-
-static bool reject_signature(struct signer *signer, struct bytes signed_part, struct bytes signature)
-{
-    (void)signer, (void)signed_part, (void)signature;
-    return false;
-}
-
-TEST(a_forged_jwt_uses_up_a_step_of_work)
-{
-    struct signer signer = {.operations = &(struct signer_operations){.verify = reject_signature},
-                            .algorithm = "ES384"};
-    struct buffer token = {0};
-    struct jwt jwt;
-    jwt_write("ES384", text("root"), 1, 1800000000, &token);
-    jwt_write_signature(text("forged"), &token);
-    uint64_t before = work_done();
-    assert_false(jwt_verify(&signer, buffer_bytes(&token), &jwt));
-    assert_true(work_done() - before >= WORK_STEP_MAX);
-    jwt_free(&jwt);
-    buffer_free(&token);
 }

@@ -11,7 +11,7 @@
 
 struct watched {
     struct api api;
-    time_ns now;
+    time_ns now, cpu_time;
     struct arena arena;
 };
 
@@ -29,7 +29,7 @@ static void end_member(struct watched *member)
 static void pass_seconds(struct watched *member, int seconds)
 {
     member->now += seconds * TIME_NS_PER_S;
-    load_advance(member->api.load, member->now);
+    load_advance(member->api.load, member->now, member->cpu_time);
 }
 
 static void serve_get(struct watched *member, const char *host, const char *program, const char *key, uint64_t work)
@@ -189,6 +189,46 @@ TEST(a_client_dominates_only_a_busy_member_and_only_while_that_lasts)
         pass_seconds(&member, 2);
         assert_int_equal(load_find_dominant(member.api.load) != NULL, periods[i].dominates);
     }
+    end_member(&member);
+}
+
+static double fraction_in(const json_t *object, const char *name)
+{
+    return strtod(json_number_text(json_object_get(object, name)), NULL);
+}
+
+/* The process uses a core, of which the only client that is counted explains a fifth. */
+TEST(work_that_nobody_counts_is_busy_and_blames_no_bystander)
+{
+    struct watched member = begin_member();
+    member.cpu_time = 60 * TIME_NS_PER_S; /* the startup */
+    pass_seconds(&member, 2);
+    for (int i = 0; i < 3; i++) {
+        serve_get(&member, "bystander", "", "/a/b", 400 * TIME_NS_PER_MS);
+        member.cpu_time += 2 * TIME_NS_PER_S;
+        pass_seconds(&member, 2);
+    }
+    const json_t *response = look_back(&member, 8, 0);
+    assert_float_equal(fraction_in(row_at(response, "members", 0), "busy"), 0.75, 0.01);
+    assert_float_equal(fraction_in(row_at(response, "clients", 0), "share"), 0.2, 0.01);
+    assert_float_equal(fraction_in(json_object_get(response, "total"), "share"), 0.2, 0.01);
+    assert_null(load_find_dominant(member.api.load));
+
+    /* Now the rest is measured, and turns out to be passwords. */
+    struct load_client *culprit = load_client_new(bytes_of_string("culprit"), bytes_of_string(""));
+    for (int i = 0; i < 2; i++) {
+        serve_get(&member, "bystander", "", "/a/b", 400 * TIME_NS_PER_MS);
+        load_count_cpu(member.api.load, culprit, LOAD_PASSWORD, 1500 * TIME_NS_PER_MS);
+        member.cpu_time += 2 * TIME_NS_PER_S;
+        pass_seconds(&member, 2);
+    }
+    load_client_unref(culprit);
+    const struct load_dominant *dominant = load_find_dominant(member.api.load);
+    assert_string_equal(dominant->client.host, "culprit");
+    assert_true(dominant->shape == LOAD_PASSWORD && dominant->share_percent == 75);
+    const json_t *first = row_at(look_back(&member, 4, 0), "clients", 0);
+    assert_string_equal(json_get_text(first, "mostly"), "password hashing");
+    assert_int_equal(json_get_integer(first, "requests"), 0);
     end_member(&member);
 }
 

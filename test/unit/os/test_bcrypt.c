@@ -35,8 +35,9 @@ static int finish(void **state)
     return 0;
 }
 
-static void on_done(void *user, uint64_t number, enum error error, const char *hash)
+static void on_done(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
+    (void)cpu_time;
     assert_ptr_equal(user, &done_count);
     results[number].error = error;
     results[number].position = done_count;
@@ -206,9 +207,9 @@ TEST_WITH(a_cached_password_does_not_overtake_guesses, begin, finish)
     assert_true(results[200].position > first + 150);
 }
 
-static void stop_loop(void *user, uint64_t number, enum error error, const char *hash)
+static void stop_loop(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
-    (void)user, (void)number, (void)error, (void)hash;
+    (void)user, (void)number, (void)error, (void)hash, (void)cpu_time;
     loop_stop(os_loop_port(loop));
 }
 

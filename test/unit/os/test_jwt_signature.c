@@ -9,6 +9,7 @@
 #include <openssl/pem.h>
 
 #include "../unit.h"
+#include "base/work.h"
 #include "codec/base64.h"
 
 static char directory[] = "/tmp/test_signer.XXXXXX";
@@ -72,7 +73,9 @@ static void expect_round_trip(const char *algorithm, size_t signature_bytes)
     assert_string_equal(why, "");
     struct bytes text = bytes_of_string("what is signed");
     struct buffer signature = {0};
+    uint64_t work = work_done();
     assert_true(signer_sign(os_signer_port(both), text, &signature));
+    assert_true(work_done() > work);
     assert_int_equal(signature.size, signature_bytes);
     assert_true(signer_verify(os_signer_port(both), text, buffer_bytes(&signature)));
     assert_true(signer_verify(os_signer_port(checker), text, buffer_bytes(&signature)));
@@ -80,7 +83,9 @@ static void expect_round_trip(const char *algorithm, size_t signature_bytes)
     assert_false(signer_verify(os_signer_port(checker), text, bytes_of(signature.data, signature.size - 1)));
     assert_false(signer_verify(os_signer_port(checker), text, bytes_of(NULL, 0)));
     signature.data[signature.size / 2] ^= 1;
+    work = work_done();
     assert_false(signer_verify(os_signer_port(checker), text, buffer_bytes(&signature)));
+    assert_true(work_done() > work); /* or else forged tokens could take all of a loop iteration */
     buffer_clear(&signature);
     assert_false(signer_sign(os_signer_port(checker), text, &signature));
     buffer_free(&signature);

@@ -2,6 +2,7 @@
    test_connection_limits.c tests their limits. */
 #include "api/etcd/etcd.h"
 #include "connection_steps.h"
+#include "server/awaited_requests.h"
 
 /* ---- responses in parts ---- */
 
@@ -270,6 +271,42 @@ TEST_WITH(test_a_password_that_takes_too_long, NULL, close_fixture)
     socket_say_text(socket, get);
     clients_settle(&fixture);
     assert_non_null(strstr(socket_take(socket), "not_found"));
+}
+
+static enum error accept_request(void *user, uint64_t number, const struct awaited_request *request)
+{
+    (void)user, (void)number, (void)request;
+    return ERR_OK;
+}
+
+static void ignore_result(struct pending *pending, const struct kv_result *result)
+{
+    (void)pending, (void)result;
+}
+
+/* The client has timed out and left while its password was being hashed. */
+TEST_WITH(test_an_abandoned_password_counts_for_its_client, NULL, close_fixture)
+{
+    clients_open(&fixture, 64 * MIB);
+    struct load *load = fixture.node.api.load;
+    struct awaited_requests requests;
+    awaited_requests_init(&requests, &fixture.node.api, accept_request, NULL);
+    for (int period = 0; period < 2; period++) {
+        struct load_call record = {0};
+        struct pending pending = {.on_result = ignore_result};
+        load_call_begin(&record, load, load_client_new(bytes_of_string("impatient"), bytes_of(NULL, 0)), fixture.now);
+        awaited_requests_submit(&requests, &pending,
+                                &(struct awaited_request){.wait = API_CHECK_PASSWORD, .caller.load = &record});
+        uint64_t number = pending.number;
+        load_call_end(&record, fixture.now, TIME_NS_NEVER);
+        awaited_requests_cancel(&requests, &pending);
+
+        awaited_requests_count_hash(&requests, number, TIME_NS_PER_S);
+        clients_wait(&fixture, 2);
+    }
+    assert_non_null(load_find_dominant(load));
+    assert_string_equal(load_find_dominant(load)->client.host, "impatient");
+    awaited_requests_free(&requests);
 }
 
 /* The certificate's name is freed with the connection, although a request may still be waiting for its user to be

@@ -16,6 +16,9 @@
 /* A member is busy if it uses this part of a core. A client dominates it after this many short periods. */
 #define BUSY_PERCENT 10u
 #define DOMINANT_PERIODS_MIN 2u
+/* Much CPU time belongs to no client, such as that for replication: a flood of writes explains about a third. A client
+   that explains less than 1/DOMINANT_CPU_SHARE is a bystander, even if no other client is counted. */
+#define DOMINANT_CPU_SHARE 4u
 
 /* The periods of one length. */
 struct periods {
@@ -117,7 +120,8 @@ static const struct load_row *find_majority(const struct load_summary *summary, 
             if (row->counts[LOAD_WORK] > heaviest->counts[LOAD_WORK]) heaviest = row;
         }
         bool is_crowd = first->client.user_id == 0 && first->client.host[0] == '*';
-        if (*work > load_summary_all_work(summary) / 2 && !is_crowd) return heaviest;
+        bool has_most = *work > summary->totals[LOAD_WORK] / 2 && *work > summary->cpu_ns / DOMINANT_CPU_SHARE;
+        if (has_most && !is_crowd) return heaviest;
     }
     return NULL;
 }

@@ -13,8 +13,8 @@
  *                WAL, or else the member would write one snapshot after another.
  *     settings   the history budget, and what the live data leaves of the quota (quota.h)
  *
- * Each member derives its own limit, and asks the leader for the compaction that it needs. The leader follows every
- * voter (replog_cluster_memory). There are two rules:
+ * Each member derives its own limit, and asks the leader for the compaction that it needs. The leader follows the
+ * voters (replog_cluster_memory). There are two rules:
  *
  * 1. Above the limit, the oldest history is dropped, however young it is. If that cuts into the retention period, the
  *    member logs a warning and counts an early compaction. History that a registered archive still lacks is spared

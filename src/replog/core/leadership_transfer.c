@@ -180,24 +180,30 @@ uint64_t replog_min_memory_budget(const struct replog *replog)
     return smallest;
 }
 
+static bool peer_is_full(const struct peer_view *view)
+{
+    return view->is_full || view->memory.level >= MEMORY_FULL;
+}
+
 struct replog_memory replog_cluster_memory(const struct replog *replog)
 {
     const struct configuration *members = raft_members(replog->raft);
     struct replog_memory highest = replog->current.memory;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
-        const struct replog_memory *report = &replog->peer_views[i].memory;
-        if (report->level <= highest.level && report->compact_to <= highest.compact_to) continue;
-        if (!peer_is_data_voter(replog, replog->peer_views[i].id)) continue;
-        highest.compact_to = MAX(highest.compact_to, report->compact_to);
+        const struct peer_view *view = &replog->peer_views[i];
+        if (view->memory.level <= highest.level && view->memory.compact_to <= highest.compact_to) continue;
+        if (!peer_is_data_voter(replog, view->id)) continue;
 
-        /* The level counts unless the members that report a lower one form a quorum. */
-        member_set lower = configuration_set_of(members, replog->config.raft.self);
+        member_set lower = configuration_set_of(members, replog->config.raft.self), not_full = lower;
         for (uint32_t j = 0; j < replog->peer_view_count; j++) {
             const struct peer_view *other = &replog->peer_views[j];
-            if (peer_is_data_voter(replog, other->id) && other->memory.level < report->level)
-                lower |= configuration_set_of(members, other->id);
+            if (!peer_is_data_voter(replog, other->id)) continue;
+            if (other->memory.level < view->memory.level) lower |= configuration_set_of(members, other->id);
+            if (!peer_is_full(other)) not_full |= configuration_set_of(members, other->id);
         }
-        if (!configuration_is_quorum(members, lower)) highest.level = MAX(highest.level, report->level);
+        if (!configuration_is_quorum(members, lower)) highest.level = MAX(highest.level, view->memory.level);
+        if (!peer_is_full(view) || !configuration_is_quorum(members, not_full))
+            highest.compact_to = MAX(highest.compact_to, view->memory.compact_to);
     }
     return highest;
 }

@@ -514,7 +514,8 @@ uint64_t replog_min_memory_budget(const struct replog *replog);
  * members that respond count toward that quorum, so a witness never replaces a copy of the data.
  *
  * `compact_to` is the highest of all voters that respond. If a minority didn't count, history would fill its disk, and
- * the next failure of another member would stop all writes.
+ * the next failure of another member would stop all writes. But a voter whose disk or memory is already full counts only
+ * if the quorum needs it. Otherwise another program that fills one disk would keep the whole cluster without history.
  */
 struct replog_memory replog_cluster_memory(const struct replog *replog);
 /* See raft_status. */

@@ -268,6 +268,23 @@ TEST(test_the_smallest_disk_limits_the_history)
     requests_end(harness);
 }
 
+/* Another program fills the disks of the followers, one after the other. */
+TEST(test_a_full_disk_limits_the_history_only_if_the_quorum_needs_it)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 51, .value_bytes = 100000});
+    member_id leader = harness_elect(harness), first = harness_follower(harness), second = 6 - leader - first;
+    struct replog_event full = {.type = REPLOG_DISK_FULL, .full = true, .state_bytes_max = 1};
+    harness_step(harness, first, &full);
+    for (int i = 0; i < 30; i++) put(harness, 1);
+    harness_run(harness, 5 * HARNESS_HEARTBEAT);
+    assert_int_equal(compacted(harness), 0);
+
+    harness_step(harness, second, &full);
+    harness_run(harness, 5 * HARNESS_HEARTBEAT);
+    assert_int_not_equal(compacted(harness), 0);
+    requests_end(harness);
+}
+
 TEST(test_a_disk_without_space_leaves_a_small_history_alone)
 {
     struct harness *harness = harness_new(&(struct harness_options){.count = 1, .seed = 50, .value_bytes = 1000});

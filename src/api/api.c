@@ -124,13 +124,19 @@ static bool response_bytes_fit(const struct api *api, uint64_t bytes)
     return limit_bytes == 0 || bytes <= limit_bytes / RESPONSE_SHARE;
 }
 
-enum error api_check_txn_limits(const struct api *api, const struct caller *caller, const struct txn *txn)
+const struct store *api_store_if_permitted(const struct api *api, const struct caller *caller, const struct txn *txn)
 {
     const struct store *store = kv_store(api->kv);
     struct caller quiet_caller = *caller;
     quiet_caller.quiet = true;
     const struct command command = {COMMAND_TXN, .txn = *txn};
-    if (permissions_check_command(kv_users(api->kv), store, &quiet_caller, &command) != ERR_OK) return ERR_OK;
+    return permissions_check_command(kv_users(api->kv), store, &quiet_caller, &command) == ERR_OK ? store : NULL;
+}
+
+enum error api_check_txn_limits(const struct api *api, const struct caller *caller, const struct txn *txn)
+{
+    const struct store *store = api_store_if_permitted(api, caller, txn);
+    if (store == NULL) return ERR_OK;
 
     if (kv_txn_is_too_expensive(api->kv, txn)) return ERR_TOO_LARGE;
     uint64_t bytes = txn_estimate_response(store, txn);

@@ -248,7 +248,7 @@ enum api_wait {
 struct awaited_request {
     enum api_wait wait;    /* neither API_DONE nor API_STREAM */
     struct entry *command; /* API_PROPOSE: the entry to propose; ownership moves with the request */
-    struct bytes key;      /* API_READ: the first key to read, if known; borrowed until the result */
+    struct bytes key;      /* API_READ: a permitted key to prefetch, or empty; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
     member_id member;      /* API_MOVE_LEADER: the new leader; for a membership change: the affected member */
     bool ignores_deadline; /* on a stream: waits for the default timeout, whatever the call's deadline is */
@@ -274,9 +274,17 @@ bool api_json_fits(const struct api *api, const struct caller *caller, struct by
 /* Returns the limit on the compares and operations of a transaction, with all nested ones. It follows the memory limit,
    so it may change between two calls. */
 uint32_t api_txn_total_ops_max(const struct api *api);
+/*
+ * Returns the store if the caller has all permissions that the transaction needs, and otherwise NULL. Whatever looks at
+ * the keys ahead of a request, to estimate its cost or to prefetch them, must get the store from here. With NULL, treat
+ * the request as a cheap one: it is denied when it is executed or proposed.
+ *
+ * It isn't enough to keep an estimate out of the response. If an expensive request is denied later than a cheap one, the
+ * order of two denials tells a client whether a range is empty, and a binary search then finds the name of each key.
+ */
+const struct store *api_store_if_permitted(const struct api *api, const struct caller *caller, const struct txn *txn);
 /* Returns ERR_TOO_LARGE if the transaction would exceed the limits in txn_cost.h, and ERR_NO_MEMORY if its response
-   would fail api_response_fits. Returns ERR_OK if the caller lacks permission for the transaction, so that the result
-   reveals nothing about data that the caller may not read. */
+   would fail api_response_fits. Returns ERR_OK if the caller lacks a permission (api_store_if_permitted). */
 enum error api_check_txn_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
 /* Returns false if this member has too little memory to encode the response, which takes up to four times its size. */
 bool api_response_fits(const struct api *api, const struct txn_response *response);

@@ -64,9 +64,10 @@ static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
 }
 
 /* Returns true if the transaction is expensive enough that it must yield to other clients first. */
-static bool is_expensive_txn(const struct api *api, const struct txn *txn)
+static bool is_expensive_txn(const struct etcd_call *call, const struct txn *txn)
 {
-    return txn_visits(kv_store(api->kv), txn) > ETCD_INLINE_KEYS_MAX;
+    const struct store *store = api_store_if_permitted(call->api, &call->awaited_request.caller, txn);
+    return store != NULL && txn_visits(store, txn) > ETCD_INLINE_KEYS_MAX;
 }
 
 /* ---- range ---- */
@@ -108,8 +109,12 @@ static enum api_wait range_begin(struct etcd_call *call)
         return call->too_large ? API_STREAM : API_DONE;
     }
     etcd_keep_message(call);
-    call->awaited_request.key =
-        bytes_of(call->message.data + (request.key.data - call->received.data), request.key.size);
+    struct txn_op op = {.kind = TXN_RANGE, .range = request};
+    struct txn as_txn = {.success = &op, .success_count = 1};
+    if (api_store_if_permitted(api, &call->awaited_request.caller, &as_txn) != NULL) {
+        call->awaited_request.key =
+            bytes_of(call->message.data + (request.key.data - call->received.data), request.key.size);
+    }
     return API_READ;
 }
 
@@ -166,7 +171,6 @@ static enum api_wait delete_range(struct etcd_call *call, const struct delete_re
 
 static enum api_wait delete_range_begin(struct etcd_call *call)
 {
-    struct api *api = call->api;
     struct delete_request request;
     enum etcd_error error = etcd_read_delete(call->received, &request);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
@@ -176,7 +180,7 @@ static enum api_wait delete_range_begin(struct etcd_call *call)
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     }
     struct txn_op op = {.kind = TXN_DELETE, .delete = request};
-    if (!request.want_previous || !is_expensive_txn(api, &(struct txn){.success = &op, .success_count = 1})) {
+    if (!request.want_previous || !is_expensive_txn(call, &(struct txn){.success = &op, .success_count = 1})) {
         return delete_range(call, &request);
     }
     etcd_keep_message(call);
@@ -268,7 +272,7 @@ static enum api_wait txn_begin(struct etcd_call *call)
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     }
     bool reads_later = call->number == TXN_ONLY_READS && !etcd_txn_is_serializable(&txn);
-    bool may_begin = reads_later || !is_expensive_txn(api, &txn);
+    bool may_begin = reads_later || !is_expensive_txn(call, &txn);
     enum api_wait wait = may_begin ? run_txn(call, &txn) : API_YIELD;
     if (wait == API_READ || wait == API_YIELD) etcd_keep_message(call);
     return wait;
@@ -276,7 +280,6 @@ static enum api_wait txn_begin(struct etcd_call *call)
 
 static void txn_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    struct api *api = call->api;
     if (call->awaited_request.wait == API_PROPOSE) {
         respond_with_outcome(call, TXN_NESTED, result);
         return;
@@ -284,7 +287,7 @@ static void txn_finish(struct etcd_call *call, const struct kv_result *result)
     struct txn txn;
     CHECK(decode_call_txn(call, buffer_bytes(&call->message), UINT32_MAX, &txn) == ETCD_ERROR_NONE);
     if (call->awaited_request.wait == API_READ) call->number |= TXN_IS_CONFIRMED;
-    bool may_begin = call->awaited_request.wait == API_YIELD || !is_expensive_txn(api, &txn);
+    bool may_begin = call->awaited_request.wait == API_YIELD || !is_expensive_txn(call, &txn);
     call->next = may_begin ? run_txn(call, &txn) : API_YIELD;
 }
 

@@ -202,11 +202,20 @@ static const struct store *waiter_store_of(const struct waiter *waiter)
     return kv_store(waiter->stream.api->kv);
 }
 
-/* Returns true if the call's key still exists, and the caller is still authorized. Otherwise fails the call. */
+/* Returns true if the caller is still authorized, and the call's key still exists. Otherwise fails the call. */
 static bool waiter_validate(struct waiter *waiter)
 {
-    const struct store_record *record;
+    const struct api *api = waiter->stream.api;
+    const struct caller *caller = &waiter->stream.caller;
     struct bytes key = buffer_bytes(&waiter->key);
+    enum error rejected = wait_queue_check(api, caller, buffer_bytes(&waiter->prefix));
+    if (rejected == ERR_OK) rejected = permissions_check_write(kv_users(api->kv), caller, key, bytes_of(NULL, 0));
+    if (rejected != ERR_OK) {
+        fail_as_unknown(&waiter->stream, rejected);
+        return false;
+    }
+
+    const struct store_record *record;
     if (store_get(waiter_store_of(waiter), key, 0, &record) != ERR_OK ||
         store_record_create_revision(record) != waiter->created) {
         /* The key is gone: the lease has expired, or a client has deleted the key. */
@@ -215,12 +224,7 @@ static bool waiter_validate(struct waiter *waiter)
                            waiter->campaigns ? "election: not leader" : "mutex: session is expired");
         return false;
     }
-    const struct api *api = waiter->stream.api;
-    const struct caller *caller = &waiter->stream.caller;
-    enum error rejected = wait_queue_check(api, caller, buffer_bytes(&waiter->prefix));
-    if (rejected == ERR_OK) rejected = permissions_check_write(kv_users(api->kv), caller, key, bytes_of(NULL, 0));
-    if (rejected != ERR_OK) fail_as_unknown(&waiter->stream, rejected);
-    return rejected == ERR_OK;
+    return true;
 }
 
 static void stop_watching(struct waiter *waiter, struct watcher **watcher)

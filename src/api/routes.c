@@ -131,6 +131,11 @@ static const struct route *find_route(struct bytes path, unsigned methods)
     return NULL;
 }
 
+const char *api_route_path_at(size_t number)
+{
+    return number < ARRAY_COUNT(routes) ? routes[number].path : NULL;
+}
+
 /* Responds to a request without a route: 404 for an unknown path, 405 for an unsupported method. */
 static enum api_wait reject_route(struct api_call *call, struct bytes path)
 {
@@ -206,11 +211,17 @@ bool api_is_status(const struct http1_request *request)
     return route != NULL && route->properties & IS_STATUS;
 }
 
-/* Responds to a request that api_check_state has rejected with `error`. */
-static enum api_wait reject_for_state(struct api_call *call, const struct route *route,
-                                      const struct http1_request *request, enum error error)
+/* Returns an error if the route needs a user, and the caller isn't one. So no handler of such a route runs for a client
+   without valid credentials. A node without a replog has no users, and serves only what anybody may see. */
+static enum error identify_caller(const struct api_call *call, const struct route *route)
 {
-    if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
+    if (route->properties & (IS_CHECK | IS_STATIC) || call->api->kv == NULL) return ERR_OK;
+    return permissions_identify(kv_users(call->api->kv), &call->awaited_request.caller);
+}
+
+/* Responds to a request that api_check_state has rejected with `error`. */
+static enum api_wait reject_for_state(struct api_call *call, enum error error)
+{
     struct buffer why = {0};
     if (error == ERR_NOT_READY && api_awaits_auth(call->api)) {
         buffer_append_string(&why, API_AWAITS_AUTH_TEXT "; retry");
@@ -276,10 +287,13 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     if (api->host->is_witness && !(route->properties & (IS_CHECK | IS_STATUS | ON_WITNESS)))
         return api_fail(call, ERR_WITNESS, NULL);
     /* This check still passes during shutdown: a node keeps serving until its replog starts to reject requests. */
-    enum error error = api_check_state(api, needs_of_route(route));
-    if (error != ERR_OK) return reject_for_state(call, route, request, error);
-    error = api_check_request_size(api, &call->awaited_request.caller, request->body.size);
-    return error == ERR_OK ? route->handler(call, request) : api_fail(call, error, NULL);
+    enum error state_error = api_check_state(api, needs_of_route(route));
+    enum error error = state_error != ERR_OK ? state_error : identify_caller(call, route);
+    if (error == ERR_OK) error = api_check_request_size(api, &call->awaited_request.caller, request->body.size);
+    if (error == ERR_OK) return route->handler(call, request);
+
+    if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
+    return state_error != ERR_OK ? reject_for_state(call, error) : api_fail(call, error, NULL);
 }
 
 enum api_wait api_finish(struct api_call *call, const struct kv_result *result, struct buffer *out)

@@ -34,6 +34,9 @@
  * {"error":{"code":"…","message":"…"}} with the status from base/error.h; 405 has Allow, and 503 and 429 have
  * Retry-After.
  *
+ * While authentication is on, api_begin rejects a caller without valid credentials before the route's handler runs,
+ * except for health checks, metrics and static pages. A handler checks the user's permissions before it reads a key.
+ *
  * CSRF protection: any website can make a browser send requests, even to a node that only the browser's host can reach.
  * So a cross-origin request other than GET, HEAD or OPTIONS is rejected with 403. So is a read below /v1/, since a page
  * can see whether it failed, and thus whether a key exists. Browsers indicate the origin in
@@ -44,6 +47,9 @@
 #define CORACLE_API_ROUTES_H
 
 #include "api/api.h"
+
+/* Returns the path of a row of the route table, or NULL past the last row. A test uses it to try every route. */
+const char *api_route_path_at(size_t number);
 
 /* Returns true if the path is a health check or /metrics. These paths need no credentials. */
 bool api_is_check(struct bytes path);

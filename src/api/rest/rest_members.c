@@ -262,8 +262,6 @@ enum api_wait api_members(struct api_call *call, const struct http1_request *req
 {
     (void)request;
     call->awaited_request.member = 0;
-    enum error error = permissions_identify(kv_users(call->api->kv), &call->awaited_request.caller);
-    if (error != ERR_OK) return api_fail(call, error, NULL);
     return reply_members(call);
 }
 

@@ -193,12 +193,10 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
 
 enum api_wait api_txn(struct api_call *call, const struct http1_request *request)
 {
-    enum error error = permissions_identify(kv_users(call->api->kv), &call->awaited_request.caller);
-    if (error != ERR_OK) return api_fail(call, error, NULL);
     struct buffer why = {0};
     struct txn_parser reading = {.call = call, .why = &why};
     struct txn txn;
-    error = rest_txn_read_txn(&reading, request->body, &txn);
+    enum error error = rest_txn_read_txn(&reading, request->body, &txn);
     if (error == ERR_OK) load_describe_txn(call->awaited_request.caller.load, &txn);
     if (error == ERR_OK) api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = txn});
     arena_free(&reading.arena);

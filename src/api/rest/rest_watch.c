@@ -166,12 +166,17 @@ static enum error sse_validate_watch(const struct api_call *call, const struct w
     if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
     if (request->key.size == 0 && request->range_end.size == 0) return ERR_EMPTY_KEY;
     if (request->key.size > STORE_KEY_BYTES_MAX) return ERR_KEY_TOO_LARGE;
+
+    struct bytes key = buffer_bytes(&request->key);
+    enum error error = request->is_prefix ? rest_check_read_prefix(call, key)
+                                          : permissions_check_read(kv_users(api->kv), &call->awaited_request.caller,
+                                                                   key, bytes_of(NULL, 0));
+    if (error != ERR_OK) return error;
+
     if (request->from > 0 && !request->resumes && request->from < store_compacted_revision(kv_store(api->kv))) {
         return ERR_COMPACTED;
     }
-    struct bytes key = buffer_bytes(&request->key);
-    if (request->is_prefix) return rest_check_read_prefix(call, key);
-    return permissions_check_read(kv_users(api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
+    return ERR_OK;
 }
 
 bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error)

@@ -393,11 +393,12 @@ static void collect_private_state(const struct api_call *call, bool hides_prefix
     struct caller caller = call->awaited_request.caller;
     caller.quiet = true;
     state->fullest = prefix_survey_of(kv_prefix_quotas(api->kv), store);
-    state->dominant = prefix_find_dominant(kv_prefix_quotas(api->kv), store);
+    bool reads_all = permissions_check_read_all(kv_users(api->kv), &caller) == ERR_OK;
+    if (reads_all) state->dominant = prefix_find_dominant(kv_prefix_quotas(api->kv), store);
     state->live = (struct key_totals){store_key_count(store), store_live_bytes(store)};
     state->quota_bytes = api->host->quota_bytes;
     if (permissions_check_admin(kv_users(api->kv), &caller) == ERR_OK) state->users = kv_users(api->kv);
-    state->names_prefixes = !hides_prefixes && permissions_check_read_all(kv_users(api->kv), &caller) == ERR_OK;
+    state->names_prefixes = !hides_prefixes && reads_all;
 }
 
 static void write_obstacle_json(const struct obstacle *obstacle, struct buffer *out)
@@ -437,9 +438,7 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
         return api_fail(call, ERR_BAD_REQUEST, &why);
     /* A node without a log has no users. It reports only its obstacle, which /readyz shows to anyone. */
     bool has_log = api->kv != NULL;
-    enum error error = has_log ? permissions_identify(kv_users(api->kv), &call->awaited_request.caller) : ERR_OK;
-    if (has_log && api->host->is_witness && api_log(api)->raft.leader != 0) error = ERR_WITNESS;
-    if (error != ERR_OK) return api_fail(call, error, NULL);
+    if (has_log && api->host->is_witness && api_log(api)->raft.leader != 0) return api_fail(call, ERR_WITNESS, NULL);
 
     api->refresh_host(api->user);
     const struct obstacle *obstacle = &api->host->member.obstacle;
@@ -652,8 +651,6 @@ enum api_wait api_cluster(struct api_call *call, const struct http1_request *req
 {
     const struct api *api = call->api;
     (void)request;
-    enum error error = permissions_identify(kv_users(api->kv), &call->awaited_request.caller);
-    if (error != ERR_OK) return api_fail(call, error, NULL);
     api->refresh_host(api->user);
     struct buffer body = {0};
     write_cluster(&body, api, api_log(api));

@@ -254,11 +254,18 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
 
 /* ---- entries ---- */
 
+bool apply_is_permitted(const struct kv *kv, const struct command *command)
+{
+    struct caller caller = apply_caller_of(command);
+    return permissions_check_command(kv->users, kv->store, &caller, command) == ERR_OK;
+}
+
 static uint64_t cost_as_txn(const struct kv *kv, const struct command *command)
 {
     struct txn_op op;
     struct txn txn;
-    return command_as_txn(command, &op, &txn) ? txn_visits(kv->store, &txn) : TXN_CHANGE_VISITS;
+    if (!command_as_txn(command, &op, &txn) || !apply_is_permitted(kv, command)) return TXN_CHANGE_VISITS;
+    return txn_visits(kv->store, &txn);
 }
 
 uint64_t apply_command_cost(const void *machine, const void *decoded)

@@ -260,6 +260,9 @@ enum error kv_check_on_full_disk(void *machine, const struct entry *entry);
 enum error kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects);
 
 /* ---- apply_command.c ---- */
+/* Returns true if the command's user has the permissions for it in the applied state. Call it before a check or an
+   estimate looks at the command's keys: the member that has authorized the command may have missed a revocation. */
+bool apply_is_permitted(const struct kv *kv, const struct command *command);
 /* Callbacks; see struct replog_machine. A command's cost is the number of store keys that it visits. */
 uint64_t apply_command_cost(const void *machine, const void *decoded);
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count);

@@ -34,8 +34,8 @@ enum error kv_prepare_proposal(const struct kv *kv, const struct caller *caller,
     enum error error = command_decode(*entry, &arena, &command);
     if (error == ERR_OK) error = permissions_check_command(kv->users, kv->store, caller, &command);
     if (error == ERR_OK) error = quota_check_caller(kv, caller, &command);
-    if (error == ERR_OK) *work = apply_command_cost(kv, &command);
     command.user = kv->users->enabled ? caller->user : command.kind == COMMAND_LEASE_GRANT ? caller_owner(caller) : 0;
+    if (error == ERR_OK) *work = apply_command_cost(kv, &command);
     if (error == ERR_OK && command.user != 0) {
         if (command_bytes(&command) > ENTRY_PAYLOAD_BYTES_MAX) {
             error = ERR_TOO_LARGE;
@@ -67,7 +67,7 @@ struct replog_cost kv_worst_case(void *machine, const struct entry *entry, uint6
     struct replog_cost cost = {.work = 0};
     if (command_is_plain_put(entry) || command_decode(entry, &kv->command_arena, &command) != ERR_OK) return cost;
     if (command_as_txn(&command, &op, &txn)) txn_add_reach(&txn, &reach);
-    if (reach.copy_count + reach.visits_per_key == 0) return cost;
+    if (reach.copy_count + reach.visits_per_key == 0 || !apply_is_permitted(kv, &command)) return cost;
 
     cost.work = txn_visits(kv->store, &txn) + reach.visits_per_key * (unapplied_bytes / ENTRY_BYTES_PER_KEY_MIN);
     if (reach.copy_count > 0) cost.growth_bytes = txn_stored_bytes(kv->store, &txn) + unapplied_bytes;
@@ -140,14 +140,17 @@ enum error kv_before_append(void *machine, const struct entry *entry, struct rep
     struct kv *kv = machine;
     struct command command;
     if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return ERR_BAD_REQUEST;
-    enum error error = memory_policy_check_command(kv, &command);
+    /* "Memory is full" instead of "permission denied" would tell a user that a key doesn't exist. The leader can't deny
+       the command itself, because a grant may be committed that it hasn't applied yet. So applying the command does. */
+    bool is_permitted = apply_is_permitted(kv, &command);
+    enum error error = is_permitted ? memory_policy_check_command(kv, &command) : ERR_OK;
     /* The command may have waited behind many others since its member checked this. */
     if (error == ERR_OK && command.user != 0)
         error = quota_check_caller(kv, &(struct caller){.user = command.user}, &command);
     if (error != ERR_OK) return error;
 
     /* The member that received the transaction has checked this too, but its store may be far behind. */
-    if (command.kind == COMMAND_TXN && kv_txn_is_too_expensive(kv, &command.txn)) return ERR_TOO_LARGE;
+    if (is_permitted && command.kind == COMMAND_TXN && kv_txn_is_too_expensive(kv, &command.txn)) return ERR_TOO_LARGE;
 
     /* A leader that has removed itself leaves a new secret to its successor, so that it isn't in its own files. */
     bool is_secret = command.kind == COMMAND_USERS && command.users.kind == USERS_SECRET;

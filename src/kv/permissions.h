@@ -4,6 +4,9 @@
  *
  * A request is authorized when it arrives, and its command again when it is applied, so revoking a permission also
  * affects requests in flight. While authentication is disabled, every request is allowed.
+ *
+ * Authorization comes before any look at the keys, even one that only estimates a cost (api_store_if_permitted in
+ * api/api.h says why). The exception is a lease: as in etcd, its keys decide which permissions a request needs.
  */
 #ifndef CORACLE_KV_PERMISSIONS_H
 #define CORACLE_KV_PERMISSIONS_H

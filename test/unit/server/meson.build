@@ -4,6 +4,7 @@ server_tests = [
     'connection_memory',
     'connections',
     'costs',
+    'denied_requests',
     'failover_check',
     'peer_questions',
     'authenticator',

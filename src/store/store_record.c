@@ -94,6 +94,8 @@ int store_record_compare_values(const struct store_record *a, const struct store
         if (MAX(a->value_bytes, b->value_bytes) >= VALUE_COMPRESSED_MIN) {
             work_add_key_visits(1);
             work_add_bytes(MIN(size, MAX(a->value_bytes, b->value_bytes)));
+            work_add(value_prefix_work(MIN(a->value_bytes, VALUE_COMPRESSED_MAX) +
+                                       MIN(b->value_bytes, VALUE_COMPRESSED_MAX)));
         }
         left = record_value_prefix(a, size, &left_scratch);
         right = record_value_prefix(b, size, &right_scratch);

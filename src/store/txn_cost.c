@@ -232,13 +232,28 @@ static uint64_t put_copied_bytes(const struct store *store, const struct put_req
     return put->keep_value && store_get(store, put->key, 0, &record) == ERR_OK ? record->value_bytes : 0;
 }
 
-/* Each key of a range is compared with the range's end, which takes long if both are long. */
-static uint64_t compare_key_bytes(const struct store *store, const struct txn_compare *compare)
+/* Returns the cost of beginning to decompress values, as the number of bytes that could be copied in that time. */
+static uint64_t value_prefix_bytes(uint64_t value_count, uint64_t value_bytes)
+{
+    return value_prefix_work(MIN(value_bytes, value_count * VALUE_COMPRESSED_MAX)) * WORK_BYTES_PER_UNIT;
+}
+
+/* Returns the costs of a compare that txn_compare_visits leaves out, and can't include because its formula is fixed.
+   Each key of a range is compared with the range's end, which takes long if both are long. And comparing a large value
+   may take long even if the other value is short. */
+static uint64_t compare_stored_bytes(const struct store *store, const struct txn_compare *compare)
 {
     struct range_span span = range_span_of(compare->key, compare->range_end);
-    if (span.one || span.end.size == 0) return 0;
+    bool reads_values = compare->target == COMPARE_VALUE;
+    if (span.one) {
+        const struct store_record *record;
+        bool reads_value = reads_values && store_get(store, span.first, 0, &record) == ERR_OK;
+        return reads_value ? value_prefix_bytes(1, record->value_bytes) : 0;
+    }
+
     struct key_totals totals = store_totals(store, span.first, span.end);
-    return MIN(totals.keys * span.end.size, totals.bytes) / COMPARED_BYTES_PER_COPIED_BYTE;
+    uint64_t key_bytes = MIN(totals.keys * span.end.size, totals.bytes) / COMPARED_BYTES_PER_COPIED_BYTE;
+    return key_bytes + (reads_values ? value_prefix_bytes(totals.keys, totals.bytes) : 0);
 }
 
 static uint64_t branch_stored_bytes(const struct store *store, const struct txn_op *ops, uint32_t count)
@@ -254,7 +269,7 @@ static uint64_t branch_stored_bytes(const struct store *store, const struct txn_
 uint64_t txn_stored_bytes(const struct store *store, const struct txn *txn)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < txn->compare_count; i++) bytes += compare_key_bytes(store, &txn->compares[i]);
+    for (uint32_t i = 0; i < txn->compare_count; i++) bytes += compare_stored_bytes(store, &txn->compares[i]);
     uint64_t success = branch_stored_bytes(store, txn->success, txn->success_count);
     uint64_t failure = branch_stored_bytes(store, txn->failure, txn->failure_count);
     return bytes + MAX(success, failure);
@@ -300,7 +315,7 @@ uint64_t txn_visits(const struct store *store, const struct txn *txn)
     uint64_t visits = 1;
     for (uint32_t i = 0; i < txn->compare_count; i++) {
         const struct txn_compare *compare = &txn->compares[i];
-        visits += txn_compare_visits(store, compare) + compare_key_bytes(store, compare) / TXN_BYTES_PER_VISIT;
+        visits += txn_compare_visits(store, compare) + compare_stored_bytes(store, compare) / TXN_BYTES_PER_VISIT;
     }
     uint64_t success = branch_visits(store, txn->success, txn->success_count);
     uint64_t failure = branch_visits(store, txn->failure, txn->failure_count);

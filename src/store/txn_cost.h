@@ -39,7 +39,7 @@ static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 uint64_t txn_estimate_response(const struct store *store, const struct txn *txn);
 #define TXN_OVER_LIMITS UINT64_MAX
 /* Estimates the stored bytes that the transaction processes, although neither its request nor its response has them: the
-   values that its puts keep, and the keys that its compares scan. Takes O(log n) per operation. */
+   values that its puts keep, and the keys and values that its compares scan. Takes O(log n) per operation. */
 uint64_t txn_stored_bytes(const struct store *store, const struct txn *txn);
 /* Estimates the cost of executing the transaction, in key visits. Takes O(log n) per range. */
 uint64_t txn_visits(const struct store *store, const struct txn *txn);

@@ -89,6 +89,14 @@ bool value_compress(struct value_compressor *compressor, struct bytes value, str
    decompresses nothing. Call it before using untrusted input. */
 bool value_is_well_formed(const struct compressed_value *value);
 
+/* LZ4 encodes the length of a run in one byte for each 255 bytes, and reads the entire length before it writes any of
+   the run. So even the first byte of a value can be costly: for 1.5 MB of zeros, it takes 6 kB of input. Returns the
+   most such work (base/work.h) for values of this total size, whether this member has compressed them or not. */
+static inline uint64_t value_prefix_work(uint64_t value_bytes)
+{
+    return value_bytes / UINT8_MAX;
+}
+
 /* Writes the first `size` bytes of the value to `out`. `size` must not exceed value->size. Returns false if the block
    is corrupt; only decompressing the entire value validates the entire block. Never accesses memory outside the base,
    the block and `out`. */

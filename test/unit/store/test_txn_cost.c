@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "../unit.h"
+#include "base/mem.h"
 
 #define TEXT(text) bytes_of_string(text)
 #define ZERO bytes_of("\0", 1)
@@ -240,5 +241,43 @@ TEST(long_keys_count_in_compares)
     assert_true(txn_stored_bytes(store, &txn) > 1000000);
     compare.range_end = TEXT("l");
     assert_true(txn_stored_bytes(store, &txn) < 1000);
+    store_free(store);
+}
+
+/* Returns a store with two values of this size, which differ in their first byte, and then have only zeros. */
+static struct store *store_of_two_runs(size_t value_bytes)
+{
+    struct store *store = store_new();
+    uint8_t *value = mem_alloc_zero(value_bytes);
+    store_begin(store);
+    store_put(store, TEXT("a"), bytes_of(value, value_bytes), 0, NULL);
+    value[0] = 1;
+    store_put(store, TEXT("b"), bytes_of(value, value_bytes), 0, NULL);
+    store_end(store);
+    mem_free(value);
+    return store;
+}
+
+TEST(a_large_value_counts_even_if_it_is_compared_with_a_short_one)
+{
+    enum { VALUE_BYTES = 1500000, LENGTH_BYTES = VALUE_BYTES / 255 };
+    struct store *store = store_of_two_runs(VALUE_BYTES);
+    struct txn_compare compare = {.target = COMPARE_VALUE, .key = TEXT("a"), .value = TEXT("short")};
+    struct txn txn = {.compares = &compare, .compare_count = 1};
+    assert_true(txn_visits(store, &txn) * WORK_KEY_VISIT >= LENGTH_BYTES);
+    assert_in_range(txn_stored_bytes(store, &txn), LENGTH_BYTES * WORK_BYTES_PER_UNIT, VALUE_BYTES / 30);
+    assert_int_equal(txn_compare_visits(store, &compare), 1); /* the formula that all releases share */
+
+    compare.range_end = bytes_of("\0", 1);
+    assert_in_range(txn_stored_bytes(store, &txn), 2 * LENGTH_BYTES * WORK_BYTES_PER_UNIT, 2 * VALUE_BYTES / 30);
+    compare.target = COMPARE_MOD;
+    assert_int_equal(txn_stored_bytes(store, &txn), 0);
+
+    const struct store_record *a, *b;
+    assert_int_equal(store_get(store, TEXT("a"), 0, &a), ERR_OK);
+    assert_int_equal(store_get(store, TEXT("b"), 0, &b), ERR_OK);
+    uint64_t begun = work_done();
+    assert_true(store_record_compare_values(a, b) < 0); /* as in a sort by value */
+    assert_true(work_done() - begun >= 2 * LENGTH_BYTES);
     store_free(store);
 }

@@ -12,6 +12,10 @@
  * These services ignore other keys below the name, such as those of a lock "name/other", while the Go package waits for
  * those keys, too. Mutual exclusion still holds, because a waiter that is the oldest of all keys is also the oldest
  * waiter.
+ *
+ * Finding a call's place in the queue scans all keys below the name. That never happens while a watch event is delivered:
+ * one event may wake thousands of calls, and the events of all other watchers would wait for their scans. A call that is
+ * woken yields instead, so that the scan counts against its own client's share of the time (server/scheduler.h).
  */
 #include "api/api.h"
 
@@ -66,9 +70,10 @@ static void accept_auth_token(struct etcd_stream *stream)
     stream->caller.token_revision = 0;
 }
 
-/* Returns true if the text is a lease ID as wait_queue_key formats it. */
-static bool is_lease_suffix(struct bytes text)
+/* Returns true if the prefix, with which the key must begin, is followed by a lease ID as wait_queue_key formats it. */
+static bool is_waiter_key(struct bytes prefix, struct bytes key)
 {
+    struct bytes text = bytes_of(key.data + prefix.size, key.size - prefix.size);
     if (text.size > 0 && text.data[0] == '-') text = bytes_of(text.data + 1, text.size - 1);
     uint64_t lease;
     return hex_decode_number(text, &lease);
@@ -87,8 +92,7 @@ static const struct store_record *find_waiter_key(const struct store *store, str
         const struct store_record *batch[64];
         size_t count = store_cursor_next(store, &cursor, batch, ARRAY_COUNT(batch));
         for (size_t i = 0; i < count; i++) {
-            struct bytes key = store_record_key(batch[i]);
-            if (!is_lease_suffix(bytes_of(key.data + prefix.size, key.size - prefix.size))) continue;
+            if (!is_waiter_key(prefix, store_record_key(batch[i]))) continue;
             store_revision created = store_record_create_revision(batch[i]);
             store_revision chosen = best != NULL ? store_record_create_revision(best) : 0;
             bool is_better = before == 0 ? created < chosen : created < before && created > chosen;
@@ -143,7 +147,7 @@ enum waiter_step { GRANT, ENTER, WAIT, CONFIRM, DONE /* the response was sent */
 struct waiter {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
-    /* The watchers of this call's key and of its predecessor's key; NULL except in WAIT. */
+    /* The watchers of this call's key and of its predecessor's key; NULL except in WAIT, and NULL once woken. */
     struct watcher *own, *before;
     enum waiter_step step;
     bool campaigns;  /* true for a Campaign call, false for a Lock call */
@@ -236,7 +240,6 @@ static void stop_watching(struct waiter *waiter, struct watcher **watcher)
 /* Watches for the key's deletion after the current revision. */
 static bool watch_for_delete(struct waiter *waiter, struct bytes key, struct watcher **watcher)
 {
-    stop_watching(waiter, watcher);
     struct watch_options options = {.key = key, .classes = WATCH_NO_PUT, .owner = &waiter->owner.registry};
     enum error error = watch_add(kv_watch_registry(waiter->stream.api->kv), &options, watcher);
     if (error != ERR_OK) fail_as_unknown(&waiter->stream, error);
@@ -255,8 +258,6 @@ static void waiter_advance(struct waiter *waiter)
         if (!watch_for_delete(waiter, store_record_key(before), &waiter->before)) return;
         watch_for_delete(waiter, buffer_bytes(&waiter->key), &waiter->own);
     } else if (waiter->step == WAIT) {
-        stop_watching(waiter, &waiter->before);
-        stop_watching(waiter, &waiter->own);
         waiter->step = CONFIRM;
         etcd_stream_submit(&waiter->stream, &(struct awaited_request){.wait = API_READ});
     } else {
@@ -272,7 +273,9 @@ static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_re
     (void)registry;
     (void)delivery;
     struct waiter *waiter = CONTAINER_OF(owner, struct waiter, owner);
-    if (!waiter->stream.finished && waiter->step == WAIT) waiter_advance(waiter);
+    stop_watching(waiter, &waiter->before);
+    stop_watching(waiter, &waiter->own);
+    if (!waiter->stream.finished) etcd_stream_submit(&waiter->stream, &(struct awaited_request){.wait = API_YIELD});
 }
 
 /* ---- enqueueing ---- */
@@ -341,10 +344,12 @@ static void queue_on_result(struct etcd_stream *stream, uint64_t tag, const stru
     case ENTER:
         waiter_on_enqueued(waiter, result);
         break;
+    case WAIT:
+        waiter_advance(waiter);
+        break;
     case CONFIRM:
         if (waiter_validate(waiter)) waiter_respond(waiter, result->revision);
         break;
-    case WAIT:
     case DONE:
         break;
     }
@@ -450,7 +455,7 @@ static const struct etcd_stream_kind etcd_campaign = {.bytes = sizeof(struct wai
 struct observation {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
-    struct watcher *watcher; /* NULL until the election's keys have first been read */
+    struct watcher *watcher; /* NULL while the call waits to read the election's keys */
     bool has_leader;         /* the election has a leader, and `watcher` watches the leader's key */
     /* The modification revision of the leader's key when it was last sent to the client, or 0. */
     store_revision last_sent;
@@ -465,8 +470,6 @@ static struct watch_registry *observe_hub_of(const struct observation *observati
 static void observe_watch_range(struct observation *observation, struct bytes key, struct bytes range_end,
                                 unsigned classes)
 {
-    if (observation->watcher != NULL) watch_remove(observe_hub_of(observation), observation->watcher);
-    observation->watcher = NULL;
     struct watch_options options = {
         .key = key, .range_end = range_end, .classes = classes, .owner = &observation->owner.registry};
     enum error error = watch_add(observe_hub_of(observation), &options, &observation->watcher);
@@ -516,6 +519,14 @@ static void read_current_leader(struct observation *observation)
     buffer_free(&end);
 }
 
+/* Stops watching, and yields before read_current_leader. The store then reflects all events that the call has skipped. */
+static void observe_await_new_leader(struct observation *observation)
+{
+    watch_remove(observe_hub_of(observation), observation->watcher);
+    observation->watcher = NULL;
+    etcd_stream_submit(&observation->stream, &(struct awaited_request){.wait = API_YIELD});
+}
+
 static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                              const struct watch_delivery *delivery)
 {
@@ -527,18 +538,19 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
         fail_as_unknown(&observation->stream, rejected);
         return;
     }
-    if (!observation->has_leader || delivery->compact_revision != 0) {
-        read_current_leader(observation);
+    if (delivery->compact_revision != 0) {
+        observe_await_new_leader(observation);
         return;
     }
     for (uint32_t i = 0; i < delivery->event_count; i++) {
         const struct store_record *record = watch_event(registry, delivery->events[i])->record;
-        if (store_record_is_tombstone(record)) {
+        if (observation->has_leader && !store_record_is_tombstone(record)) {
+            send_leader(observation, record, record->mod_revision);
+        } else if (is_waiter_key(buffer_bytes(&observation->prefix), store_record_key(record))) {
             observation->last_sent = 0;
-            read_current_leader(observation); /* the store already reflects the remaining events, so skip them */
+            observe_await_new_leader(observation);
             return;
         }
-        send_leader(observation, record, record->mod_revision);
     }
 }
 

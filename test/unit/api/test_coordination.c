@@ -42,6 +42,7 @@ static int close_fixture(void **state)
 static struct kv_result execute(const struct awaited_request *awaited_request)
 {
     if (awaited_request->wait == API_PROPOSE) return fixture_apply(&fixture, awaited_request->command);
+    if (awaited_request->wait == API_YIELD) return (struct kv_result){.error = ERR_OK};
     assert_int_equal(awaited_request->wait, API_READ);
     return (struct kv_result){.error = fixture.error, .revision = store_current_revision(fixture_store(&fixture))};
 }
@@ -584,4 +585,39 @@ TEST_WITH(test_a_slow_observer, open_fixture, close_fixture)
         settle();
     }
     assert_waits(observer);
+}
+
+/* Delivers the pending watch events, and returns how many keys that has read. */
+static uint32_t keys_read_for_events(void)
+{
+    uint32_t before = work_read_key_count;
+    etcd_watch_pump(&fixture.api);
+    return work_read_key_count - before;
+}
+
+/* Other clients' events would wait for these scans. */
+TEST_WITH(test_no_queue_is_scanned_while_events_are_delivered, open_fixture, close_fixture)
+{
+    grant(1), grant(2);
+    fixture_put(&fixture, bytes_of_string("throne/north/1"), bytes_of_string(""));
+    call_with(observer, "/v3electionpb.Election/Observe", "throne", 0, "");
+    settle();
+
+    /* A key that isn't a candidate's doesn't even wake the observer. */
+    uint32_t request_count = observer->request_count;
+    fixture_put(&fixture, bytes_of_string("throne/north/2"), bytes_of_string(""));
+    assert_int_equal(keys_read_for_events(), 0);
+    assert_int_equal(observer->request_count, request_count);
+
+    fixture_put(&fixture, bytes_of_string("throne/1"), bytes_of_string("old"));
+    assert_int_equal(keys_read_for_events(), 0);
+    campaign(second, 2, "new");
+    assert_observed("old");
+    assert_waits(second);
+
+    apply(command_delete(bytes_of_string("throne/1")));
+    assert_int_equal(keys_read_for_events(), 0);
+    settle();
+    assert_elected(second, "throne/2", 2);
+    assert_observed("new");
 }

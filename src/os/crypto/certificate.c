@@ -248,7 +248,8 @@ static enum error add_certificate(const struct pem_block *block, const char *pat
     const unsigned char *at = block->data;
     X509 *x509 = strcmp(block->name, PEM_STRING_X509_TRUSTED) == 0 ? d2i_X509_AUX(NULL, &at, block->size)
                                                                    : d2i_X509(NULL, &at, block->size);
-    struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
+    struct certificate *certificate =
+        x509 != NULL && at == block->data + block->size ? certificate_of_x509(x509) : NULL;
     X509_free(x509);
     if (certificate == NULL) {
         return certificate_error(text, ERR_CORRUPT_FILE,
@@ -282,16 +283,20 @@ static enum error add_pem_key(const struct pem_block *block, const char *path, s
     return ERR_OK;
 }
 
-static enum error add_revocation_list(const struct pem_block *block, const char *path, struct certificate_file *file,
-                                      char *text)
+/* Adds every list in `der`. All of its bytes must belong to one, or a revoked certificate might be accepted. */
+static enum error add_revocation_lists(struct bytes der, const char *path, struct certificate_file *file, char *text)
 {
-    const unsigned char *at = block->data;
-    X509_CRL *list = d2i_X509_CRL(NULL, &at, block->size);
-    if (list == NULL)
-        return certificate_error(text, ERR_CORRUPT_FILE, "the revocation list in %s is corrupt; download it again",
-                                 path);
-    X509_CRL_free(list);
-    file->revocation_list_count++;
+    const unsigned char *at = der.data, *end = der.data + der.size;
+    do {
+        X509_CRL *list = d2i_X509_CRL(NULL, &at, end - at);
+        if (list == NULL) {
+            return certificate_error(text, ERR_CORRUPT_FILE, "revocation list %zu in %s is corrupt; download it again",
+                                     file->revocation_list_count + 1, path);
+        }
+        file->revocation_lists =
+            mem_realloc(file->revocation_lists, (file->revocation_list_count + 1) * sizeof(X509_CRL *));
+        file->revocation_lists[file->revocation_list_count++] = list;
+    } while (at < end);
     return ERR_OK;
 }
 
@@ -310,7 +315,8 @@ static enum error add_pem_block(const struct pem_block *block, const char *path,
         strcmp(name, PEM_STRING_X509_TRUSTED) == 0) {
         return add_certificate(block, path, file, capacity, text);
     }
-    if (strcmp(name, PEM_STRING_X509_CRL) == 0) return add_revocation_list(block, path, file, text);
+    if (strcmp(name, PEM_STRING_X509_CRL) == 0)
+        return add_revocation_lists(bytes_of(block->data, (size_t)block->size), path, file, text);
     if (pem_label_ends_with(name, "PRIVATE KEY")) return add_pem_key(block, path, file, text);
     return ERR_OK;
 }
@@ -333,23 +339,55 @@ static enum error explain_empty_pem(struct bytes pem, const char *path, char *te
                              "%s has no certificate and no key in PEM form (\"-----BEGIN CERTIFICATE-----\")", path);
 }
 
-enum error certificate_file_parse(struct bytes pem, const char *path, struct certificate_file *out,
-                                  char text[static ERROR_TEXT_BYTES])
+/* Returns true if the data has a byte that no text has. Every certificate and CRL in DER has such tags. */
+static bool contains_der(struct bytes data)
 {
-    *out = (struct certificate_file){0};
+    for (size_t i = 0; i < data.size; i++) {
+        if (data.data[i] >= V_ASN1_BOOLEAN && data.data[i] <= V_ASN1_OBJECT) return true;
+    }
+    return false;
+}
+
+/* Counts the lines that begin with `marker`, also after an indentation. */
+static size_t count_marked_lines(struct bytes pem, const char *marker)
+{
+    size_t count = 0;
+    for (const uint8_t *line = pem.data, *end = pem.data + pem.size; line < end;) {
+        const uint8_t *newline = memchr(line, '\n', (size_t)(end - line)), *next = newline != NULL ? newline + 1 : end;
+        count += bytes_has_prefix(bytes_trim(bytes_of(line, (size_t)(next - line)), " \t"), bytes_of_string(marker));
+        line = next;
+    }
+    return count;
+}
+
+/* OpenSSL takes whatever isn't a well-formed block for a comment. Returns an error if it has skipped more than that. */
+static enum error check_skipped_input(struct bytes pem, size_t block_count, const char *path, char *text)
+{
+    if (contains_der(pem)) {
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "%s has both PEM and binary data; convert each part to PEM before you join them",
+                                 path);
+    }
+    if (count_marked_lines(pem, "-----B") > block_count || count_marked_lines(pem, "-----E") > block_count) {
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "%s is corrupt: a PEM block is indented or incomplete; copy or create the file again",
+                                 path);
+    }
+    return ERR_OK;
+}
+
+/* Fills in `out`, which must be zeroed. The caller frees it, also after an error. */
+static enum error parse_pem(struct bytes pem, const char *path, struct certificate_file *out, char *text)
+{
     if (pem.size == 0)
         return certificate_error(text, ERR_CORRUPT_FILE, "%s is empty; copy or create the file again", path);
-    if (pem.size > CERTIFICATE_FILE_BYTES_MAX) {
-        return certificate_error(text, ERR_CORRUPT_FILE,
-                                 "%s is larger than %u bytes; check that it is a certificate file", path,
-                                 CERTIFICATE_FILE_BYTES_MAX);
-    }
-    size_t capacity = 0;
+    size_t capacity = 0, block_count = 0;
     enum error error = ERR_OK;
     struct pem_block block;
     BIO *in = BIO_new_mem_buf(pem.data, (int)pem.size);
     while (error == ERR_OK && PEM_read_bio(in, &block.name, &block.header, &block.data, &block.size) == 1) {
         error = add_pem_block(&block, path, out, &capacity, text);
+        block_count++;
         OPENSSL_free(block.name);
         OPENSSL_free(block.header);
         OPENSSL_clear_free(block.data, (size_t)block.size); /* the block may contain a private key */
@@ -362,8 +400,43 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
     if (error == ERR_OK && out->certificate_count == 0 && out->key == NULL && out->revocation_list_count == 0) {
         error = explain_empty_pem(pem, path, text);
     }
+    return error == ERR_OK ? check_skipped_input(pem, block_count, path, text) : error;
+}
+
+enum error certificate_file_parse(struct bytes pem, const char *path, struct certificate_file *out,
+                                  char text[static ERROR_TEXT_BYTES])
+{
+    *out = (struct certificate_file){0};
+    if (pem.size > CERTIFICATE_FILE_BYTES_MAX) {
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "%s is larger than %u bytes; check that it is a certificate file", path,
+                                 CERTIFICATE_FILE_BYTES_MAX);
+    }
+    enum error error = parse_pem(pem, path, out, text);
     if (error != ERR_OK) certificate_file_free(out);
     ERR_clear_error();
+    return error;
+}
+
+enum error certificate_file_read_revocations(const char *path, struct certificate_file *out,
+                                             char text[static ERROR_TEXT_BYTES])
+{
+    *out = (struct certificate_file){0};
+    struct buffer content = {0};
+    enum error error;
+    if (!os_file_read(path, 0, CERTIFICATE_REVOCATION_FILE_BYTES_MAX, &content)) {
+        error = certificate_errno_error(text, path, "read", errno);
+    } else if (contains_der(buffer_bytes(&content)) && content.data[0] == (V_ASN1_CONSTRUCTED | V_ASN1_SEQUENCE)) {
+        error = add_revocation_lists(buffer_bytes(&content), path, out, text);
+    } else {
+        error = parse_pem(buffer_bytes(&content), path, out, text);
+    }
+    if (error == ERR_OK && out->revocation_list_count == 0)
+        error = certificate_error(text, ERR_CORRUPT_FILE, "%s has no revocation list; provide one as PEM or DER", path);
+
+    if (error != ERR_OK) certificate_file_free(out);
+    ERR_clear_error();
+    buffer_free(&content);
     return error;
 }
 
@@ -388,6 +461,8 @@ void certificate_file_free(struct certificate_file *file)
 {
     for (size_t i = 0; i < file->certificate_count; i++) certificate_free(file->certificates[i]);
     mem_free(file->certificates);
+    for (size_t i = 0; i < file->revocation_list_count; i++) X509_CRL_free(file->revocation_lists[i]);
+    mem_free(file->revocation_lists);
     EVP_PKEY_free(file->key);
     *file = (struct certificate_file){0};
 }

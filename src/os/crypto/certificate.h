@@ -18,14 +18,16 @@
 
 /* The maximum file size. For comparison, Debian's CA bundle is 220 KiB. */
 #define CERTIFICATE_FILE_BYTES_MAX (1u << 20)
+#define CERTIFICATE_REVOCATION_FILE_BYTES_MAX (256u << 20)
 /* RFC 5280's limit for common names and organization names. */
 #define CERTIFICATE_NAME_CHARACTERS_MAX 64u
 #define CERTIFICATE_DAYS_MAX 36500u
 /* New certificates are backdated by this much, so that hosts with slow clocks accept them. */
 #define CERTIFICATE_CLOCK_SKEW_S 3600
 
-/* OpenSSL's X509 and EVP_PKEY. */
+/* OpenSSL's X509, X509_CRL and EVP_PKEY. */
 struct x509_st;
+struct X509_crl_st;
 struct evp_pkey_st;
 
 enum certificate_use {
@@ -53,16 +55,22 @@ struct certificate_file {
     struct certificate **certificates; /* in file order: the leaf first, then its issuers */
     size_t certificate_count;
     struct evp_pkey_st *key; /* the first private key; NULL if there is none */
+    struct X509_crl_st **revocation_lists;
     size_t revocation_list_count;
     bool is_public; /* the file is world-readable */
 };
 
 /* Reads a PEM file. Errors: ERR_NO_FILE, ERR_NO_PERMISSION, ERR_IO, and ERR_CORRUPT_FILE if the file isn't PEM,
-   contains no certificate, key or CRL, or contains an encrypted key. On error, `out` needn't be freed. */
+   contains no certificate, key or CRL, or contains an encrypted key. Text between the blocks is skipped, but binary
+   data or the remains of a block are errors: whoever joined that to the file expects it to count. On error, `out`
+   needn't be freed. */
 enum error certificate_file_read(const char *path, struct certificate_file *out, char text[static ERROR_TEXT_BYTES]);
 /* Like certificate_file_read, for contents in memory. `path` is only used in error messages. */
 enum error certificate_file_parse(struct bytes pem, const char *path, struct certificate_file *out,
                                   char text[static ERROR_TEXT_BYTES]);
+/* Like certificate_file_read, for a file with at least one CRL. It may also be a sequence of CRLs in DER. */
+enum error certificate_file_read_revocations(const char *path, struct certificate_file *out,
+                                             char text[static ERROR_TEXT_BYTES]);
 void certificate_file_free(struct certificate_file *file);
 
 /* Wraps an X509, such as a peer's, and increments its reference count. Returns NULL if its dates can't be parsed. */

@@ -47,7 +47,7 @@ struct os_signer {
 static bool read_jwt_key_file(const char *path, struct buffer *out, char text[static ERROR_TEXT_BYTES])
 {
     buffer_reserve(out, KEY_FILE_BYTES_MAX); /* growing it would leave copies of the key in freed memory */
-    bool good = os_file_read(path, 0, KEY_FILE_BYTES_MAX - 1, out) || errno == EFBIG;
+    bool good = os_file_read(path, 0, KEY_FILE_BYTES_MAX - 1, out);
     if (good && out->size > 0) return true;
     snprintf(text, ERROR_TEXT_BYTES, "%s: %s", path, good ? "the file is empty" : strerror(errno));
     buffer_free(out);

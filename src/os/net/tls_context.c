@@ -3,7 +3,6 @@
 #include "os/net/tls_context.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
@@ -435,23 +434,17 @@ static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *setting
 
 static bool load_revocations(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
-    const char *path = settings->crl_file;
-    if (path == NULL) return true;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "can't read %s: %s", path, strerror(errno));
-        return false;
-    }
-    close(fd);
-    X509_STORE *store = SSL_CTX_get_cert_store(ssl);
-    X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
-    if (lookup == NULL || (X509_load_crl_file(lookup, path, X509_FILETYPE_PEM) <= 0 &&
-                           X509_load_crl_file(lookup, path, X509_FILETYPE_ASN1) <= 0)) {
-        snprintf(text, ERROR_TEXT_BYTES, "cannot load the revocation list (%s: %s); provide it as PEM or DER", path,
-                 openssl_reason());
-        return false;
-    }
-    return true;
+    if (settings->crl_file == NULL) return true;
+    struct certificate_file file;
+    if (certificate_file_read_revocations(settings->crl_file, &file, text) != ERR_OK) return false;
+
+    bool good = true;
+    for (size_t i = 0; good && i < file.revocation_list_count; i++)
+        good = X509_STORE_add_crl(SSL_CTX_get_cert_store(ssl), file.revocation_lists[i]) == 1;
+    if (!good)
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejected a list in %s: %s", settings->crl_file, openssl_reason());
+    certificate_file_free(&file);
+    return good;
 }
 
 /* ---- versions, cipher suites, protocols ---- */

@@ -564,6 +564,49 @@ static void assert_rejected(struct bytes pem, const char *expected)
     assert_null(file.certificates);
 }
 
+TEST_WITH(only_comments_may_follow_a_certificate, NULL, no_error_is_left)
+{
+    static const struct {
+        const char *tail, *error;
+    } cases[] = {
+        {"# -----BEGIN CERTIFICATE-----\n# AAAA\n# -----END CERTIFICATE-----\n", NULL},
+        {"  -----BEGIN CERTIFICATE-----\n  AAAA\n  -----END CERTIFICATE-----\n", "indented or incomplete"},
+        {"AAAA\n-----END CERTIFICATE-----\n", "indented or incomplete"},
+        {"-----BEGIN CERTIFI", "indented or incomplete"},
+        {"\x30\x03\x02\x01\x07", "has both PEM and binary data"},
+    };
+    struct certificate_pair ca = make_ca("harbour");
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct buffer pem = {0};
+        BIO *out = BIO_new(BIO_s_mem());
+        PEM_write_bio_X509(out, ca.certificate->x509);
+        append_pem(&pem, out);
+        buffer_append_string(&pem, cases[i].tail);
+        if (cases[i].error != NULL) {
+            assert_rejected(buffer_bytes(&pem), cases[i].error);
+        } else {
+            struct certificate_file file;
+            assert_int_equal(certificate_file_parse(buffer_bytes(&pem), "a.pem", &file, text), ERR_OK);
+            certificate_file_free(&file);
+        }
+        buffer_free(&pem);
+    }
+
+    /* Two certificates in one block. */
+    struct buffer pem = {0}, twice = {0};
+    unsigned char *der = NULL;
+    int der_size = i2d_X509(ca.certificate->x509, &der);
+    for (int i = 0; i < 2; i++) buffer_append(&twice, der, (size_t)der_size);
+    BIO *out = BIO_new(BIO_s_mem());
+    PEM_write_bio(out, PEM_STRING_X509, "", twice.data, (long)twice.size);
+    append_pem(&pem, out);
+    assert_rejected(buffer_bytes(&pem), "certificate 1 in a.pem is corrupt");
+    OPENSSL_free(der);
+    buffer_free(&twice);
+    buffer_free(&pem);
+    certificate_pair_free(&ca);
+}
+
 TEST_WITH(unusable_files_have_distinct_errors, NULL, no_error_is_left)
 {
     struct certificate_pair ca = make_ca("harbour");
@@ -576,7 +619,7 @@ TEST_WITH(unusable_files_have_distinct_errors, NULL, no_error_is_left)
     assert_rejected(bytes_of_string("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"),
                     "the key in a.pem is corrupt");
     assert_rejected(bytes_of_string("-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n"),
-                    "the revocation list in a.pem is corrupt");
+                    "revocation list 1 in a.pem is corrupt");
 
     unsigned char *der = NULL;
     int der_size = i2d_X509(ca.certificate->x509, &der);

@@ -254,7 +254,7 @@ TEST(certificates_cover_hosts)
     tls_fixture_end();
 }
 
-/* Writes a CRL that revokes the certificate `name`, signed by its CA. PEM is appended, and DER replaces the file. */
+/* Writes a CRL that revokes the certificate `name`, signed by its CA. It is appended to the file. */
 static void write_revocations(const char *name, const char *path, int format)
 {
     struct certificate_pair ca, revoked;
@@ -274,7 +274,7 @@ static void write_revocations(const char *name, const char *path, int format)
     X509_REVOKED_set_revocationDate(entry, time);
     assert_int_equal(X509_CRL_add0_revoked(list, entry), 1);
     assert_true(X509_CRL_sign(list, ca.key, EVP_sha256()) > 0);
-    FILE *file = fopen(path, format == X509_FILETYPE_PEM ? "a" : "w");
+    FILE *file = fopen(path, "a");
     assert_int_equal(format == X509_FILETYPE_PEM ? PEM_write_X509_CRL(file, list) : i2d_X509_CRL_fp(file, list), 1);
     fclose(file);
     X509_CRL_free(list);
@@ -292,7 +292,7 @@ TEST(revoked_certificates_are_rejected)
     tls_fixture_begin(&server, &client);
     assert_true(can_exchange_data("localhost"));
     tls_fixture_end();
-    write_revocations("client", server.crl_file, X509_FILETYPE_ASN1);
+    write_revocations("client", server.crl_file, X509_FILETYPE_ASN1); /* the file now has two lists */
     tls_fixture_begin(&server, &client);
     assert_false(can_exchange_data("localhost"));
     await_line("the certificate of CN=client is revoked according to ");
@@ -311,6 +311,20 @@ TEST(every_revocation_list_of_a_ca_counts)
     assert_false(can_exchange_data("localhost"));
     await_line("the certificate of CN=client is revoked according to ");
     tls_fixture_end();
+}
+
+TEST(no_part_of_a_revocation_file_is_skipped)
+{
+    static const int formats[][2] = {{X509_FILETYPE_ASN1, X509_FILETYPE_PEM}, {X509_FILETYPE_PEM, X509_FILETYPE_ASN1}};
+    for (size_t i = 0; i < ARRAY_COUNT(formats); i++) {
+        const char *path = tls_files_path(i == 0 ? "der-first.crl" : "pem-first.crl");
+        write_revocations("elsewhere", path, formats[i][0]);
+        write_revocations("client", path, formats[i][1]);
+        struct certificate_file file;
+        char text[ERROR_TEXT_BYTES];
+        assert_int_equal(certificate_file_read_revocations(path, &file, text), ERR_CORRUPT_FILE);
+        assert_non_null(strstr(text, i == 0 ? "revocation list 2 in" : "has both PEM and binary data"));
+    }
 }
 
 /* ---- with and without TLS ---- */
@@ -961,7 +975,7 @@ TEST(an_invalid_revocation_list_is_an_error)
     server.crl_file = tls_files_path("invalid.crl");
     char text[ERROR_TEXT_BYTES];
     assert_null(os_tls_new(&server, &logger_none, text));
-    assert_non_null(strstr(text, "cannot load the revocation list"));
+    assert_non_null(strstr(text, "has no revocation list"));
     assert_non_null(strstr(text, "invalid.crl"));
 }
 

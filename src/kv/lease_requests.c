@@ -248,6 +248,7 @@ void lease_requests_add(void *machine, const struct replog_request *submitted, s
     }
     struct lease_request request = {.state = LEASE_UNSENT,
                                     .renew = payload->renew,
+                                    .is_patient = submitted->is_patient,
                                     .request = submitted->id,
                                     .owner = submitted->owner,
                                     .lease = payload->lease,
@@ -446,7 +447,9 @@ void lease_requests_reject_all(void *machine, enum error error, struct replog_ef
     struct kv *kv = machine;
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
-        if (requests->items[i].state != LEASE_DONE) lease_request_reject(kv, &requests->items[i], error, effects);
+        struct lease_request *request = &requests->items[i];
+        if (request->state == LEASE_DONE || replog_request_outlasts(request->is_patient, error)) continue;
+        lease_request_reject(kv, request, error, effects);
     }
 }
 

@@ -45,8 +45,15 @@ static void reader_fail(struct replog *replog, const struct pending_reader *read
 static void reader_list_fail(struct replog *replog, struct reader_list *list, enum error error,
                              struct replog_effects *effects)
 {
-    for (uint32_t i = 0; i < list->count; i++) reader_fail(replog, &list->items[i], error, effects);
-    list->count = 0;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (replog_request_outlasts(list->items[i].is_patient, error)) {
+            list->items[kept++] = list->items[i];
+        } else {
+            reader_fail(replog, &list->items[i], error, effects);
+        }
+    }
+    list->count = kept;
 }
 
 static void reader_enqueue(struct replog *replog, struct pending_reader reader)
@@ -76,12 +83,15 @@ void reads_add(struct replog *replog, const struct replog_request *request, enum
     reader_enqueue(replog, (struct pending_reader){.request = request->id,
                                                    .owner = request->owner,
                                                    .deadline = replog_request_deadline(replog, request),
-                                                   .kind = kind});
+                                                   .kind = kind,
+                                                   .is_patient = request->is_patient});
 }
 
 void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline)
 {
-    reader_enqueue(replog, (struct pending_reader){.request = request, .deadline = deadline, .kind = READER_LEADER});
+    /* The check may belong to a patient request. If reads_fail_all failed it, that request would start another one. */
+    reader_enqueue(replog, (struct pending_reader){
+                               .request = request, .deadline = deadline, .kind = READER_LEADER, .is_patient = true});
 }
 
 /* Fails the queued requests from replog_check_leadership. Unlike reads, these don't wait for a leader to be elected. */

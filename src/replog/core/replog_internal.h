@@ -40,6 +40,7 @@ struct proposal {
     struct entry *entry; /* kept until it is applied, in case it must be retried */
     uint64_t requester;
     time_ns deadline;
+    bool is_patient;
     uint64_t owner;
     uint64_t weight;               /* how many requests this counts as in write_shares, by size and estimated work */
     uint64_t waiting_bytes;        /* what it counts as in waiting_shares */
@@ -81,6 +82,7 @@ struct pending_reader {
     uint64_t barrier; /* in `in_round`: the context of the first RAFT_READ since the read was queued */
     raft_index index; /* the read index; 0 until the leader has confirmed it */
     enum reader_kind kind;
+    bool is_patient;
 };
 
 /* A request that waits for a snapshot at or after an index. */
@@ -390,7 +392,7 @@ void proposals_expire(struct replog *replog);
 void proposals_after_install(struct replog *replog);
 /* Fails all commands in flight, but not those that wait for a leader. */
 void proposals_abandon_all(struct replog *replog, enum error error);
-/* Fails the commands that wait for a leader or for their turn. */
+/* Fails the commands that wait for their turn, or for a leader (but see replog_request_outlasts). */
 void proposals_reject_waiting(struct replog *replog, enum error error);
 time_ns proposals_deadline(const struct replog *replog);
 void proposals_free(struct replog *replog);
@@ -414,7 +416,7 @@ void reads_collect_results(struct replog *replog, struct replog_effects *effects
 /* Called when the applied index has moved. */
 void reads_applied(struct replog *replog, struct replog_effects *effects);
 void reads_expire(struct replog *replog);
-/* Fails the reads that wait for a leader or for entries. */
+/* Fails the reads that wait for a leader or for entries (but see replog_request_outlasts). */
 void reads_fail_all(struct replog *replog, enum error error, struct replog_effects *effects);
 /* Also fails the requests that wait for a snapshot. */
 void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects);
